@@ -10,10 +10,16 @@ from lab import host
 from local import Agents, Master, loopback
 from report import Ratio, Report, Table
 
-COUNTS = [1000, 10_000]
+# Number of agents, and how many of them have a DNS server and so receive all addresses. With 10,000 DNS servers, the process of the agents
+# needs many minutes to decode them, so that case is never idle.
+CASES = [(1000, 1000), (10_000, 100), (10_000, 10_000)]
+IDLE_DNS_MAX = 1000
 INSTANCES = 10_000
-IDLE_SECONDS = 30
-SECONDS_MAX = 600
+IDLE_SECONDS = 20
+SECONDS_MAX = 120
+# Share of one processor while nothing happens.
+IDLE_CPU_TARGET = 0.2
+RECONNECT_SECONDS_TARGET = 10
 
 
 def prepare() -> list:
@@ -23,59 +29,69 @@ def prepare() -> list:
 def measure(enclosure) -> Report:
     loopback()
     report = Report("agents")
-    columns = ["agents", "phase", "seconds", "master CPU, s", "master memory afterwards, MiB", "sent to agents, MiB"]
-    table = Table("One master", columns)
-    entries = 0
-    for count in COUNTS:
-        place = enclosure.directory / str(count)
+    columns = ["agents", "with DNS", "phase", "seconds", "master CPU, s", "master memory afterwards, MiB", "sent to agents, MiB"]
+    report.tables.append(Table("One master", columns))
+    for count, with_dns in CASES:
+        place = enclosure.directory / f"{count}-{with_dns}"
         place.mkdir()
-        entries += _measure(place, count, table)
-    report.tables.append(table)
-    report.ratios.append(Ratio("agents-idle", entries, 0, "log entries written while idle", True))
+        _measure(place, count, with_dns, report)
     return report
 
 
-def _measure(place, count: int, table: Table) -> int:
+def _measure(place, count: int, with_dns: int, report: Report) -> None:
     master = Master(place)
-    agents = Agents(place, master, count)
+    agents = Agents(place, master, count, with_dns)
+    [table] = report.tables
 
-    def phase(what: str, act) -> None:
-        cpu, sent, started_at = master.cpu(), _sent(master), time.monotonic()
+    def phase(what: str, act, is_new_process: bool = False) -> tuple[float, float]:
+        """Returns the duration and the CPU time of the master, in seconds."""
+        cpu, sent = (0, 0) if is_new_process else (master.cpu(), _sent(master))
+        started_at = time.monotonic()
         act()
-        seconds = time.monotonic() - started_at
-        table.add(str(count), what, seconds, master.cpu() - cpu, master.memory() / (1 << 20), (_sent(master) - sent) / (1 << 20))
-        host.say(f"  {what}: " + ", ".join(table.rows[-1][2:]))
+        seconds, cpu = time.monotonic() - started_at, master.cpu() - cpu
+        table.add(str(count), str(with_dns), what, seconds, cpu, master.memory() / (1 << 20), (_sent(master) - sent) / (1 << 20))
+        host.say(f"  {what}: " + ", ".join(table.rows[-1][3:]))
+        return seconds, cpu
 
-    phase("all agents connect", lambda: agents.wait_counted(f"{count} agents are connected", SECONDS_MAX, connected=count))
-    _wait_until_idle(master)
-    index = master.metrics()["drover_master_raft_log_index"]
-    phase("idle", lambda: time.sleep(IDLE_SECONDS))
-    entries = int(master.metrics()["drover_master_raft_log_index"] - index)
-    app = {"id": "/many", "cmd": "exec sleep infinity", "instances": INSTANCES, "cpus": 0.1, "mem": 32}
+    def goal(name: str, value: float, target: float, meaning: str) -> None:
+        if count == CASES[-1][0]:
+            name += "-dns" if with_dns == count else ""
+            report.ratios.append(Ratio(f"agents-{name}", value, target, f"{meaning}; {count} agents, {with_dns} with DNS", True))
+
+    def connect() -> None:
+        agents.wait_counted(f"{count} agents are connected", SECONDS_MAX, connected=count)
 
     def deploy() -> None:
-        master.ask("PUT", "/v2/apps/many", app)
+        master.ask("PUT", "/v2/apps/many", {"id": "/many", "cmd": "exec sleep infinity", "instances": INSTANCES, "cpus": 0.1, "mem": 32})
         agents.wait_counted(f"{INSTANCES} instances run", SECONDS_MAX, running=INSTANCES)
         master.wait("the leader has their status", lambda: master.ask("GET", "/drover/v1/status")["tasks"]["running"] == INSTANCES, SECONDS_MAX)
 
+    phase("all agents connect", connect)
     phase(f"{INSTANCES} instances start", deploy)
-    _wait_until_idle(master)
-    phase("idle", lambda: time.sleep(IDLE_SECONDS))
+    if with_dns <= IDLE_DNS_MAX:
+        phase("the DNS servers get the addresses", lambda: _wait_until_idle(master))
+        index = _log_index(master)
+        seconds, cpu = phase("idle", lambda: time.sleep(IDLE_SECONDS))
+        goal("idle", _log_index(master) - index, 0, "log entries written while idle")
+        goal("idle-cpu", cpu / seconds, IDLE_CPU_TARGET, "CPU of the idle master, of one processor")
 
     master.kill()
     agents.wait_counted("the agents have noticed the failure", SECONDS_MAX, connected=0)
-    started_at = time.monotonic()
-    master.run()
-    agents.wait_counted("all agents are connected again", SECONDS_MAX, connected=count)
-    what = "the master restarts, all agents connect"
-    table.add(str(count), what, time.monotonic() - started_at, master.cpu(), master.memory() / (1 << 20), _sent(master) / (1 << 20))
+    restart, _ = phase("the master restarts", master.run, is_new_process=True)
+    seconds, _ = phase("all agents connect again", connect)
+    goal("reconnect", restart + seconds, RECONNECT_SECONDS_TARGET, "seconds from the start of the master until all agents are connected")
+    marked = master.metrics().get('drover_master_leader_commands_total{command="mark-agent-unreachable",outcome="applied"}', 0)
+    goal("unreachable", marked, 0, "agents that the new leader has marked unreachable")
     tasks = master.ask("GET", "/drover/v1/status")["tasks"]
     if tasks["running"] != INSTANCES:
         master.fail(f"{INSTANCES} instances must run, but the status is {tasks}")
     # The next master listens on the same ports.
     agents.stop()
     master.kill()
-    return entries
+
+
+def _log_index(master) -> int:
+    return int(master.metrics()["drover_master_raft_log_index"])
 
 
 def _sent(master) -> float:
@@ -83,14 +99,14 @@ def _sent(master) -> float:
 
 
 def _wait_until_idle(master) -> None:
-    """Waits until there was no new log entry for three seconds."""
-    last, since = -1, time.monotonic()
+    """Waits until there was no new log entry, and less than a megabyte for the agents, for three seconds."""
+    last, since = (-1, 0), time.monotonic()
 
     def is_quiet() -> bool:
         nonlocal last, since
-        index = master.metrics()["drover_master_raft_log_index"]
-        if index != last:
-            last, since = index, time.monotonic()
+        index, sent = _log_index(master), _sent(master)
+        if index != last[0] or sent > last[1] + 1e6:
+            last, since = (index, sent), time.monotonic()
         return time.monotonic() - since > 3
 
     master.wait("the cluster is idle", is_quiet, SECONDS_MAX)

@@ -112,7 +112,7 @@ class Master(Daemons):
 class Agents(Daemons):
     """Simulated agents. They connect after the first call of `counted`."""
 
-    def __init__(self, directory: Path, master: Master, count: int):
+    def __init__(self, directory: Path, master: Master, count: int, with_dns: int | None = None):
         super().__init__("agents", directory)
         self.count = count
         identities = self.directory / "identities"
@@ -120,6 +120,7 @@ class Agents(Daemons):
         # Only the master may use the disk.
         mount("tmpfs", str(identities), "tmpfs")
         argv = [machine.LOAD, "agents", "--master", master.data, "--directory", identities, "--count", count]
+        argv += [] if with_dns is None else ["--dns", with_dns]
         with host.step(f"creating certificates for {count} agents"):
             self.process = self.start(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
             self._read()
@@ -159,6 +160,8 @@ class Agents(Daemons):
 def loopback() -> None:
     """Enables the loopback device in the network namespace of the lab."""
     host.run("ip", "link", "set", "lo", "up")
+    # All simulated agents have one address. The kernel searches for a long time when half of its ports are in use.
+    Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("10000 65000")
 
 
 __all__ = ["Agents", "Daemons", "Master", "loopback"]

@@ -37,6 +37,9 @@ pub(crate) struct Options {
     /// Number of agents.
     #[arg(long, default_value_t = 1000)]
     count: usize,
+    /// Number of agents with a DNS server, which receive all addresses. Default: all.
+    #[arg(long)]
+    dns: Option<usize>,
 }
 
 /// Runs the agents until standard input is closed. Returns the last counters.
@@ -56,7 +59,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<Value> {
     for line in std::io::stdin().lines() {
         line.context("cannot read standard input")?;
         if let Some(agents) = not_started.take() {
-            runtime.spawn(start(agents, totals, shutdown.clone()));
+            runtime.spawn(start(agents, options.dns.unwrap_or(options.count), totals, shutdown.clone()));
         }
         println!("{}", counters(totals));
     }
@@ -68,6 +71,7 @@ pub(crate) fn run(options: &Options) -> anyhow::Result<Value> {
 /// simultaneous handshakes would only delay each other until the leader closes the connections.
 async fn start(
     agents: impl Iterator<Item = (usize, Credentials)>,
+    with_dns: usize,
     totals: &'static SimulationTotals,
     shutdown: CancellationToken,
 ) {
@@ -78,7 +82,7 @@ async fn start(
         let id = AgentId::new(credentials.identity.id.clone());
         let address = Ipv4Addr::from_bits(u32::from(Ipv4Addr::new(127, 1, 0, 0)) + number as u32);
         let info = AgentInfo { address: Some(IpAddr::V4(address)), ..node(id, node_name(number)) };
-        tokio::spawn(simulate(credentials, info, totals, shutdown.clone()));
+        tokio::spawn(simulate(credentials, info, number < with_dns, totals, shutdown.clone()));
     }
 }
 

@@ -2,7 +2,7 @@
 //! there are ten tasks, for every ten agents a framework, and for every fifty a role.
 
 use crate::agents::node;
-use crate::decide::{Leader, running};
+use crate::decide::{Leader, agent_id, running};
 use crate::growth::{NOW, commit};
 use anyhow::{Context, ensure};
 use drover_core::framework::{FrameworkInfo, Launch, TaskInfo};
@@ -67,7 +67,7 @@ pub(crate) fn run(sizes: &[usize]) -> anyhow::Result<Value> {
 /// A state in which each framework runs tasks on many agents, and has acknowledged that.
 fn cluster(agents: usize) -> anyhow::Result<ClusterState> {
     let mut state = ClusterState::at_newest_version();
-    let agents: Vec<_> = (0..agents).map(|n| node(AgentId::new(format!("agent-{n}")), format!("node-{n}"))).collect();
+    let agents: Vec<_> = (0..agents).map(|n| node(agent_id(n), format!("node-{n}"))).collect();
     for info in &agents {
         commit(&mut state, [&Command::AdmitAgent { info: Box::new(info.clone()), at: NOW }])?;
     }

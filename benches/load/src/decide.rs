@@ -27,7 +27,7 @@ const MANY: usize = 1000;
 /// Number of apps that fit on no agent.
 const NOWHERE: usize = 500;
 /// Maximum number of apps or jobs in a request. Larger requests would affect the measured memory.
-const SENT: usize = 5000;
+const SENT: usize = 500;
 /// Time after the start of the tasks when their settling time is over.
 const SETTLED: Millis = Millis::from_secs(600);
 /// Time from then until [`MANY`] jobs are due.
@@ -192,10 +192,16 @@ fn put(state: &mut ClusterState, apps: &[Value], jobs: &[Value]) -> anyhow::Resu
     commit(state, &commands)
 }
 
+/// An id in the form of a UUID, like those of real agents, but the same in each run.
+pub(crate) fn agent_id(number: usize) -> AgentId {
+    let scattered = (number as u32).wrapping_mul(0x9e37_79b1);
+    AgentId::new(format!("{scattered:08x}-0000-4000-8000-{number:012x}"))
+}
+
 /// A state with agents, apps and jobs, but without tasks.
 fn without_tasks(agents: usize) -> anyhow::Result<ClusterState> {
     let mut state = ClusterState::at_newest_version();
-    let info = |n: usize| Box::new(node(AgentId::new(format!("agent-{n}")), format!("node-{n}")));
+    let info = |n: usize| Box::new(node(agent_id(n), format!("node-{n}")));
     let admit: Vec<Command> = (0..agents).map(|n| Command::AdmitAgent { info: info(n), at: NOW }).collect();
     commit(&mut state, &admit)?;
     let app = |n| app(&format!("/group-{}/app-{n}", n % 100), TASKS_PER_AGENT * AGENTS_PER_APP);

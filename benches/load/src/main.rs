@@ -11,6 +11,10 @@ mod writes;
 use clap::Parser;
 use std::path::PathBuf;
 
+/// The same as in droverd.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[derive(Debug, Parser)]
 #[command(about, max_term_width = 100)]
 enum Arguments {

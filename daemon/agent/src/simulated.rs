@@ -39,18 +39,31 @@ pub struct SimulationTotals {
     pub service_changes: AtomicU64,
 }
 
-/// Runs an agent with these credentials until `shutdown`. It follows the cluster's services, as an agent with a DNS
-/// server does.
+/// Runs an agent with these credentials until `shutdown`. With `has_dns`, it follows the cluster's services, as an
+/// agent with a DNS server does.
 ///
 /// # Panics
 /// The credentials were not read from a directory.
-pub async fn simulate(credentials: Credentials, info: AgentInfo, totals: &SimulationTotals, shutdown: CancellationToken) {
+pub async fn simulate(
+    credentials: Credentials,
+    info: AgentInfo,
+    has_dns: bool,
+    totals: &SimulationTotals,
+    shutdown: CancellationToken,
+) {
     let learned = LearnedMasters::open(credentials.dir().parent().expect("credentials are in <data dir>/agent/pki"));
     let (to_services, mut services) = mpsc::channel(64);
     let mut tasks = Tasks::new(info.id.as_str());
     let line_bytes_max = Limits::default().message;
-    let mut session =
-        session::start(credentials, Vec::new(), learned, info, Some(to_services), line_bytes_max, shutdown.clone());
+    let mut session = session::start(
+        credentials,
+        Vec::new(),
+        learned,
+        info,
+        has_dns.then_some(to_services),
+        line_bytes_max,
+        shutdown.clone(),
+    );
     let mut outbox = VecDeque::new();
     let mut report_every = None;
     let mut report_at = None;

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 /// What an agent reports about itself and its machine when it connects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,8 +134,8 @@ pub const ABSENCE_MAX: Millis = Millis::from_secs(7 * 86_400);
 /// An admitted agent in the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Agent {
-    /// The last information that it sent.
-    pub info: AgentInfo,
+    /// The last information that it sent. Shared, because each launch makes a new copy of this record.
+    pub info: Arc<AgentInfo>,
     /// Whether it is reachable.
     pub reachability: Reachability,
     /// Extra time before it is marked unreachable, because it has announced that it stops. Zero after it has reconnected.

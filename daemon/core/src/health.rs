@@ -47,7 +47,7 @@ pub struct Checks {
     pub health: Vec<HealthCheck>,
     /// An instance is ready once this has passed for the first time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub readiness: Option<ReadinessCheck>,
+    pub readiness: Option<Box<ReadinessCheck>>,
 }
 
 /// A health check.
@@ -235,10 +235,10 @@ pub struct Health {
     pub checks: Vec<CheckResult>,
     /// Result of the readiness check: [`Verdict::Healthy`] means ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub readiness: Option<CheckResult>,
+    pub readiness: Option<Box<CheckResult>>,
     /// The last response to the readiness check, if the check preserves it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub response: Option<Response>,
+    pub response: Option<Box<Response>>,
     /// The program's `STATUS=` text (sd_notify(3)). A change of it alone is rarely replicated: see [`crate::node`].
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub status_text: String,
@@ -406,6 +406,6 @@ impl Health {
         // The first failure of a starting instance is also replicated, because it explains why the start takes long.
         let essence = |check: &CheckResult| (check.verdict, check.verdict == Verdict::Unknown && check.last_failure.is_some());
         self.checks.iter().map(essence).eq(other.checks.iter().map(essence))
-            && self.readiness.as_ref().map(essence) == other.readiness.as_ref().map(essence)
+            && self.readiness.as_deref().map(essence) == other.readiness.as_deref().map(essence)
     }
 }

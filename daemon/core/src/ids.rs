@@ -1,9 +1,12 @@
 //! Names and ids. They are checked when they are created, so all other code can rely on valid ones.
 
+mod prefixed;
+
+use prefixed::{Prefixed, compare_shared};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 /// An invalid name. Contains the rule that it violates, for the user.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -12,15 +15,18 @@ pub struct BadName(pub String);
 
 macro_rules! name {
     ($(#[$doc:meta])* $name:ident) => {
+        name! { $(#[$doc])* $name(Arc<str>), compare_shared }
+    };
+    ($(#[$doc:meta])* $name:ident($text:ty), $compare:path) => {
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
         #[serde(transparent)]
-        pub struct $name(Arc<str>);
+        pub struct $name($text);
 
         impl Ord for $name {
+            #[inline]
             fn cmp(&self, other: &Self) -> Ordering {
-                // Copies of an id are compared often, and need not be read.
-                if Arc::ptr_eq(&self.0, &other.0) { Ordering::Equal } else { self.0.cmp(&other.0) }
+                $compare(&self.0, &other.0)
             }
         }
 
@@ -89,7 +95,7 @@ name! {
 }
 name! {
     /// The id of an agent, a UUID. It is part of the agent's certificate.
-    AgentId
+    AgentId(Prefixed), Prefixed::compare
 }
 name! {
     /// The id of a framework. `apps` and `jobs` are part of the leader.
@@ -116,7 +122,26 @@ name! {
     /// The id of a run: `<job>@<time of its slot in milliseconds>`.
     RunId
 }
-opaque!(TaskId, AgentId, FrameworkId, OfferId, Role, DeploymentId);
+opaque!(TaskId, FrameworkId, Role, DeploymentId, OfferId);
+
+impl AgentId {
+    /// Creates it from any text. For ids that are in the certificates of this cluster.
+    pub fn new(text: impl Into<Arc<str>>) -> Self {
+        Self(text.into().into())
+    }
+}
+
+impl OfferId {
+    /// The id of a leader's offer with this number. `leader`: text that no other leader uses.
+    pub(crate) fn of(leader: &str, number: u64) -> Self {
+        Self(format!("{leader}-O{number}").into())
+    }
+
+    /// Its number. `None` if no leader has made this id.
+    pub(crate) fn number(&self) -> Option<u64> {
+        self.0.rsplit_once('O')?.1.parse().ok()
+    }
+}
 
 /// systemd's maximum length of a unit name, in bytes.
 pub(crate) const UNIT_NAME_BYTES_MAX: usize = 255;
@@ -382,7 +407,9 @@ impl Role {
 
     /// `*`: the role of unreserved resources.
     pub fn any() -> Self {
-        Self("*".into())
+        // Nearly all resources have this role, so they share its text.
+        static ANY: LazyLock<Role> = LazyLock::new(|| Role("*".into()));
+        ANY.clone()
     }
 
     /// Whether it is [`Role::any`].
@@ -403,7 +430,7 @@ impl Role {
 
     /// The outermost role that contains this one; itself if it has no parent.
     pub fn top_level(&self) -> Role {
-        Self(self.path().next().unwrap_or_default().into())
+        self.0.split_once('/').map_or_else(|| self.clone(), |(outermost, _)| Self(outermost.into()))
     }
 }
 

@@ -130,14 +130,15 @@ impl Ports {
     pub fn remove(&mut self, port: u16) {
         if let Some(at) = self.0.iter().position(|(low, high)| (*low..=*high).contains(&port)) {
             let (low, high) = self.0[at];
-            let mut rest = Vec::with_capacity(2);
-            if low < port {
-                rest.push((low, port - 1));
+            match (low < port, port < high) {
+                (false, false) => _ = self.0.remove(at),
+                (false, true) => self.0[at].0 = port + 1,
+                (true, false) => self.0[at].1 = port - 1,
+                (true, true) => {
+                    self.0[at].1 = port - 1;
+                    self.0.insert(at + 1, (port + 1, high));
+                }
             }
-            if port < high {
-                rest.push((port + 1, high));
-            }
-            self.0.splice(at..=at, rest);
         }
     }
 
@@ -241,6 +242,9 @@ impl Pool {
     }
 
     fn parse(text: &str) -> Self {
+        if text == Role::any().as_str() {
+            return Self::unreserved();
+        }
         let mut parts = text.splitn(3, ' ');
         let role = parts.next().unwrap_or_default();
         match (parts.next().and_then(|number| number.parse().ok()), parts.next()) {

@@ -402,7 +402,7 @@ pub struct Task {
     /// The unit's invocation id.
     pub invocation: Option<String>,
     /// The request to kill it, if there is one.
-    pub kill: Option<KillRequest>,
+    pub kill: Option<Box<KillRequest>>,
     /// Since when its agent has been unreachable.
     pub unreachable_since: Option<Timestamp>,
     /// Exit status of its main process, after it has exited.

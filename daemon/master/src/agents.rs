@@ -17,6 +17,7 @@ mod usage;
 pub(crate) use usage::UsageOfNodes;
 
 use crate::clock;
+use crate::rush::Rush;
 use crate::services::{ServicePublisher, ServiceWatcher, Unconfirmed};
 use bytes::Bytes;
 use drover_api::agent::{EncodedServices, MasterMessage};
@@ -83,9 +84,14 @@ const QUERIES_MAX: usize = 64;
 /// Maximum size of the messages to executors that wait for agents, in bytes.
 const EXECUTOR_MESSAGES_BYTES_MAX: usize = 64 << 20;
 
+/// The window of the [`Rush`] during which the timeouts of agents that have not connected yet do not start.
+const FIRST_CONTACTS_WINDOW: Duration = Duration::from_secs(5);
+
 /// The agents that are connected to this leader.
 pub(crate) struct Agents {
     contacts: Mutex<BTreeMap<AgentId, Contact>>,
+    /// The agents that have connected to this leader for the first time, and the last time at which that was a rush.
+    first_contacts: Mutex<(Rush, Option<Duration>)>,
     /// Changes when an agent has connected, so that the scheduler runs immediately.
     agent_connected: watch::Sender<u64>,
     /// Number of the next session.
@@ -171,6 +177,7 @@ impl Agents {
     pub(crate) fn new(heartbeat: Millis, line_bytes_max: usize, agents_max: usize) -> Self {
         Self {
             contacts: Mutex::default(),
+            first_contacts: Mutex::default(),
             agent_connected: watch::Sender::new(0),
             next_session: AtomicU64::new(0),
             open_sessions: Mutex::default(),
@@ -197,9 +204,30 @@ impl Agents {
         self.contacts().iter().map(|(id, contact)| (id.clone(), contact.last_contact)).collect()
     }
 
-    /// The time of the last message of an agent, by the monotonic clock.
-    pub(crate) fn last_contact(&self, agent: &AgentId) -> Option<Duration> {
-        self.contacts().get(agent).map(|contact| contact.last_contact)
+    /// When the timeout of an agent starts, by the monotonic clock: at its last message.
+    ///
+    /// An agent that has not connected to this leader yet may be waiting behind thousands of others. Its timeout starts when that
+    /// rush is over. Otherwise the leader would replace healthy tasks, and this work would delay even more agents. Each agent has
+    /// only one first contact, so nobody can prolong the rush at will.
+    pub(crate) fn timeout_start(&self, agent: &AgentId) -> Option<Duration> {
+        let last_contact = self.contacts().get(agent).map(|contact| contact.last_contact);
+        last_contact.or_else(|| self.first_contacts().1)
+    }
+
+    /// Records the Hello of an agent that was accepted.
+    fn add_contact(&self, agent: AgentId, contact: Contact) {
+        let now = contact.last_contact;
+        if self.contacts().insert(agent, contact).is_none() {
+            let (rush, seen_at) = &mut *self.first_contacts();
+            rush.add(now);
+            if rush.continues(FIRST_CONTACTS_WINDOW, now) {
+                *seen_at = Some(now);
+            }
+        }
+    }
+
+    fn first_contacts(&self) -> std::sync::MutexGuard<'_, (Rush, Option<Duration>)> {
+        self.first_contacts.lock().expect("no thread panics while it has this lock")
     }
 
     /// The resource usage of the tasks of connected agents.
@@ -360,6 +388,25 @@ fn status(code: StatusCode) -> Response<Body> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rush::RUSH_AGENTS;
+
+    #[test]
+    fn the_timeout_of_an_agent_that_has_not_connected_yet_starts_after_the_rush() {
+        let agents = Agents::new(Millis(1000), 1 << 20, 1000);
+        let connect = |numbers: std::ops::Range<usize>, second| {
+            let at = Duration::from_secs(second);
+            let contact =
+                || Contact { last_contact: at, last_contact_in_session: at, session: 1, to_agent: None, answers_queries: true };
+            numbers.for_each(|number| agents.add_contact(AgentId::new(number.to_string()), contact()));
+            agents.timeout_start(&AgentId::new("waiting")).map(|at| at.as_secs())
+        };
+        assert_eq!(connect(0..RUSH_AGENTS - 1, 1), None, "a small cluster has no rush");
+        assert_eq!(connect(100..200, 10), Some(10));
+        assert_eq!(connect(200..300, 20), Some(20));
+        assert_eq!(connect(100..300, 30), Some(20), "agents that connect again do not prolong it");
+        assert_eq!(connect(300..303, 40), Some(20), "it is over");
+        assert_eq!(agents.timeout_start(&AgentId::new("0")), Some(Duration::from_secs(1)), "this one has connected");
+    }
 
     #[test]
     fn an_agent_whose_session_stays_open_keeps_its_last_contact_in_a_new_term() {
@@ -373,7 +420,7 @@ mod tests {
         agents.remove_old_contacts();
         let connected = AgentId::new("connected");
         agents.record_contact(&connected, 1);
-        assert!(agents.last_contact(&connected).unwrap() > Duration::ZERO);
-        assert_eq!(agents.last_contact(&AgentId::new("gone")), None);
+        assert!(agents.timeout_start(&connected).unwrap() > Duration::ZERO);
+        assert_eq!(agents.timeout_start(&AgentId::new("gone")), None);
     }
 }

@@ -4,7 +4,7 @@
 //! The name of the user is recorded with each change. So the service must not use `PrivateUsers=`, which would hide it.
 
 use crate::api_listener::serve;
-use crate::connections::{ConnectionLimiter, accepted};
+use crate::connections::{BACKLOG, ConnectionLimiter, accepted};
 use crate::http::{Api, Origin};
 use anyhow::{Context, bail};
 use nix::unistd::{Group, Uid, User, chown, getegid, geteuid};
@@ -18,9 +18,6 @@ use tokio_util::sync::CancellationToken;
 
 /// The group whose members have access.
 const GROUP: &str = "drover";
-
-/// Length of the kernel's queue of connections.
-const BACKLOG: u32 = 1024;
 
 /// The open socket.
 pub(crate) struct ApiSocket(UnixListener);

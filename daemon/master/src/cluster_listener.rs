@@ -37,6 +37,7 @@ use hyper::service::service_fn;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 
+use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
@@ -155,7 +156,13 @@ impl ClusterListener {
             tracing::debug!(%error, "TCP_NODELAY not set, ignoring");
         }
         let from = stream.peer_addr().map_or_else(|_| "unknown".to_owned(), |address| address.to_string());
-        let handshake = TlsAcceptor::from(self.tls.clone()).accept(stream);
+        let handshake = async {
+            // While thousands of nodes connect, some time out in the kernel's queue. A handshake for them would delay the others.
+            if stream.ready(Interest::READABLE).await?.is_read_closed() {
+                return Err(std::io::ErrorKind::UnexpectedEof.into());
+            }
+            TlsAcceptor::from(self.tls.clone()).accept(stream).await
+        };
         let stream = tokio::select! {
             () = shutdown.cancelled() => return,
             () = unauthenticated.must_close() => return,

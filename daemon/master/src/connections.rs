@@ -10,6 +10,9 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tracing::warn;
 
+/// Length of the kernel's queue of connections. A client that finds it full tries again a second later.
+pub(crate) const BACKLOG: u32 = 1024;
+
 /// Minimum time between two log lines about rejected connections. The metrics count all of them.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 

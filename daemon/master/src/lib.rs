@@ -15,6 +15,7 @@
 
 mod config;
 mod run;
+mod rush;
 
 pub mod inputs;
 

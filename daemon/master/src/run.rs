@@ -5,7 +5,7 @@ use crate::api_listener;
 use crate::api_socket;
 use crate::cluster_listener::{ClientHandler, ClusterListener, Handler};
 use crate::config::{MasterConfig, Protection};
-use crate::connections::ConnectionLimiter;
+use crate::connections::{BACKLOG, ConnectionLimiter};
 use crate::http::forward::FORWARD_PREFIX;
 use crate::http::{self, Api, Origin};
 use crate::leader_loop::LeaderLoop;
@@ -23,7 +23,7 @@ use hyper::{Request, Response, StatusCode, Uri};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
@@ -90,10 +90,10 @@ async fn serve(
     let socket = config.api_socket.as_deref().map(api_socket::open).transpose()?;
     let tls = if config.speaks_tls() { Some(api_tls(&config, &credentials)?) } else { None };
     let network = match config.api_listen {
-        Some(address) => Some(listen(address, "the API", "api_listen").await?),
+        Some(address) => Some(listen(address, "the API", "api_listen")?),
         None => None,
     };
-    let cluster_socket = listen(config.cluster_listen, "other nodes", "cluster_listen").await?;
+    let cluster_socket = listen(config.cluster_listen, "other nodes", "cluster_listen")?;
 
     let tasks = TaskTracker::new();
     let stop = shutdown.child_token();
@@ -171,8 +171,14 @@ fn api_tls(config: &MasterConfig, credentials: &Credentials) -> anyhow::Result<T
     Ok(TlsAcceptor::from(tls))
 }
 
-async fn listen(address: SocketAddr, purpose: &str, key: &str) -> anyhow::Result<TcpListener> {
-    TcpListener::bind(address).await.with_context(|| format!("cannot listen for {purpose} on {address} ([master] {key})"))
+fn listen(address: SocketAddr, purpose: &str, key: &str) -> anyhow::Result<TcpListener> {
+    let listen = || {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        socket.listen(BACKLOG)
+    };
+    listen().with_context(|| format!("cannot listen for {purpose} on {address} ([master] {key})"))
 }
 
 /// Handles the requests that the cluster listener does not handle itself: sessions and streams of agents, and API requests that another

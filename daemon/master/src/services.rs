@@ -6,12 +6,14 @@
 //! while many agents connect ([`Rush`]): a new leader has little time to admit thousands, and until then each has its previous copy.
 
 use crate::clock;
+use crate::rush::Rush;
 use drover_api::agent::EncodedChanges;
 use drover_consensus::{Consensus, EventSubscriber};
 use drover_core::ids::AgentId;
 use drover_core::services::{ChangedObjects, ServiceChange, Services, Tracker};
 use drover_core::state::ClusterState;
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore, oneshot, watch};
@@ -42,8 +44,7 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 /// more per second, also for agents that cannot confirm them.
 const PERMIT_PAUSE: Duration = Duration::from_millis(32);
 
-/// This number of agents within this time is a [`Rush`].
-const RUSH_AGENTS: usize = 64;
+/// The window of the [`Rush`] for which large updates wait.
 const RUSH_WINDOW: Duration = Duration::from_secs(1);
 
 /// How long large updates wait for the end of a [`Rush`].
@@ -182,36 +183,15 @@ pub(crate) struct ServicePublisher {
     /// A permit for each byte of [`UNCONFIRMED_BYTES_MAX`]. Agents get them in the order in which they start to wait.
     unconfirmed_bytes: Arc<Semaphore>,
     rush: Mutex<Rush>,
+    /// Whether a Tokio task waits for the end of a rush.
+    is_deferring: AtomicBool,
 }
 
 impl Default for ServicePublisher {
     fn default() -> Self {
         let unconfirmed_bytes = Arc::new(Semaphore::new(UNCONFIRMED_BYTES_MAX));
-        Self { latest: watch::Sender::default(), is_running: Mutex::default(), unconfirmed_bytes, rush: Mutex::default() }
-    }
-}
-
-/// Many agents connect at the same time, as after a change of the leader.
-#[derive(Debug, Default)]
-struct Rush {
-    /// When the last agents have subscribed, at most [`RUSH_AGENTS`].
-    subscribed_at: VecDeque<Instant>,
-    /// Whether a Tokio task waits for its end.
-    is_awaited: bool,
-}
-
-impl Rush {
-    /// Adds an agent. Returns whether a rush begins.
-    fn add(&mut self, now: Instant) -> bool {
-        self.subscribed_at.push_back(now);
-        let surplus = self.subscribed_at.len().saturating_sub(RUSH_AGENTS);
-        self.subscribed_at.drain(..surplus);
-        self.continues(now) && !std::mem::replace(&mut self.is_awaited, true)
-    }
-
-    fn continues(&self, now: Instant) -> bool {
-        let first = self.subscribed_at.front().filter(|_| self.subscribed_at.len() == RUSH_AGENTS);
-        first.is_some_and(|first| now.duration_since(*first) < RUSH_WINDOW)
+        let (rush, is_deferring) = Default::default();
+        Self { latest: watch::Sender::default(), is_running: Mutex::default(), unconfirmed_bytes, rush, is_deferring }
     }
 }
 
@@ -273,7 +253,8 @@ impl ServicePublisher {
         if !std::mem::replace(&mut *is_running, true) {
             tokio::spawn(Arc::clone(self).run(watcher()));
         }
-        if self.rush().add(Instant::now()) {
+        self.rush().add(clock::time_and_monotonic().monotonic);
+        if self.is_rush() && !self.is_deferring.swap(true, Ordering::Relaxed) {
             tokio::spawn(Arc::clone(self).defer_large_updates());
         }
         ServiceSubscription { publisher: Arc::clone(self), latest, sent: 0, next_permit: None }
@@ -294,15 +275,19 @@ impl ServicePublisher {
         self.rush.lock().expect("nothing panics while it holds this")
     }
 
+    fn is_rush(&self) -> bool {
+        self.rush().continues(RUSH_WINDOW, clock::time_and_monotonic().monotonic)
+    }
+
     /// Has all permits for large updates until the rush is over.
     async fn defer_large_updates(self: Arc<Self>) {
         let all = u32::try_from(UNCONFIRMED_BYTES_MAX).expect("it is a few megabytes");
         let permits = Arc::clone(&self.unconfirmed_bytes).acquire_many_owned(all).await;
         let latest_end = Instant::now() + RUSH_MAX;
-        while self.rush().continues(Instant::now()) && Instant::now() < latest_end {
+        while self.is_rush() && Instant::now() < latest_end {
             tokio::time::sleep(RUSH_WINDOW).await;
         }
-        self.rush().is_awaited = false;
+        self.is_deferring.store(false, Ordering::Relaxed);
         drop(permits);
     }
 
@@ -380,6 +365,7 @@ impl ServiceSubscription {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::rush::RUSH_AGENTS;
     use drover_core::ids::AppId;
     use drover_core::services::{Service, ServiceDefinition};
 
@@ -465,20 +451,6 @@ mod tests {
         assert!(update.is_full && must_wait(&mut second).await);
         drop(update);
         assert!(second.next().await.is_full);
-    }
-
-    #[test]
-    fn a_rush_begins_once_and_ends_when_fewer_agents_connect() {
-        let begins_at = |interval: Duration| {
-            let (mut rush, start) = (Rush::default(), Instant::now());
-            let number = |number: &usize| rush.add(start + interval * *number as u32);
-            let begins: Vec<usize> = (1..=3 * RUSH_AGENTS).filter(number).collect();
-            let last = start + interval * 3 * RUSH_AGENTS as u32;
-            (begins, rush.continues(last), rush.continues(last + RUSH_WINDOW))
-        };
-        let window = RUSH_WINDOW / RUSH_AGENTS as u32;
-        assert_eq!(begins_at(window), (vec![RUSH_AGENTS], true, false));
-        assert_eq!(begins_at(window * 2), (vec![], false, false));
     }
 
     #[tokio::test]

@@ -50,6 +50,8 @@ pub fn server_config(credentials: &Credentials) -> Arc<ServerConfig> {
         .with_client_cert_verifier(verifier)
         .with_cert_resolver(Arc::new(SingleCertAndKey::from(credentials.key.clone())));
     config.alpn_protocols = vec![ALPN.to_vec(), API_ALPN.to_vec()];
+    // Nodes do not resume sessions.
+    config.send_tls13_tickets = 0;
     Arc::new(config)
 }
 

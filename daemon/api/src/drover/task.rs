@@ -210,7 +210,7 @@ impl TaskHealth {
 
 /// Reason of the last failed probe, if the task does not pass its checks.
 pub fn health_cause(task: &task::Task) -> Option<&str> {
-    let readiness = task.health.readiness.as_ref().filter(|_| !task.is_ready());
+    let readiness = task.health.readiness.as_deref().filter(|_| !task.is_ready());
     task.health.failure().or(readiness)?.last_failure_cause.as_deref()
 }
 

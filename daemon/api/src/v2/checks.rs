@@ -373,7 +373,7 @@ pub(super) fn show_readiness_check(check: &ReadinessCheck) -> Value {
 /// `healthChecks` and `readinessChecks` of an app.
 pub(super) fn show(checks: &Checks) -> (Vec<Value>, Vec<Value>) {
     let health = checks.health.iter().map(show_health_check).collect();
-    (health, checks.readiness.iter().map(show_readiness_check).collect())
+    (health, checks.readiness.as_deref().into_iter().map(show_readiness_check).collect())
 }
 
 /// An item of `healthCheckResults` of a task.
@@ -433,7 +433,7 @@ pub(super) fn readiness<'a>(state: &'a ClusterState, app: &AppId) -> Vec<Readine
             name: &task.spec.checks.readiness.as_ref()?.name,
             task_id: &task.id,
             ready: task.is_ready(),
-            last_response: task.health.response.as_ref(),
+            last_response: task.health.response.as_deref(),
         })
     };
     tasks.filter_map(result).collect()

@@ -400,7 +400,7 @@ impl AppMembers {
             app.settling = self.settling;
         }
         set(&mut app.checks.health, self.health);
-        set(&mut app.checks.readiness, self.readiness);
+        set(&mut app.checks.readiness, self.readiness.map(|check| check.map(Box::new)));
         let Backoff { initial, factor_milli, max } = &mut app.backoff;
         set(initial, self.backoff_initial);
         set(factor_milli, self.backoff_factor_milli);

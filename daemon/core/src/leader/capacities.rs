@@ -10,7 +10,7 @@ use crate::resource_sum::ResourceSum;
 use crate::resources::{Allocation, Pool, Pools, Scalars};
 use crate::state::ClusterState;
 use crate::table::Table;
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdSet;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -24,8 +24,6 @@ pub(super) struct AgentCapacities {
     total: ResourceSum,
     /// The free unreserved resources of the agents on which tasks can be launched.
     unreserved: ResourceSum,
-    /// The resources of each agent that are offered to frameworks. They do not count as free.
-    offered: OrdMap<AgentId, Arc<Pools>>,
 }
 
 /// The free resources of an agent.
@@ -33,19 +31,21 @@ pub(super) struct AgentCapacities {
 pub(super) struct AgentCapacity {
     pub(super) agent: Arc<Agent>,
     pub(super) free: Arc<Pools>,
+    /// The resources that are offered to frameworks. They do not count as free.
+    offered: Option<Arc<Pools>>,
     /// How many more tasks the agent accepts.
     pub(super) free_task_count: u32,
     utilization: u64,
 }
 
 impl AgentCapacity {
-    fn new(state: &ClusterState, agent: Arc<Agent>, offered: Option<&Pools>) -> Self {
+    fn new(state: &ClusterState, agent: Arc<Agent>, offered: Option<Arc<Pools>>) -> Self {
         let id = &agent.info.id;
         // No task fits on an unreachable agent anyway. Then the resources that its tasks use are not an additional reason.
         let (free, free_task_count) = match agent.is_up() {
             true => {
                 let mut free = state.free_on(id);
-                if let Some(offered) = offered {
+                if let Some(offered) = &offered {
                     Arc::make_mut(&mut free).remove(offered);
                 }
                 (free, agent.free_task_count(state.task_count_of_agent(id)))
@@ -53,7 +53,7 @@ impl AgentCapacity {
             false => (Arc::new(agent.pools().into_owned()), 1),
         };
         let utilization = utilization(&agent, &free);
-        Self { agent, free, free_task_count, utilization }
+        Self { agent, free, offered, free_task_count, utilization }
     }
 
     /// Whether both have the same position in the order of agents and contribute the same to the total.
@@ -131,12 +131,13 @@ impl AgentCapacities {
             self.remove(id);
             return false;
         };
-        let now = AgentCapacity::new(state, agent, self.offered_of(id));
         let Some(known) = self.by_id.get_mut(id) else {
+            let now = AgentCapacity::new(state, agent, None);
             let is_schedulable = now.agent.is_schedulable();
             self.insert(id, now);
             return is_schedulable;
         };
+        let now = AgentCapacity::new(state, agent, known.offered.clone());
         let has_improved = now.agent.is_schedulable() && now.has_improved(known);
         // Usually only the launches of the last decision were applied, which `record_launch` has taken into account.
         if known.is_equivalent_to(&now) {
@@ -152,7 +153,7 @@ impl AgentCapacities {
 
     /// The resources of an agent that are offered to frameworks.
     pub(super) fn offered_of(&self, id: &AgentId) -> Option<&Pools> {
-        self.offered.get(id).map(|offered| &**offered)
+        self.by_id.get(id)?.offered.as_deref()
     }
 
     /// What would be free on an agent if none of its resources were offered.
@@ -172,22 +173,22 @@ impl AgentCapacities {
 
     /// Subtracts resources that are offered from now on.
     pub(super) fn record_offer(&mut self, id: &AgentId, resources: &Pools) {
-        match self.offered.get_mut(id) {
-            Some(offered) => Arc::make_mut(offered).add(resources),
-            None => _ = self.offered.insert(id.clone(), Arc::new(resources.clone())),
-        }
-        self.change(id, |capacity| Arc::make_mut(&mut capacity.free).remove(resources));
+        self.change(id, |capacity| {
+            match &mut capacity.offered {
+                Some(offered) => Arc::make_mut(offered).add(resources),
+                None => capacity.offered = Some(Arc::new(resources.clone())),
+            }
+            Arc::make_mut(&mut capacity.free).remove(resources);
+        });
     }
 
     /// Adds resources whose offer has ended to the free ones.
     pub(super) fn end_offer(&mut self, id: &AgentId, resources: &Pools) {
-        if let Some(mut offered) = self.offered.remove(id) {
-            Arc::make_mut(&mut offered).remove(resources);
-            if !offered.total().is_zero() || offered.port_count() > 0 {
-                self.offered.insert(id.clone(), offered);
-            }
-        }
-        self.change(id, |capacity| Arc::make_mut(&mut capacity.free).add(resources));
+        self.change(id, |capacity| {
+            capacity.offered.iter_mut().for_each(|offered| Arc::make_mut(offered).remove(resources));
+            capacity.offered.take_if(|offered| offered.total().is_zero() && offered.port_count() == 0);
+            Arc::make_mut(&mut capacity.free).add(resources);
+        });
     }
 
     /// Subtracts resources that are about to be moved to another pool. They are free there once the state contains the change.

@@ -195,9 +195,11 @@ impl Scheduler {
     /// offers end, because their resources are added to the free ones.
     fn rescind_lost_resources(&mut self, state: &ClusterState, changes: &Changes) {
         for id in &changes.agents {
-            let Some(offered) = self.capacities.offered_of(id) else { continue };
             let is_usable = |agent: &Agent| agent.info.runs_framework_tasks && agent.is_schedulable();
-            if state.agents.get(id).is_some_and(is_usable) && state.free_on(id).contains(offered) {
+            let is_free = |offered| state.free_on(id).contains(offered);
+            if self.frameworks.book.of_agent(id).next().is_none()
+                || (state.agents.get(id).is_some_and(is_usable) && self.capacities.offered_of(id).is_none_or(is_free))
+            {
                 continue;
             }
             let offers: Vec<Arc<Offer>> = self.frameworks.book.of_agent(id).cloned().collect();

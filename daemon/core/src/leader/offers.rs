@@ -33,9 +33,6 @@ pub struct Offer {
     pub made_at: Duration,
 }
 
-/// Sets of offers by agent or framework. No set is empty.
-type Groups<K> = BTreeMap<K, BTreeSet<OfferId>>;
-
 /// A framework with one of its roles, and an agent.
 pub(super) type FilterKey = (FrameworkId, Role, AgentId);
 
@@ -61,58 +58,66 @@ impl Declined {
 /// The filters of all frameworks. Copies take constant time.
 pub(super) type Filters = Table<FilterKey, Declined>;
 
-/// All outstanding offers and filters.
+/// All outstanding offers and filters. Offers are stored by the number in their id, which is faster to compare than the id.
 #[derive(Debug, Clone, Default)]
 pub(super) struct OfferBook {
-    by_id: BTreeMap<OfferId, Arc<Offer>>,
-    by_agent: Groups<AgentId>,
-    by_framework: Groups<FrameworkId>,
-    by_time: BTreeSet<(Duration, OfferId)>,
+    by_number: BTreeMap<u64, Arc<Offer>>,
+    by_agent: BTreeSet<(AgentId, u64)>,
+    by_framework: BTreeMap<FrameworkId, BTreeSet<u64>>,
+    by_time: BTreeSet<(Duration, u64)>,
     filters: Filters,
     filter_ends: Timers<FilterKey, Duration>,
 }
 
 impl OfferBook {
     pub(super) fn get(&self, id: &OfferId) -> Option<&Arc<Offer>> {
-        self.by_id.get(id)
+        // An offer of an earlier leader may have the same number.
+        self.by_number.get(&id.number()?).filter(|offer| offer.id == *id)
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.by_id.is_empty()
+        self.by_number.is_empty()
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Offer>> {
-        self.by_id.values()
+        self.by_number.values()
     }
 
     pub(super) fn of_agent(&self, agent: &AgentId) -> impl Iterator<Item = &Arc<Offer>> {
-        self.by_agent.get(agent).into_iter().flatten().filter_map(|id| self.by_id.get(id))
+        self.by_agent.range((agent.clone(), 0)..=(agent.clone(), u64::MAX)).map(|(_, number)| &self.by_number[number])
     }
 
     pub(super) fn of_framework(&self, framework: &FrameworkId) -> impl Iterator<Item = &Arc<Offer>> {
-        self.by_framework.get(framework).into_iter().flatten().filter_map(|id| self.by_id.get(id))
+        self.by_framework.get(framework).into_iter().flatten().map(|number| &self.by_number[number])
     }
 
     pub(super) fn oldest(&self) -> Option<&Arc<Offer>> {
-        self.by_time.first().and_then(|(_, id)| self.by_id.get(id))
+        self.oldest_first().next()
     }
 
     pub(super) fn oldest_first(&self) -> impl Iterator<Item = &Arc<Offer>> {
-        self.by_time.iter().filter_map(|(_, id)| self.by_id.get(id))
+        self.by_time.iter().map(|(_, number)| &self.by_number[number])
     }
 
     pub(super) fn insert(&mut self, offer: Arc<Offer>) {
-        self.by_agent.entry(offer.agent.clone()).or_default().insert(offer.id.clone());
-        self.by_framework.entry(offer.framework.clone()).or_default().insert(offer.id.clone());
-        self.by_time.insert((offer.made_at, offer.id.clone()));
-        self.by_id.insert(offer.id.clone(), offer);
+        let number = offer.id.number().expect("the leader numbers its offers");
+        self.by_agent.insert((offer.agent.clone(), number));
+        self.by_framework.entry(offer.framework.clone()).or_default().insert(number);
+        self.by_time.insert((offer.made_at, number));
+        self.by_number.insert(number, offer);
     }
 
     pub(super) fn remove(&mut self, id: &OfferId) -> Option<Arc<Offer>> {
-        let offer = self.by_id.remove(id)?;
-        take(&mut self.by_agent, &offer.agent, id);
-        take(&mut self.by_framework, &offer.framework, id);
-        self.by_time.remove(&(offer.made_at, id.clone()));
+        let number = self.get(id)?.id.number()?;
+        let offer = self.by_number.remove(&number)?;
+        self.by_agent.remove(&(offer.agent.clone(), number));
+        if let Some(numbers) = self.by_framework.get_mut(&offer.framework)
+            && numbers.remove(&number)
+            && numbers.is_empty()
+        {
+            self.by_framework.remove(&offer.framework);
+        }
+        self.by_time.remove(&(offer.made_at, number));
         Some(offer)
     }
 
@@ -157,15 +162,6 @@ impl OfferBook {
     }
 }
 
-fn take<K: Ord>(groups: &mut Groups<K>, key: &K, id: &OfferId) {
-    if let Some(offers) = groups.get_mut(key) {
-        offers.remove(id);
-        if offers.is_empty() {
-            groups.remove(key);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -197,6 +193,7 @@ mod tests {
             [of_agent, of_framework, ids(book.oldest_first().collect())]
         };
         assert_eq!(found(&book), ["O1 O2", "O2 O3", "O1 O2 O3"]);
+        assert!(book.remove(&OfferId::of("earlier", 1)).is_none() && book.remove(&OfferId::new("x")).is_none());
         assert!(book.remove(&OfferId::new("O1")).is_some() && book.remove(&OfferId::new("O1")).is_none());
         assert_eq!(found(&book), ["O2", "O2 O3", "O2 O3"]);
         book.remove(&OfferId::new("O2"));

@@ -78,7 +78,7 @@ pub(super) fn limit_status(status: &mut TaskStatus, checks: usize) {
     }
     let health = &mut status.health;
     health.checks.truncate(checks);
-    health.checks.iter_mut().chain(&mut health.readiness).for_each(limit_result);
+    health.checks.iter_mut().chain(health.readiness.as_deref_mut()).for_each(limit_result);
     shorten(&mut health.status_text, CAUSE_BYTES_MAX);
     if let Some(response) = &mut health.response {
         shorten(&mut response.body, BODY_BYTES_MAX);
@@ -218,8 +218,8 @@ mod tests {
             usage: None,
             health: Health {
                 checks: vec![result.clone(); 100],
-                readiness: Some(result),
-                response: Some(response),
+                readiness: Some(result.into()),
+                response: Some(response.into()),
                 status_text: long(),
             },
             update: Some(Box::new(ExecutorUpdate { id: long(), data: Some(long().repeat(2)), healthy: None })),

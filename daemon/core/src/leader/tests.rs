@@ -613,7 +613,7 @@ fn what_has_no_place_says_why_for_each_node() {
 fn a_node_is_given_no_more_tasks_than_it_takes_and_says_so() {
     let mut sim = Sim::new(&["a1", "b1"]);
     for (id, most) in [("a1", 2), ("b1", 3)] {
-        let mut info = sim.state.agents[&AgentId::new(id)].info.clone();
+        let mut info = sim.state.agents[&AgentId::new(id)].info.as_ref().clone();
         info.tasks_max = most;
         assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
     }
@@ -668,9 +668,9 @@ fn what_the_first_version_does_not_know_is_not_on_record_there() {
         sim.settle();
         assert_eq!(sim.state.apps.values().all(|record| record.failures_by_agent.is_empty()), version == 1);
         let id = AgentId::new("a1");
-        let known = &mut sim.state.agents.get_mut(&id).unwrap().info;
+        let known = Arc::make_mut(&mut sim.state.agents.get_mut(&id).unwrap().info);
         (known.runs_checks, known.address) = (false, None);
-        let info = AgentInfo { used_ports: used_ports.clone(), ..sim.state.agents[&id].info.clone() };
+        let info = AgentInfo { used_ports: used_ports.clone(), ..sim.state.agents[&id].info.as_ref().clone() };
         let mut session = Session::new(id, Millis(1000), sim.clock());
         let answer = session.handle(SessionInput::Hello(Box::new(info)), &sim.state, sim.clock()).unwrap();
         let SessionEffect::Propose(commands) = answer else {
@@ -742,7 +742,7 @@ fn an_agent_learns_a_task_s_ports_from_the_masters_and_not_from_its_environment(
     sim.settle();
     let task = sim.state.tasks.values().next().expect("it was launched");
     let mut session = Session::new(AgentId::new("a"), Millis(1000), sim.clock());
-    let hello = SessionInput::Hello(Box::new(sim.state.agents[&AgentId::new("a")].info.clone()));
+    let hello = SessionInput::Hello(Box::new(sim.state.agents[&AgentId::new("a")].info.as_ref().clone()));
     let Ok(SessionEffect::Send(said)) = session.handle(hello, &sim.state, sim.clock()) else { panic!("it is known") };
     let [SessionOutput::Welcome, SessionOutput::Assign(Assignment { generation, full, tasks, removed, .. })] = &said[..] else {
         panic!("{said:?}")
@@ -779,7 +779,8 @@ fn an_agent_has_its_host_name_for_itself() {
     let mut sim = Sim::new(&["a", "b"]);
     let calls_itself = |sim: &Sim, id: &str, host: &str| {
         let id = AgentId::new(id);
-        let info = AgentInfo { id: id.clone(), host: host.to_owned(), ..sim.state.agents[&AgentId::new("b")].info.clone() };
+        let info =
+            AgentInfo { id: id.clone(), host: host.to_owned(), ..sim.state.agents[&AgentId::new("b")].info.as_ref().clone() };
         Session::new(id, Millis(1000), sim.clock()).handle(SessionInput::Hello(Box::new(info)), &sim.state, sim.clock())
     };
     let taken = |host: &str| Err(SessionError::NameTaken(host.to_owned(), AgentId::new("a")));
@@ -821,7 +822,7 @@ fn a_removed_agent_is_told_to_run_nothing_whenever_it_comes() {
     sim.settle();
     let task = sim.state.tasks.values().next().expect("it was launched").clone();
     let (agent, now) = (task.agent.clone(), sim.clock());
-    let info = sim.state.agents[&agent].info.clone();
+    let info = sim.state.agents[&agent].info.as_ref().clone();
     let mut lasting = Session::new(agent.clone(), Millis(1000), now);
     let hello = || SessionInput::Hello(Box::new(info.clone()));
     assert!(lasting.handle(hello(), &sim.state, now).is_ok());
@@ -1092,7 +1093,7 @@ fn tasks_move_with_the_address_of_their_agent() {
     sim.settle();
     let address = |sim: &Sim| sim.state.tasks.values().next().unwrap().reachable_address().into_owned();
     assert_eq!(address(&sim), address_of("a1").to_string());
-    let mut info = sim.state.agents[&AgentId::new("a1")].info.clone();
+    let mut info = sim.state.agents[&AgentId::new("a1")].info.as_ref().clone();
     info.address = Some(address_of("a2"));
     let told = sim.apply(Command::AdmitAgent { info: Box::new(info.clone()), at: sim.now }).events;
     assert_eq!(address(&sim), address_of("a2").to_string());

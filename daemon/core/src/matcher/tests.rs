@@ -11,7 +11,7 @@ use proptest::prelude::*;
 fn agent(host: &str, rack: Option<&str>) -> Agent {
     let scalars = Scalars { cpus_milli: 1000, mem_bytes: 1 << 30, ..Scalars::default() };
     Agent {
-        info: AgentInfo {
+        info: Arc::new(AgentInfo {
             id: AgentId::new(host),
             host: host.into(),
             boot_id: "b".into(),
@@ -30,7 +30,7 @@ fn agent(host: &str, rack: Option<&str>) -> Agent {
             supports_volumes: false,
             runs_executors: false,
             address: None,
-        },
+        }),
         reachability: Reachability::Up,
         absence: Millis(0),
         generation: 0,
@@ -159,8 +159,8 @@ fn is_compares_numbers_by_value_and_everything_else_as_text() {
 #[test]
 fn every_reason_is_told_at_once() {
     let mut node = agent("a", None);
-    node.info.has_nix = Some(false);
-    node.info.permissions = Some(Permissions { users: ["backup".into()].into(), ..Permissions::default() });
+    Arc::make_mut(&mut node.info).has_nix = Some(false);
+    Arc::make_mut(&mut node.info).permissions = Some(Permissions { users: ["backup".into()].into(), ..Permissions::default() });
     let needs = Requirements {
         scalars: Scalars { cpus_milli: 1500, mem_bytes: 2 << 30, disk_bytes: 1 << 20, gpus: 0 },
         ports: vec![PortRequest::Fixed { port: 80, tcp: true, udp: false }, PortRequest::Dynamic],
@@ -285,7 +285,7 @@ fn who_has_the_store_paths_is_preferred_unless_it_is_much_fuller() {
     // A node of a release before does not say whether it has nix, and may have the paths.
     let mut node = agent("a", None);
     for (has_nix, fits) in [(None, true), (Some(true), true), (Some(false), false)] {
-        node.info.has_nix = has_nix;
+        Arc::make_mut(&mut node.info).has_nix = has_nix;
         let found = no_match_reasons(&with_paths(), &TaskCounts::default(), &node, &node.info.resources, 1);
         assert_eq!(found.is_empty(), fits, "{has_nix:?}: {found:?}");
     }
@@ -294,7 +294,8 @@ fn who_has_the_store_paths_is_preferred_unless_it_is_much_fuller() {
 #[test]
 fn a_port_that_another_program_uses_is_not_given_out() {
     let mut node = agent("a", None);
-    node.info.used_ports = UsedPorts { tcp: Ports::from_ranges([(31001, 31002)]), udp: Ports::from_ranges([(31003, 31003)]) };
+    Arc::make_mut(&mut node.info).used_ports =
+        UsedPorts { tcp: Ports::from_ranges([(31001, 31002)]), udp: Ports::from_ranges([(31003, 31003)]) };
     let fixed = |port, tcp, udp| PortRequest::Fixed { port, tcp, udp };
     let check = |ports: Vec<PortRequest>, expect: &[&str]| {
         let needs = Requirements { ports, ..needs(vec![]) };
@@ -330,7 +331,7 @@ proptest! {
     ) {
         let node = |(index, (rack, zone, _)): (usize, &(Option<u8>, Option<u8>, bool))| {
             let mut node = agent(&format!("n{index}"), rack.map(|rack| rack.to_string()).as_deref());
-            node.info.attributes.extend(zone.map(|zone| ("zone".to_owned(), zone.to_string())));
+            Arc::make_mut(&mut node.info).attributes.extend(zone.map(|zone| ("zone".to_owned(), zone.to_string())));
             node
         };
         let mut cluster = Cluster::new(racks.iter().enumerate().map(node).collect());
@@ -366,7 +367,7 @@ proptest! {
 #[test]
 fn the_host_name_is_also_the_address() {
     let mut node = agent("a", None);
-    node.info.address = Some([10, 0, 0, 7].into());
+    Arc::make_mut(&mut node.info).address = Some([10, 0, 0, 7].into());
     for (operator, value, fits) in [
         (Operator::Cluster, "10.0.0.7", true),
         (Operator::Cluster, "a", true),

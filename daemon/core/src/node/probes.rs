@@ -87,7 +87,7 @@ struct CheckedTask {
     checks: Checks,
     /// State of the health checks in their order, then of the readiness check.
     states: Vec<CheckState>,
-    response: Option<Response>,
+    response: Option<Box<Response>>,
     reported: Health,
     /// Rate limit (GCRA): each report moves this [`REPORT_INTERVAL`] ahead. It may be `REPORTS_BURST - 1` intervals ahead of now.
     reports_until: Duration,
@@ -260,7 +260,7 @@ impl CheckedTask {
             health.map(|(n, check)| CheckState::for_health_check(check, running_for, last.checks.get(n), seed(n), now));
         let readiness = checks.readiness.iter();
         let readiness = readiness.map(|check| {
-            CheckState::for_readiness_check(check, running_for, last.readiness.as_ref(), seed(checks.health.len()), now)
+            CheckState::for_readiness_check(check, running_for, last.readiness.as_deref(), seed(checks.health.len()), now)
         });
         let mut checked = Self {
             app,
@@ -307,7 +307,7 @@ impl CheckedTask {
         {
             let content_type = response.content_type.map(|kind| cut(&kind, CAUSE_BYTES_MAX).to_owned());
             let body = cut(&response.body, BODY_BYTES_MAX).to_owned();
-            self.response = Some(Response { content_type, body, ..response });
+            self.response = Some(Box::new(Response { content_type, body, ..response }));
         }
     }
 
@@ -315,7 +315,7 @@ impl CheckedTask {
         let (health, readiness) = self.states.split_at(self.checks.health.len());
         Health {
             checks: health.iter().map(|state| state.result().clone()).collect(),
-            readiness: readiness.first().map(|state| state.result().clone()),
+            readiness: readiness.first().map(|state| Box::new(state.result().clone())),
             response: self.response.clone(),
             // Set from the unit's state, not by a probe.
             status_text: String::new(),

@@ -8,6 +8,7 @@ use crate::ids::{AgentId, TaskId};
 use crate::task::{Reason, Task, TaskState};
 use crate::time::{Millis, Timestamp};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 impl ClusterState {
     /// The reachable agent with this host name, if there is one. As in DNS, the case of letters does not matter.
@@ -37,9 +38,10 @@ impl ClusterState {
             // agent supports.
             let supported = |info: &AgentInfo| (info.runs_framework_tasks, info.supports_volumes, info.runs_executors);
             let has_changed = agent.info.used_ports != info.used_ports || supported(&agent.info) != supported(info);
-            agent.info.used_ports.clone_from(&info.used_ports);
-            (agent.info.runs_framework_tasks, agent.info.supports_volumes, agent.info.runs_executors) = supported(info);
-            if has_changed && agent.info == *info {
+            let known = Arc::make_mut(&mut agent.info);
+            known.used_ports.clone_from(&info.used_ports);
+            (known.runs_framework_tasks, known.supports_volumes, known.runs_executors) = supported(info);
+            if has_changed && known == info {
                 return Ok(());
             }
         }
@@ -47,7 +49,7 @@ impl ClusterState {
         self.index.move_host(&info.id, host_before.as_deref(), Some(&info.host));
         let first_generation = self.first_generation;
         let agent = self.agents.get_or_insert_with(info.id.clone(), || Agent {
-            info: info.clone(),
+            info: Arc::new(info.clone()),
             reachability: Reachability::Up,
             absence: Millis(0),
             generation: first_generation,
@@ -55,7 +57,7 @@ impl ClusterState {
             cordon: None,
             reservations: BTreeMap::new(),
         });
-        agent.info = info.clone();
+        agent.info = Arc::new(info.clone());
         agent.reachability = Reachability::Up;
         agent.absence = Millis(0);
         self.update_free(&info.id);

@@ -11,8 +11,9 @@ use crate::resources::Pools;
 use crate::task::{Task, Workload};
 use crate::time::Timestamp;
 use imbl::{OrdMap, OrdSet};
+use litemap::LiteMap;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Index {
@@ -24,8 +25,8 @@ pub(super) struct Index {
     pub(super) free: OrdMap<AgentId, Arc<Pools>>,
     /// Tasks by app, for all its versions.
     pub(super) by_app: Groups<AppId, TaskId>,
-    /// Active tasks by app and [version](Task::app_version), without those on draining agents.
-    by_version: Groups<(AppId, Option<Timestamp>), TaskId>,
+    /// Active tasks by app, without those on draining agents.
+    active: OrdMap<AppId, ActiveTasks>,
     /// Tasks by job.
     pub(super) by_job: Groups<JobName, TaskId>,
     /// Tasks with [`StatusUpdates`] by framework, with the framework's own ids.
@@ -54,6 +55,9 @@ pub(super) struct Index {
 
 /// Non-empty sets of values by key.
 pub(super) type Groups<K, V> = OrdMap<K, OrdSet<V>>;
+
+/// Tasks with their agents, by [version](Task::app_version). No set is empty.
+type ActiveTasks = LiteMap<Option<Timestamp>, OrdSet<(AgentId, TaskId)>>;
 
 /// Names in the order of a time.
 pub(super) type ByTime<K> = OrdSet<(Timestamp, K)>;
@@ -105,10 +109,22 @@ impl Index {
     /// Must be called when a task has become [active](Task::is_active) or inactive, or when its agent starts or stops draining.
     pub(super) fn update_active(&mut self, task: &Task) {
         let Workload::App { app, .. } = &task.spec.workload else { return };
-        let key = (app.clone(), task.app_version());
-        match task.is_active() && !self.draining.contains(&task.agent) {
-            true => put(&mut self.by_version, &key, &task.id),
-            false => take(&mut self.by_version, &key, &task.id),
+        if task.is_active() && !self.draining.contains(&task.agent) {
+            let tasks = self.active.entry(app.clone()).or_default().entry(task.app_version()).or_default();
+            tasks.insert((task.agent.clone(), task.id.clone()));
+        } else {
+            self.remove_active(app, task);
+        }
+    }
+
+    fn remove_active(&mut self, app: &AppId, task: &Task) {
+        let Some(versions) = self.active.get_mut(app) else { return };
+        if let Some(tasks) = versions.get_mut(&task.app_version()) {
+            tasks.remove(&(task.agent.clone(), task.id.clone()));
+        }
+        versions.retain(|_, tasks| !tasks.is_empty());
+        if versions.is_empty() {
+            self.active.remove(app);
         }
     }
 
@@ -118,7 +134,7 @@ impl Index {
         match &task.spec.workload {
             Workload::App { app, .. } => {
                 take(&mut self.by_app, app, &task.id);
-                take(&mut self.by_version, &(app.clone(), task.app_version()), &task.id);
+                self.remove_active(app, task);
             }
             Workload::Run { job, .. } => take(&mut self.by_job, job, &task.id),
             Workload::Framework { framework, .. } if task.spec.is_executor() => {
@@ -140,8 +156,19 @@ impl Index {
 
     /// Number of active tasks of an app, for `version` and later ones.
     pub(super) fn count_since(&self, app: &AppId, version: Timestamp) -> usize {
-        let versions = (app.clone(), Some(version))..=(app.clone(), Some(Timestamp(i64::MAX)));
-        self.by_version.range(versions).map(|(_, tasks)| tasks.len()).sum()
+        let versions = self.active.get(app).into_iter().flat_map(LiteMap::iter);
+        versions.filter(|(own, _)| **own >= Some(version)).map(|(_, tasks)| tasks.len()).sum()
+    }
+
+    /// Number of active tasks of an app on an agent that is not draining.
+    pub(super) fn count_on(&self, app: &AppId, agent: &AgentId) -> usize {
+        static SMALLEST: LazyLock<TaskId> = LazyLock::new(|| TaskId::new(""));
+        let first = (agent.clone(), SMALLEST.clone());
+        let is_there = |(own, _): &&(AgentId, TaskId)| own == agent;
+        let versions = self.active.get(app).into_iter().flat_map(LiteMap::values);
+        // Usually there is none. One lookup shows that, and costs much less than an iterator.
+        let with_tasks = versions.filter(|tasks| tasks.get_next(&first).filter(is_there).is_some());
+        with_tasks.map(|tasks| tasks.range::<_, (AgentId, TaskId)>(&first..).take_while(is_there).count()).sum()
     }
 
     /// Adds a job to the dependents of its parents, which are the keys of `parent_successes`.

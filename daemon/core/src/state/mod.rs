@@ -400,13 +400,9 @@ impl ClusterState {
         self.index.by_app.get(app).map_or(0, OrdSet::len)
     }
 
-    /// Number of active tasks of an app on an agent.
+    /// Number of active tasks of an app on an agent. Zero if the agent is draining.
     pub fn active_count_on(&self, agent: &AgentId, app: &AppId) -> u32 {
-        let of_app = self.index.by_app.get(app).and_then(|ids| Some(ids.get_min()?..=ids.get_max()?));
-        let Some((ids, of_app)) = self.index.by_agent.get(agent).zip(of_app) else { return 0 };
-        let is_own = |task: &&Task| matches!(&task.spec.workload, Workload::App { app: id, .. } if id == app);
-        let tasks = ids.range::<_, TaskId>(of_app).filter_map(|id| self.tasks.get(id)).filter(is_own);
-        tasks.map(|task| u32::from(task.is_active())).sum()
+        u32::try_from(self.index.count_on(app, agent)).unwrap_or(u32::MAX)
     }
 
     /// The free resources of a reachable agent. Others have none.

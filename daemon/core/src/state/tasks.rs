@@ -147,7 +147,7 @@ impl ClusterState {
         if task.kill.is_some() && !cancels_run {
             return Err(Rejection::Stale(format!("task {id}")));
         }
-        task.kill = Some(request);
+        task.kill = Some(Box::new(request));
         self.index.update_active(task);
         let agent = task.agent.clone();
         events.push(EventKind::TaskChanged(Box::new(task.clone())));
@@ -166,7 +166,7 @@ impl ClusterState {
         if !task.is_running() || task.verdict() != Verdict::Failed {
             return Err(Rejection::Stale(format!("task {id}")));
         }
-        task.kill = Some(KillRequest { at, why: why.to_owned(), is_for_health: true, is_for_drain: false });
+        task.kill = Some(Box::new(KillRequest { at, why: why.to_owned(), is_for_health: true, is_for_drain: false }));
         self.index.update_active(task);
         let task = task.clone();
         self.raise_generation(&task.agent);

@@ -371,7 +371,7 @@ impl Session {
                 to_agent: Some(self.to_agent.clone()),
                 answers_queries: can_reply,
             };
-            self.agents.contacts().insert(self.logic.agent().clone(), contact);
+            self.agents.add_contact(self.logic.agent().clone(), contact);
         }
         let messages = match effect {
             SessionEffect::Send(messages) => messages,

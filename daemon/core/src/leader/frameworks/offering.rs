@@ -279,7 +279,7 @@ impl Scheduler {
             self.frameworks.offer_prefix = new_id();
         }
         self.frameworks.offer_count += 1;
-        let id = OfferId::new(format!("{}-O{}", self.frameworks.offer_prefix, self.frameworks.offer_count));
+        let id = OfferId::of(&self.frameworks.offer_prefix, self.frameworks.offer_count);
         let offer = Arc::new(Offer { id, framework, role, agent: agent.clone(), resources, made_at });
         let (framework, role, offered) = (&offer.framework, &offer.role, offer.resources.total());
         self.capacities.record_offer(agent, &offer.resources);
@@ -345,7 +345,9 @@ impl Scheduler {
                 return None;
             }
             let mut resources = capacity.free.offered_to(role).into_owned();
-            resources.ports.iter_mut().for_each(|(_, ports)| *ports = ports.minus(&unusable));
+            if !unusable.is_empty() {
+                resources.ports.iter_mut().for_each(|(_, ports)| *ports = ports.minus(&unusable));
+            }
             if !self.quotas.is_empty() && limit_unreserved(&mut resources, self.allowance(role)) {
                 *examined += 1;
                 withheld.insert(role.clone());

@@ -250,7 +250,7 @@ impl Sim {
         let running: Vec<Task> = self.state.tasks.values().filter(|task| task.is_running() && which(task)).cloned().collect();
         for task in running {
             let ready = CheckResult { verdict: Verdict::Healthy, ..CheckResult::default() };
-            self.tell_health(&task, Health { readiness: Some(ready), ..Health::default() });
+            self.tell_health(&task, Health { readiness: Some(ready.into()), ..Health::default() });
         }
     }
 }
@@ -258,7 +258,7 @@ impl Sim {
 #[test]
 fn a_deployment_waits_until_instances_are_ready() {
     let mut sim = Sim::new(&["a1"]);
-    sim.put(|app| (app.settling, app.checks.readiness) = (None, Some(readiness())));
+    sim.put(|app| (app.settling, app.checks.readiness) = (None, Some(readiness().into())));
     sim.settle();
     sim.pass(60_000);
     sim.settle();
@@ -272,7 +272,7 @@ fn a_deployment_waits_until_instances_are_ready() {
 fn a_version_that_never_gets_ready_makes_way_where_there_is_no_room_for_more() {
     let mut sim = Sim::new(&["a1"]);
     sim.put(|app| {
-        (app.instances, app.settling, app.checks.readiness) = (2, None, Some(readiness()));
+        (app.instances, app.settling, app.checks.readiness) = (2, None, Some(readiness().into()));
         app.upgrade = UpgradeStrategy { min_health_milli: 500, max_over_milli: 0 };
     });
     sim.settle();
@@ -290,7 +290,7 @@ fn a_version_that_never_gets_ready_makes_way_where_there_is_no_room_for_more() {
 #[test]
 fn only_agents_that_check_health_get_instances_with_checks() {
     let mut sim = Sim::new(&["a1", "b1"]);
-    let mut older = sim.state.agents[&AgentId::new("a1")].info.clone();
+    let mut older = sim.state.agents[&AgentId::new("a1")].info.as_ref().clone();
     older.runs_checks = false;
     assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(older), at: sim.now }).result, Ok(()));
     sim.put(|app| app.checks.health = vec![tcp()]);
@@ -345,8 +345,8 @@ fn a_node_that_lies_cannot_fill_the_masters_memory() {
     let response = Response { status: 200, content_type: Some(long.clone()), body: long.clone() };
     let health = Health {
         checks: vec![result.clone(); 1000],
-        readiness: Some(result),
-        response: Some(response),
+        readiness: Some(result.into()),
+        response: Some(response.into()),
         status_text: long.clone(),
     };
     let status = TaskStatus { health, message: long, ..sim.status(&task.id, 9, TaskState::Running) };
@@ -360,7 +360,7 @@ fn a_node_that_lies_cannot_fill_the_masters_memory() {
 fn what_an_agent_can_do_is_known_once_the_version_is_raised() {
     let mut sim = Sim::new(&["a1"]);
     let id = AgentId::new("a1");
-    let info = sim.state.agents[&id].info.clone();
+    let info = sim.state.agents[&id].info.as_ref().clone();
     sim.state.version = ClusterVersion(3);
     let mut session = Session::new(id.clone(), Millis(1000), sim.clock());
     let hello = session.handle(SessionInput::Hello(Box::new(info)), &sim.state, sim.clock()).unwrap();

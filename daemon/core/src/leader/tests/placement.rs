@@ -37,7 +37,7 @@ fn a_node_that_moves_to_another_rack_makes_room_in_the_first() {
     sim.put(|app| app.constraints = by_rack(Operator::Unique));
     sim.settle();
     assert_eq!(sim.hosts(), ["a1", "c1"]);
-    let mut info = sim.state.agents["a1"].info.clone();
+    let mut info = sim.state.agents["a1"].info.as_ref().clone();
     info.attributes.insert("rack".into(), "x".into());
     assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
     sim.settle();
@@ -69,7 +69,7 @@ fn every_app_has_an_instance_before_one_has_two() {
     let mut sim = Sim::new(&["a1"]);
     sim.put(|app| (app.instances, app.ports, app.resources) = (2, vec![], Scalars::default()));
     let Sim { mut state, .. } = sim;
-    state.agents.get_mut("a1").unwrap().info.tasks_max = 10_000;
+    Arc::make_mut(&mut state.agents.get_mut("a1").unwrap().info).tasks_max = 10_000;
     let record = state.apps["/web"].clone();
     for n in 1..APPS {
         let mut record = record.clone();

@@ -10,7 +10,7 @@ const EDGE: &str = "e1";
 impl Sim {
     /// The node offers these ports alone.
     fn offer(&mut self, host: &str, low: u16, high: u16) {
-        let mut info = self.state.agents[&AgentId::new(host)].info.clone();
+        let mut info = self.state.agents[&AgentId::new(host)].info.as_ref().clone();
         info.resources.ports = [(Pool::unreserved(), Ports::from_ranges([(low, high)]))].into_iter().collect();
         assert_eq!(self.apply(Command::AdmitAgent { info: Box::new(info), at: self.now }).result, Ok(()));
     }

@@ -113,7 +113,7 @@ fn a_run_starts_when_another_run_no_longer_uses_the_quota() {
 #[test]
 fn what_is_reserved_for_a_role_counts_and_can_be_used_at_its_limit() {
     let mut sim = Sim::new(&["a1", "b1"]);
-    let mut info = sim.state.agents["a1"].info.clone();
+    let mut info = sim.state.agents["a1"].info.as_ref().clone();
     info.resources.scalars.insert(Pool::of_role(Role::new("eng")), amounts(2000, 4));
     assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
     sim.set_quota("eng", limit(2000));

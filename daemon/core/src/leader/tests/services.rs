@@ -108,7 +108,7 @@ fn an_only_port_keeps_its_visitors_when_it_gets_another_number() {
 fn an_edge_whose_haproxy_is_down_is_known_as_such() {
     let mut sim = Sim::new(&["a1", "b1"]);
     let edge = AgentId::new("a1");
-    let info = AgentInfo { is_edge: true, ..sim.state.agents[&edge].info.clone() };
+    let info = AgentInfo { is_edge: true, ..sim.state.agents[&edge].info.as_ref().clone() };
     assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
     let mut tracker = Tracker::new(&sim.state, sim.now);
     let mut edges = Edges::default();
@@ -136,7 +136,7 @@ fn session_and_edge() -> (Sim, Session, Edges, AgentId) {
     edges.sent(&edge, 1, revision, 5);
     edges.received(&edge, 1, EdgeReport { revision, ..EdgeReport::default() });
     session.set_edges(Arc::new(edges.clone()), 5, sim.clock());
-    let hello = SessionInput::Hello(Box::new(sim.state.agents[&agent].info.clone()));
+    let hello = SessionInput::Hello(Box::new(sim.state.agents[&agent].info.as_ref().clone()));
     let answer = session.handle(hello, &sim.state, sim.clock()).unwrap();
     assert!(
         matches!(&answer, SessionEffect::Send(says) if matches!(&says[..], [SessionOutput::Welcome, SessionOutput::Assign(_)])),
@@ -224,7 +224,7 @@ proptest! {
                     sim.connect(host);
                 }
                 5 if !sim.cut.contains(&agent) => {
-                    let mut info = sim.state.agents[&agent].info.clone();
+                    let mut info = sim.state.agents[&agent].info.as_ref().clone();
                     info.address = Some([10, 9, 9, number as u8].into());
                     info.is_edge = number % 2 == 1;
                     prop_assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));

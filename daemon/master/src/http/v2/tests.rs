@@ -670,7 +670,7 @@ fn instances_that_a_rollback_keeps_are_shown_as_current() {
 fn queued_launches_are_in_the_queue() {
     let mut cluster = Cluster::with(&["/a", "/b"]);
     // The second node has more of everything, but no port.
-    let mut info = cluster.state.agents["agent-1"].info.clone();
+    let mut info = cluster.state.agents["agent-1"].info.as_ref().clone();
     (info.id, info.host) = (AgentId::new("agent-2"), "n2".into());
     info.resources = unreserved(Scalars { cpus_milli: 256_000, mem_bytes: 256 << 30, ..Scalars::default() }, Ports::default());
     assert_eq!(cluster.state.apply(&Command::AdmitAgent { info: Box::new(info), at: T0 }).result, Ok(()));
@@ -888,7 +888,7 @@ fn every_response_forbids_caching_and_names_the_leader() {
 #[test]
 fn prometheus_finds_all_targets() {
     let mut cluster = Cluster::with(&["/web"]);
-    let mut info = cluster.state.agents.values().next().unwrap().info.clone();
+    let mut info = cluster.state.agents.values().next().unwrap().info.as_ref().clone();
     info.address = Some([10, 0, 0, 7].into());
     let admit = Command::AdmitAgent { info: Box::new(info), at: cluster.now };
     assert_eq!(cluster.state.apply(&admit).result, Ok(()));

@@ -109,7 +109,7 @@ fn a_task_gets_no_volume_from_an_agent_that_would_ignore_it() {
     cluster.operate(&offer, operations, HOUR);
     cluster.pass(Millis(200));
     // The node was downgraded.
-    let info = cluster.state.agents[&AgentId::new("a")].info.clone();
+    let info = cluster.state.agents[&AgentId::new("a")].info.as_ref().clone();
     cluster.admit(AgentInfo { supports_volumes: false, ..info });
     cluster.pass(Millis(200));
     for offer in cluster.offers_of("f") {

@@ -585,7 +585,8 @@ fn the_status_of_a_large_cluster_is_short() {
     let mut state = ClusterState::at_newest_version();
     for n in 0..NODES {
         let mut agent = agent.clone();
-        (agent.info.id, agent.info.host) = (AgentId::new(uuid::Uuid::from_u128(n.into()).to_string()), format!("n{n}"));
+        let info = std::sync::Arc::make_mut(&mut agent.info);
+        (info.id, info.host) = (AgentId::new(uuid::Uuid::from_u128(n.into()).to_string()), format!("n{n}"));
         state.agents.insert(agent.info.id.clone(), agent);
     }
     for n in 0..APPS {
