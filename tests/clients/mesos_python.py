@@ -63,6 +63,17 @@ def resources(**amounts):
     return [{"name": name, "type": "SCALAR", "scalar": {"value": value}} for name, value in amounts.items()]
 
 
+def command_task(offer, task, command, cpus=0.05):
+    """The description of a task that runs a command."""
+    return {
+        "task_id": {"value": task},
+        "name": task,
+        "agent_id": offer.agent_id,
+        "command": {"value": command},
+        "resources": resources(cpus=cpus, mem=32),
+    }
+
+
 def amount(offer, resource):
     return sum(each.scalar.value for each in offer.resources if each.name == resource)
 
@@ -126,16 +137,7 @@ class Framework(pymesos.Scheduler):
 
     def launch(self, offer, commands, cpus=0.05):
         """Launches a task for each command. The keys are the ids of the tasks."""
-        tasks = [
-            {
-                "task_id": {"value": task},
-                "name": task,
-                "agent_id": offer.agent_id,
-                "command": {"value": command},
-                "resources": resources(cpus=cpus, mem=32),
-            }
-            for task, command in commands.items()
-        ]
+        tasks = [command_task(offer, task, command, cpus) for task, command in commands.items()]
         self.offers.pop(offer.id.value, None)
         self.driver.launchTasks(offer.id, tasks)
 
@@ -405,6 +407,43 @@ def check_executor(framework):
     wait_for("the executor has terminated", lambda: framework.terminated == ["echo"])
 
 
+def check_groups(framework, cluster):
+    """Tests that a failure and a kill affect the other tasks of a group, and that a success does not."""
+
+    def large_offers():
+        return [each for each in list(framework.offers.values()) if amount(each, "cpus") >= 0.4 and amount(each, "mem") >= 256]
+
+    offer = wait_for("there is a large offer", large_offers)[0]
+
+    def group(executor, commands):
+        tasks = [command_task(offer, task, command) for task, command in commands.items()]
+        executor = {"type": "DEFAULT", "executor_id": {"value": executor}, "resources": resources(cpus=0.1, mem=32, disk=10)}
+        return {"type": "LAUNCH_GROUP", "launch_group": {"executor": executor, "task_group": {"tasks": tasks}}}
+
+    forever = COMMANDS["TASK_RUNNING"]
+    operations = [
+        group("pod-1", {"setup": "exit 0", "server": forever, "sidecar": forever}),
+        group("pod-2", {"failing": "exit 3", "beside-failing": forever}),
+        group("pod-3", {"shut-down": forever}),
+        group("pod-4", {"invalid": " ", "beside-invalid": forever}),
+    ]
+    framework.offers.pop(offer.id.value, None)
+    framework.driver.acceptOffers([offer.id], operations)
+    for task in ("invalid", "beside-invalid"):
+        assert framework.wait_for_state(task, "TASK_ERROR").reason == "REASON_TASK_GROUP_INVALID"
+    framework.wait_for_state("failing", "TASK_FAILED")
+    framework.wait_for_state("beside-failing", "TASK_KILLED")
+    assert framework.wait_for_state("setup", "TASK_FINISHED").executor_id.value == "pod-1"
+    wait_for("the others continue", lambda: {"server", "sidecar", "shut-down"} <= set(cluster.invocations(framework.id)))
+    shutdown = {"executor_id": {"value": "pod-3"}, "agent_id": offer.agent_id}
+    framework.driver._send({"type": "SHUTDOWN", "framework_id": {"value": framework.id}, "shutdown": shutdown})
+    framework.wait_for_state("shut-down", "TASK_KILLED")
+    assert {"server", "sidecar"} <= set(cluster.invocations(framework.id))
+    framework.driver.killTask({"value": "server"})
+    for task in ("server", "sidecar"):
+        framework.wait_for_state(task, "TASK_KILLED")
+
+
 def check_teardown(framework, cluster, subscribe):
     framework_id = framework.id
     framework.driver.stop()
@@ -502,6 +541,7 @@ def main(address, token_file=None):
     check_offers(framework, cluster)
     second = check_failover(framework, running, cluster, subscribe)
     check_executor(second)
+    check_groups(second, cluster)
     check_teardown(second, cluster, subscribe)
     wait_for("the operator is told of the teardown", lambda: framework.id in operator.seen.removed)
     assert operator.getHealth()["get_health"]["healthy"], "its connection was idle meanwhile"

@@ -144,11 +144,16 @@ pub struct StatusUpdate {
 /// data of a status update, and a message. All but messages are replicated.
 pub const EXECUTOR_DATA_BYTES_MAX: usize = 256 << 10;
 
+/// Maximum number of tasks in a group. One command launches all of them.
+pub const GROUP_TASKS_MAX: usize = 256;
+
 /// What a framework does with offered resources (Mesos `Offer.Operation`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operation {
     /// It launches a task.
     Launch(Box<TaskInfo>),
+    /// It launches all tasks of a group, or none.
+    LaunchGroup(GroupInfo),
     /// It changes reservations or volumes.
     Change(ReservationRequest),
 }
@@ -191,6 +196,15 @@ pub struct TaskInfo {
     pub checks: Checks,
     /// The executor that runs it. `None`: it is a program that drover runs.
     pub executor: Option<Box<ExecutorInfo>>,
+}
+
+/// Tasks that a framework wants to launch together (Mesos `TaskGroupInfo` with an executor of the type `DEFAULT`).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupInfo {
+    /// The framework's own id of the executor. systemd runs the tasks, so the executor needs no resources.
+    pub executor: FrameworkTaskId,
+    /// The tasks. Their ids are different, and none has an executor of its own.
+    pub tasks: Vec<TaskInfo>,
 }
 
 /// The executor that a framework has chosen for a task (Mesos `ExecutorInfo`).

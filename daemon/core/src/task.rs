@@ -367,6 +367,15 @@ pub struct KillRequest {
     pub is_for_drain: bool,
 }
 
+/// Tasks of a framework that were launched together on one agent (Mesos `TaskGroupInfo`). Each has a unit of its own.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskGroup {
+    /// The first of its tasks, which identifies it. This task may have terminated.
+    pub first: TaskId,
+    /// The framework's own id of the executor. It is only a name: no process runs for it.
+    pub executor: FrameworkTaskId,
+}
+
 /// A task in the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Task {
@@ -414,6 +423,9 @@ pub struct Task {
     /// The role of its app when it was launched, if the app has a role of its own. Since cluster version 8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_role: Option<Role>,
+    /// The group in which it was launched. Since cluster version 9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group: Option<Box<TaskGroup>>,
     /// The results of its checks at the last change of a verdict. Since cluster version 4.
     #[serde(default, skip_serializing_if = "Health::is_empty")]
     pub health: Health,
@@ -436,6 +448,12 @@ impl Task {
             Workload::Run { .. } => Role::JOBS,
             Workload::Framework { role, .. } => role.as_str(),
         }
+    }
+
+    /// The framework's own id of the executor that it has named for this task or its group.
+    pub fn executor_id(&self) -> Option<&FrameworkTaskId> {
+        let of_group = self.group.as_ref().map(|group| &group.executor);
+        of_group.or_else(|| self.spec.runs_in().map(|(_, executor)| executor))
     }
 
     /// The address for other machines: the agent's address, or its host name if the agent has not sent one.

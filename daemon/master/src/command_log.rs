@@ -25,10 +25,12 @@ impl CommandLog {
     pub(crate) fn new(command: &Command, state: &ClusterState) -> Self {
         let mut log = Self { message: describe(command), ..Self::default() };
         match command {
-            Command::LaunchTask { launch, .. } => {
-                log.task_id = Some(launch.task.to_string());
-                log.agent_id = Some(launch.agent.to_string());
-                log.add_workload(&launch.spec.workload, state);
+            Command::LaunchTask { .. } | Command::LaunchGroup { .. } => {
+                if let Some(launch) = command.launches().first() {
+                    log.task_id = Some(launch.task.to_string());
+                    log.agent_id = Some(launch.agent.to_string());
+                    log.add_workload(&launch.spec.workload, state);
+                }
             }
             Command::KillTask { task, .. }
             | Command::KillUnhealthy { task, .. }
@@ -139,6 +141,10 @@ impl CommandLog {
 fn describe(command: &Command) -> String {
     match command {
         Command::LaunchTask { launch, .. } => format!("launch {} on {}", launch.task, launch.agent),
+        Command::LaunchGroup { launches, .. } => {
+            let launches: Vec<String> = launches.iter().map(|launch| format!("{} on {}", launch.task, launch.agent)).collect();
+            format!("launch a group: {}", launches.join(", "))
+        }
         Command::KillTask { task, why, .. }
         | Command::KillUnhealthy { task, why, .. }
         | Command::KillDrained { task, why, .. } => format!("kill {task}: {why}"),

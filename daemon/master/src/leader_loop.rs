@@ -122,14 +122,14 @@ impl LeaderLoop {
     /// Proposes the commands of a decision, and waits for the results. Returns the number of applied ones. The scheduler reports
     /// rejected launches and the results of operations to their frameworks.
     async fn propose_decided(&self, scheduler: &mut Scheduler, commands: Vec<Command>) -> usize {
-        let launches: Vec<Option<Launch>> = commands.iter().map(framework_launch).collect();
+        let launches: Vec<Vec<Launch>> = commands.iter().map(framework_launches).collect();
         let results = self.propose(commands).await;
-        for (launch, result) in launches.iter().zip(&results) {
+        for (launches, result) in launches.iter().zip(&results) {
             // After `Unavailable` the task may still be launched.
-            if let (Some(launch), Err(error)) = (launch, result)
+            if let Err(error) = result
                 && *error != ProposeError::Unavailable
             {
-                scheduler.reject_framework_launch(launch, error.to_string());
+                launches.iter().for_each(|launch| scheduler.reject_framework_launch(launch, error.to_string()));
             }
         }
         scheduler.finish_operations(|position| match results.get(position)? {
@@ -182,14 +182,9 @@ impl LeaderLoop {
     }
 }
 
-/// The launch of a framework's task, if the command is one.
-fn framework_launch(command: &Command) -> Option<Launch> {
-    match command {
-        Command::LaunchTask { launch, .. } if matches!(launch.spec.workload, Workload::Framework { .. }) => {
-            Some(Launch::clone(launch))
-        }
-        _ => None,
-    }
+/// The tasks of frameworks that a command launches.
+fn framework_launches(command: &Command) -> Vec<Launch> {
+    command.launches().iter().filter(|launch| matches!(launch.spec.workload, Workload::Framework { .. })).cloned().collect()
 }
 
 #[cfg(test)]

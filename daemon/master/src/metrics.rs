@@ -120,6 +120,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::CancelDeployment { .. } => "cancel-deployment",
         Command::ResetFailures { .. } => "reset-failures",
         Command::LaunchTask { .. } => "launch-task",
+        Command::LaunchGroup { .. } => "launch-group",
         Command::KillTask { .. } => "kill-task",
         Command::KillUnhealthy { .. } => "kill-unhealthy",
         Command::KillDrained { .. } => "kill-drained",

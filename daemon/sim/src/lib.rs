@@ -137,6 +137,7 @@ pub struct Coverage {
     pub rescinds: u64,
     pub framework_tasks: u64,
     pub not_launched: u64,
+    pub group_kills: u64,
     pub updates: u64,
     pub removed_frameworks: u64,
     pub longest_recovery_ms: Ms,
@@ -153,7 +154,7 @@ impl Coverage {
         sum!(unsupported_versions version_raises rejected_raises fired_slots agent_starts goodbyes crashes_during_writes);
         sum!(disk_failures stale_assignments starts executed left_processes stops journal_queries fetches lost_messages);
         sum!(recovered_node_losses kept_instances probes unhealthy drained_tasks);
-        sum!(offers rescinds framework_tasks not_launched updates removed_frameworks);
+        sum!(offers rescinds framework_tasks not_launched group_kills updates removed_frameworks);
         self.longest_recovery_ms = self.longest_recovery_ms.max(other.longest_recovery_ms);
         for (name, count) in &other.faults {
             *self.faults.entry(name).or_default() += count;
@@ -186,6 +187,7 @@ pub fn run(plan: &Plan, options: Options) -> Report {
     let mut coverage = std::mem::take(&mut world.coverage);
     (coverage.virtual_ms, coverage.entries) = (world.now, world.reference.index());
     (coverage.fired_slots, coverage.kept_instances) = (world.reference.slots_fired, world.reference.kept_instances);
+    coverage.group_kills = world.reference.group_kills;
     coverage.version_raises = u64::from(world.reference.state.version.0 > STATE_VERSION);
     coverage.removed_frameworks = world.reference.state.removed_frameworks.len() as u64;
     let text = serde_json::to_string(&world.reference.state).expect("the state is plain data");

@@ -46,6 +46,8 @@ pub(crate) struct Reference {
     restarted: BTreeMap<AppId, Timestamp>,
     /// Number of instances that a new version of their app has kept.
     pub(crate) kept_instances: u64,
+    /// How often a task had to be killed because of another task of its group.
+    pub(crate) group_kills: u64,
     /// Tasks that are to be killed, or are no longer in the state.
     killed: BTreeSet<TaskId>,
     /// Tasks whose unit was started.
@@ -137,25 +139,29 @@ impl Reference {
             return Ok(applied);
         }
         let (_, command) = command.parts();
-        match command {
-            Command::LaunchTask { launch, .. } => {
-                if self.launched.insert(launch.task.clone(), launch.agent.clone()).is_some() {
-                    return Err(("a task is launched once", launch.task.to_string()));
-                }
-                if let (Workload::Run { job, .. }, Some(_)) = (&launch.spec.workload, launch.spec.lease) {
-                    let since = self.state.jobs[job].record.created_at;
-                    self.leased.insert(launch.task.clone(), (job.clone(), since));
-                }
-                if let Workload::App { app, .. } = &launch.spec.workload {
-                    self.definitions.insert(launch.task.clone(), self.state.apps[app].app.clone());
-                }
-                if let Workload::Framework { framework, task, .. } = &launch.spec.workload {
-                    self.frameworks.launched(framework, task)?;
-                }
-                resources_are_never_over_committed(&self.state, &launch.agent)?;
-                nothing_is_launched_on_a_cordoned_agent(&state_before, &launch.agent)?;
-                no_role_exceeds_its_limit(&self.state, &launch.task)?;
+        let rest = self.frameworks.rest_of_failed_groups(&self.state, &applied.events)?;
+        self.group_kills += rest.len() as u64;
+        self.killed.extend(rest);
+        for launch in command.launches() {
+            if self.launched.insert(launch.task.clone(), launch.agent.clone()).is_some() {
+                return Err(("a task is launched once", launch.task.to_string()));
             }
+            if let (Workload::Run { job, .. }, Some(_)) = (&launch.spec.workload, launch.spec.lease) {
+                let since = self.state.jobs[job].record.created_at;
+                self.leased.insert(launch.task.clone(), (job.clone(), since));
+            }
+            if let Workload::App { app, .. } = &launch.spec.workload {
+                self.definitions.insert(launch.task.clone(), self.state.apps[app].app.clone());
+            }
+            if let Workload::Framework { framework, task, .. } = &launch.spec.workload {
+                self.frameworks.launched(framework, task)?;
+            }
+            resources_are_never_over_committed(&self.state, &launch.agent)?;
+            nothing_is_launched_on_a_cordoned_agent(&state_before, &launch.agent)?;
+            no_role_exceeds_its_limit(&self.state, &launch.task)?;
+        }
+        match command {
+            Command::LaunchGroup { launches, .. } => self.frameworks.launched_group(launches),
             Command::ChangeApps { changes, deployment, .. } => {
                 for app in changes.iter().filter_map(|change| change.to.as_ref()) {
                     let before = state_before.apps.get(&app.id).map(|record| &record.app);

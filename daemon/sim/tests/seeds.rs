@@ -73,6 +73,7 @@ fn seeds_hold() {
         coverage.rescinds,
         coverage.framework_tasks,
         coverage.not_launched,
+        coverage.group_kills,
         coverage.updates,
         coverage.removed_frameworks,
     ];

@@ -1,6 +1,7 @@
 //! Converts messages of Mesos to types of `drover_core`, and back. What drover does not support is an error with the name of the field, so
 //! that no task runs without something that it needs. All errors of a message are reported together.
 
+mod group;
 mod offer;
 mod operation;
 mod resource;
@@ -10,6 +11,7 @@ mod task;
 #[cfg(test)]
 mod tests;
 
+pub use group::group_info;
 pub use offer::offer;
 pub(in crate::mesos) use offer::{AGENT_PORT, attributes, domain};
 pub use operation::{operation, operation_status, unknown_operation};

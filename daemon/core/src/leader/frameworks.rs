@@ -33,6 +33,7 @@ pub use messages::{FrameworkCall, FrameworkEvent, LaunchError, NamedTask};
 use operations::{Accepted, ProposedOperation};
 
 mod explain;
+mod groups;
 mod known;
 mod messages;
 mod offering;
@@ -346,6 +347,7 @@ impl Scheduler {
         for operation in operations {
             let result = match &operation {
                 Operation::Launch(info) => self.launch_framework_task(state, &mut accepted, info, launches),
+                Operation::LaunchGroup(group) => self.launch_group(state, &mut accepted, group, launches),
                 Operation::Change(_) if changes_left == 0 => {
                     let why = format!("a call must have at most {CHANGES_MAX} operations on reservations and volumes");
                     Err(LaunchError::Invalid(why))
@@ -371,6 +373,12 @@ impl Scheduler {
     fn reject(&mut self, framework: &FrameworkId, agent: Option<&AgentId>, operation: Operation, error: LaunchError) {
         let event = match operation {
             Operation::Launch(info) => FrameworkEvent::NotLaunched { task: info.task, agent: info.agent, error },
+            Operation::LaunchGroup(group) => {
+                for TaskInfo { task, agent, .. } in group.tasks {
+                    self.frameworks.emit(framework, FrameworkEvent::NotLaunched { task, agent, error: error.clone() });
+                }
+                return;
+            }
             Operation::Change(ReservationRequest { id: Some(id), .. }) => {
                 FrameworkEvent::OperationEnded { id, agent: agent.cloned(), result: Err(error) }
             }
@@ -458,11 +466,8 @@ fn names_launched_task(call: &FrameworkCall, commands: &[Command]) -> bool {
         _ => return false,
     };
     let names: BTreeSet<&str> = tasks.iter().map(|task| task.name.as_str()).collect();
-    commands.iter().any(|command| match command {
-        Command::LaunchTask { launch, .. } => match &launch.spec.workload {
-            Workload::Framework { framework: owner, task, .. } => owner == framework && names.contains(task.as_str()),
-            _ => false,
-        },
+    commands.iter().flat_map(Command::launches).any(|launch| match &launch.spec.workload {
+        Workload::Framework { framework: owner, task, .. } => owner == framework && names.contains(task.as_str()),
         _ => false,
     })
 }

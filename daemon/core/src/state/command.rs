@@ -15,7 +15,7 @@ use crate::principal::Principal;
 use crate::quota::Quota;
 use crate::reservation::ReservationChange;
 use crate::sandbox;
-use crate::task::{TaskState, TaskStatus, Workload};
+use crate::task::{TaskGroup, TaskState, TaskStatus, Workload};
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -67,6 +67,8 @@ pub enum Command {
     ResetFailures { app: AppId, at: Timestamp },
     /// Launches a task on an agent.
     LaunchTask { launch: Box<Launch>, at: Timestamp },
+    /// Launches the tasks of a group on one agent, all or none.
+    LaunchGroup { group: Box<TaskGroup>, launches: Vec<Launch>, at: Timestamp },
     /// Kills a task.
     KillTask { task: TaskId, why: String, at: Timestamp },
     /// Kills a task whose health checks have failed too often. Rejected if it has recovered.
@@ -205,6 +207,7 @@ impl Command {
             | Self::CancelDeployment { at, .. }
             | Self::ResetFailures { at, .. }
             | Self::LaunchTask { at, .. }
+            | Self::LaunchGroup { at, .. }
             | Self::KillTask { at, .. }
             | Self::KillUnhealthy { at, .. }
             | Self::KillDrained { at, .. }
@@ -236,6 +239,16 @@ impl Command {
             other => (None, other),
         }
     }
+
+    /// The tasks that the command launches.
+    pub fn launches(&self) -> &[Launch] {
+        match self {
+            Self::LaunchTask { launch, .. } => std::slice::from_ref(launch),
+            Self::LaunchGroup { launches, .. } => launches,
+            _ => &[],
+        }
+    }
+
     /// The first cluster version that supports this command. An older cluster must not have it in its log.
     pub fn since(&self) -> u32 {
         // Not recursive: Rust 1.95 to 1.97 (LLVM) compiles `inner.since().max(3)` to a loop that returns 3 for every command,
@@ -255,6 +268,7 @@ impl Command {
             |info: &AgentInfo| info.permissions.as_ref().is_some_and(|granted| !granted.credentials.is_empty());
         let needs_version_2 = |job: &Job| has_calendar(job) || job.lease.is_some();
         match self {
+            Self::LaunchGroup { .. } => 9,
             Self::SetQuotas { .. } | Self::CordonAgent { .. } | Self::KillDrained { .. } | Self::ChangeReservation { .. } => 8,
             Self::SubscribeFramework { .. }
             | Self::DisconnectFramework { .. }

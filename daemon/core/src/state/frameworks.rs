@@ -201,7 +201,7 @@ impl ClusterState {
             framework: framework.clone(),
             task: name.clone(),
             agent: task.agent.clone(),
-            executor: task.spec.runs_in().map(|(_, executor)| executor.clone()),
+            executor: task.executor_id().cloned(),
             count: 0,
             unacknowledged: Vec::new(),
         };

@@ -10,6 +10,7 @@ mod byte_counts;
 mod command;
 mod consumption;
 mod frameworks;
+mod groups;
 mod history;
 mod index;
 mod jobs;
@@ -288,7 +289,8 @@ impl ClusterState {
             Command::AdvanceDeployment { id, from_step, at: _ } => self.advance_deployment(id, *from_step, events),
             Command::CancelDeployment { id, at: _ } => self.cancel_deployment(id, events),
             Command::ResetFailures { app, at: _ } => self.reset_failures(app),
-            Command::LaunchTask { launch, at } => self.launch_task(launch, *at, events),
+            Command::LaunchTask { launch, at } => self.launch_task(launch, None, *at, events),
+            Command::LaunchGroup { group, launches, at } => self.launch_group(group, launches, *at, events),
             Command::KillTask { task, why, at } => self.kill_task(task, why, *at, events),
             Command::KillUnhealthy { task, why, at } => self.kill_unhealthy(task, why, *at, events),
             Command::KillDrained { task, why, at } => self.kill_drained(task, why, *at, events),

@@ -9,7 +9,7 @@ use crate::ids::{AgentId, TaskId};
 use crate::job::RunState;
 use crate::json::json_bytes;
 use crate::reservation::VolumeKey;
-use crate::task::{KillRequest, Reason, Task, TaskFailure, TaskState, TaskStatus, Workload};
+use crate::task::{KillRequest, Reason, Task, TaskFailure, TaskGroup, TaskState, TaskStatus, Workload};
 use crate::time::{Millis, Timestamp};
 use std::sync::Arc;
 
@@ -17,7 +17,13 @@ use std::sync::Arc;
 const CONSECUTIVE_WITHIN_MIN: Millis = Millis::from_secs(10);
 
 impl ClusterState {
-    pub(super) fn launch_task(&mut self, launch: &Launch, at: Timestamp, events: &mut EventSink) -> Result<(), Rejection> {
+    pub(super) fn launch_task(
+        &mut self,
+        launch: &Launch,
+        group: Option<&TaskGroup>,
+        at: Timestamp,
+        events: &mut EventSink,
+    ) -> Result<(), Rejection> {
         if self.tasks.contains_key(&launch.task) {
             return Err(Rejection::Exists(format!("task {}", launch.task)));
         }
@@ -71,6 +77,7 @@ impl ClusterState {
             exit: None,
             moved_to_version: None,
             app_role,
+            group: group.cloned().map(Box::new),
             health: Health::default(),
         };
         self.check_limit(&task)?;
@@ -290,7 +297,7 @@ impl ClusterState {
         Ok(())
     }
 
-    /// Removes a task that has reached a terminal state: frees its resources and updates its app or run.
+    /// Removes a task that has reached a terminal state: frees its resources and updates its app, run or group.
     pub(super) fn terminate_task(
         &mut self,
         id: &TaskId,
@@ -361,7 +368,11 @@ impl ClusterState {
                 self.add_status_update(&task, at, status.and_then(|status| status.update.as_deref()));
             }
         }
+        let rest_of_group = self.tasks_to_kill_after(&task);
         events.push(EventKind::TaskChanged(Box::new(task)));
+        for (other, why) in rest_of_group {
+            self.kill_task(&other, &why, events.at, events).expect("it exists and has no kill request");
+        }
     }
 }
 

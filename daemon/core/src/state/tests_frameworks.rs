@@ -9,7 +9,7 @@ use crate::health::{CheckResult, Checks, Health, HealthCheck, Probe, Verdict};
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, Role, TaskId};
 use crate::permissions::Permissions;
 use crate::resources::Scalars;
-use crate::task::{ExecutorPart, ExecutorUpdate, Program, Reason, TaskSpec, TaskState, TaskStatus};
+use crate::task::{ExecutorPart, ExecutorUpdate, Program, Reason, TaskGroup, TaskSpec, TaskState, TaskStatus};
 use crate::time::{Millis, Timestamp};
 use crate::variables::Variables;
 use std::sync::Arc;
@@ -449,5 +449,67 @@ fn the_data_of_an_update_is_kept_until_it_is_acknowledged() {
     ] {
         assert_eq!(apply(&mut state, &command), "applied");
         assert_eq!((updates_of(&state, "t.1").as_str(), state.size().needed), (updates, size + data), "after {command:?}");
+    }
+}
+
+/// Launches a group of tasks whose ids are `<name>.<unique>`. All groups name the executor `e`.
+fn launch_group(names: &[&str], unique: &str) -> Command {
+    let launches: Vec<Launch> = names.iter().flat_map(|name| launch("f", name, unique).launches().to_vec()).collect();
+    let group = TaskGroup { first: launches[0].task.clone(), executor: FrameworkTaskId::parse("e").unwrap() };
+    Command::LaunchGroup { group: Box::new(group), launches, at: NOW }
+}
+
+#[test]
+fn all_tasks_of_a_group_are_launched_or_none() {
+    let mut state = cluster(&[]);
+    for (command, result, tasks) in [
+        (launch("f", "c", "1"), "applied", 1),
+        (launch_group(&["a", "b", "c"], "2"), "exists", 1),
+        (launch_group(&["a", "a"], "3"), "exists", 1),
+        (launch_group(&["a", "b"], "4"), "applied", 3),
+        (launch_group(&["a", "b"], "4"), "exists", 3),
+    ] {
+        assert_eq!((apply(&mut state, &command), state.tasks.len()), (result, tasks), "{command:?}");
+    }
+    assert_eq!(state.status_updates[&TaskId::new("b.4")].executor, FrameworkTaskId::parse("e").ok());
+}
+
+#[test]
+fn the_rest_of_a_group_is_killed_when_a_task_terminates_without_success() {
+    let kill = |task: &str| Command::KillTask { task: TaskId::new(task), why: "test".into(), at: NOW };
+    for (commands, killed, why) in [
+        (vec![status("a.1", 1, TaskState::Finished)], "", ""),
+        (vec![status("single.3", 1, TaskState::Failed)], "", ""),
+        (vec![status("a.1", 1, TaskState::Failed)], "b c", "task a of its group is TASK_FAILED"),
+        (vec![status("c.1", 1, TaskState::Error)], "a b", "task c of its group is TASK_ERROR"),
+        (vec![kill("b.1")], "b", "test"),
+        (vec![kill("b.1"), status("b.1", 1, TaskState::Killed)], "a c", "task b of its group is TASK_KILLED"),
+        // The group outlives the task that identifies it.
+        (
+            vec![status("a.1", 1, TaskState::Finished), status("b.1", 1, TaskState::Gone)],
+            "c",
+            "task b of its group is TASK_GONE",
+        ),
+        // The first reason stays.
+        (
+            vec![status("a.1", 1, TaskState::Failed), status("b.1", 1, TaskState::Killed)],
+            "c",
+            "task a of its group is TASK_FAILED",
+        ),
+    ] {
+        let mut state = cluster(&[]);
+        let launches = [
+            launch_group(&["a", "b", "c"], "1"),
+            launch_group(&["x", "y"], "2"),
+            launch("f", "single", "3"),
+            launch("f", "z", "4"),
+        ];
+        for command in launches.iter().chain(&commands) {
+            assert_eq!(apply(&mut state, command), "applied", "{command:?}");
+        }
+        let requests =
+            state.tasks.values().filter_map(|task| Some((task.spec.workload.name(), task.kill.as_ref()?.why.as_str())));
+        let expected: Vec<(&str, &str)> = killed.split_whitespace().map(|name| (name, why)).collect();
+        assert_eq!(requests.collect::<Vec<_>>(), expected, "{commands:?}");
     }
 }

@@ -106,7 +106,13 @@ fn handle(call: &Call) {
         let read = convert::operation(operation).map(Operation::Change);
         let tasks = operation.launch.iter().flat_map(|launch| &launch.task_infos);
         let tasks = tasks.map(|task| convert::task_info(task).map(|task| Operation::Launch(Box::new(task))));
-        for result in tasks.chain([read]) {
+        let groups = operation.launch_group.iter().filter(|group| !group.task_group.tasks.is_empty()).map(|group| {
+            convert::group_info(group, convert::task_info).map(Operation::LaunchGroup).map_err(|messages| {
+                assert_eq!(messages.len(), group.task_group.tasks.len(), "each task needs a status");
+                messages.into_iter().min_by_key(String::len).unwrap_or_default()
+            })
+        });
+        for result in tasks.chain(groups).chain([read]) {
             match result {
                 Ok(operation) => operations.push(operation),
                 Err(why) => assert!(!why.is_empty(), "rejected without an error"),
@@ -115,8 +121,10 @@ fn handle(call: &Call) {
     }
     operations.truncate(OPERATIONS_MAX);
     for operation in &operations {
-        if let Operation::Launch(task) = operation {
-            check_task(task);
+        match operation {
+            Operation::Launch(task) => check_task(task),
+            Operation::LaunchGroup(group) => group.tasks.iter().for_each(check_task),
+            Operation::Change(_) => {}
         }
     }
     if !operations.is_empty() {

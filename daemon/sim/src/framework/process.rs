@@ -4,8 +4,8 @@ use super::{Call, Framework, Item, Step, Stream};
 use crate::master::Proposer;
 use crate::plan::{Fault, FrameworkAction, Ms, Place};
 use crate::world::{EPOCH, Event, World, fits_on_any_agent, note, runs_forever};
-use drover_core::framework::Operation;
-use drover_core::ids::{FrameworkId, OfferId};
+use drover_core::framework::{GroupInfo, Operation};
+use drover_core::ids::{FrameworkId, FrameworkTaskId, OfferId};
 use drover_core::leader::frameworks::{FrameworkCall, FrameworkEvent, LaunchError, NamedTask};
 use drover_core::leader::offers::Offer;
 use drover_core::resources::{Ports, Scalars};
@@ -216,7 +216,7 @@ impl World {
                 framework.tasks_left += 1;
                 note!(self, "framework {number}: {task} is not launched: {error}");
                 self.coverage.not_launched += 1;
-                if let LaunchError::Invalid(why) = error {
+                if let LaunchError::Invalid(why) | LaunchError::InvalidGroup(why) = error {
                     self.check(Err(("a valid task is not rejected as invalid", format!("{task}: {why}"))));
                 }
                 // It may have refused the resources that it needs now.
@@ -261,7 +261,12 @@ impl World {
         used.iter().for_each(|offer| _ = framework.offers.remove(offer));
         let launched = tasks.first().map(|task| task.task.to_string());
         note!(self, "framework {number} launches {} tasks with {} offers", tasks.len(), used.len());
-        let operations = tasks.into_iter().map(|task| Operation::Launch(Box::new(task))).collect();
+        let operations = if tasks.len() > 1 && then % 2 == 0 {
+            let executor = FrameworkTaskId::parse("default").expect("the id is valid");
+            vec![Operation::LaunchGroup(GroupInfo { executor, tasks })]
+        } else {
+            tasks.into_iter().map(|task| Operation::Launch(Box::new(task))).collect()
+        };
         let accept = FrameworkCall::Accept { framework: id.clone(), offers: used, operations, refuse: Millis(refuse) };
         self.send_call(stream, Call::Scheduler(accept));
         match (launched, then) {

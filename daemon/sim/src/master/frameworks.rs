@@ -100,11 +100,8 @@ impl World {
 
 /// The launches of frameworks among commands, with their positions.
 pub(super) fn framework_launches(commands: &[Command]) -> Vec<(usize, Launch)> {
-    let launch = |(index, command): (usize, &Command)| match command {
-        Command::LaunchTask { launch, .. } if matches!(launch.spec.workload, Workload::Framework { .. }) => {
-            Some((index, Launch::clone(launch)))
-        }
-        _ => None,
-    };
-    commands.iter().enumerate().filter_map(launch).collect()
+    let launches =
+        commands.iter().enumerate().flat_map(|(index, command)| command.launches().iter().map(move |launch| (index, launch)));
+    let of_frameworks = launches.filter(|(_, launch)| matches!(launch.spec.workload, Workload::Framework { .. }));
+    of_frameworks.map(|(index, launch)| (index, launch.clone())).collect()
 }

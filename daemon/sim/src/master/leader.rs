@@ -191,6 +191,9 @@ fn describe(command: &Command) -> String {
     match command {
         Command::By { command, .. } => describe(command),
         Command::LaunchTask { launch, .. } => format!("launch {} on {}", launch.task, launch.agent),
+        Command::LaunchGroup { group, launches, .. } => {
+            format!("launch {} tasks in the group of {}", launches.len(), group.first)
+        }
         Command::KillTask { task, why, .. }
         | Command::KillUnhealthy { task, why, .. }
         | Command::KillDrained { task, why, .. } => format!("kill {task} ({why})"),

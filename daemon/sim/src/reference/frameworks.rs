@@ -1,6 +1,8 @@
 //! What registered frameworks can rely on.
 
 use super::Violation;
+use drover_core::event::{Event, EventKind};
+use drover_core::framework::Launch;
 use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId, Role, TaskId};
 use drover_core::leader::frameworks::FrameworkEvent;
 use drover_core::leader::offers::Offer;
@@ -19,6 +21,8 @@ pub(crate) struct FrameworkRecords {
     received: BTreeMap<TaskId, (u64, TaskState)>,
     /// Tasks that a leader did not know when their framework asked for them.
     unknown: BTreeSet<(FrameworkId, FrameworkTaskId)>,
+    /// For each task of a group: all tasks of that group.
+    groups: BTreeMap<TaskId, Vec<TaskId>>,
     connected: BTreeSet<FrameworkId>,
     disconnected_at: BTreeMap<FrameworkId, Timestamp>,
 }
@@ -57,6 +61,27 @@ impl FrameworkRecords {
             return Err(("a task that was reported as unknown is never launched", format!("{task} of {framework}")));
         }
         Ok(())
+    }
+
+    /// A command has launched these tasks as a group.
+    pub(super) fn launched_group(&mut self, launches: &[Launch]) {
+        let tasks: Vec<TaskId> = launches.iter().map(|launch| launch.task.clone()).collect();
+        self.groups.extend(tasks.iter().map(|task| (task.clone(), tasks.clone())));
+    }
+
+    /// The tasks that must be killed because these events have terminated another task of their group without success.
+    pub(super) fn rest_of_failed_groups(&self, state: &ClusterState, events: &[Event]) -> Result<Vec<TaskId>, Violation> {
+        let groups = events.iter().filter_map(|event| match &event.kind {
+            EventKind::TaskChanged(task) if task.state.is_terminal() && task.state != TaskState::Finished => {
+                self.groups.get(&task.id)
+            }
+            _ => None,
+        });
+        let rest = groups.flatten().filter_map(|id| state.tasks.get(id)).map(|task| match task.kill {
+            Some(_) => Ok(task.id.clone()),
+            None => Err(("a group is killed when one of its tasks fails", format!("{} continues", task.id))),
+        });
+        rest.collect()
     }
 
     /// From now on, a framework receives what the leader sends.
@@ -113,10 +138,8 @@ pub(crate) fn offers_and_tasks_fit_together(
         let Some(agent) = state.agents.get(id).filter(|agent| agent.is_schedulable()) else {
             return Err((NAME, format!("{id} is offered, and is unreachable or cordoned")));
         };
-        let launches = decision.commands.iter().filter_map(|command| match command {
-            Command::LaunchTask { launch, .. } if launch.agent == *id => Some(&launch.allocation),
-            _ => None,
-        });
+        let launches = decision.commands.iter().flat_map(Command::launches);
+        let launches = launches.filter(|launch| launch.agent == *id).map(|launch| &launch.allocation);
         let allocations = state.tasks_of_agent(id).map(|task| &task.allocation).chain(launches);
         let (mut used, mut ports) = (Scalars::default(), Vec::new());
         for allocation in allocations {
@@ -159,8 +182,7 @@ pub(crate) fn frameworks_launch_only_with_valid_offers(ended: &[Arc<Offer>], dec
         decision.framework_events.iter().any(|(_, event)| is_own(event))
     };
     let mut used: BTreeMap<(&FrameworkId, &Role, &AgentId), Scalars> = BTreeMap::new();
-    for command in &decision.commands {
-        let Command::LaunchTask { launch, .. } = command else { continue };
+    for launch in decision.commands.iter().flat_map(Command::launches) {
         let Workload::Framework { framework, role, .. } = &launch.spec.workload else { continue };
         let sum = used.entry((framework, role, &launch.agent)).or_default();
         *sum = sum.plus(launch.allocation.total());

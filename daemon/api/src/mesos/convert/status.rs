@@ -32,7 +32,7 @@ pub fn status(task: &TaskId, updates: &StatusUpdates, update: &StatusUpdate, fra
 pub fn reconciled(task: &Task, name: &FrameworkTaskId, framework: &Framework, now: Timestamp) -> wire::TaskStatus {
     wire::TaskStatus {
         message: Some(task.message.clone()).filter(|message| !message.is_empty()),
-        executor_id: task.spec.runs_in().map(|(_, executor)| executor.as_str().into()),
+        executor_id: task.executor_id().map(|executor| executor.as_str().into()),
         healthy: is_healthy(task),
         unreachable_time: task.unreachable_since.map(nanoseconds),
         ..by_master(
@@ -61,6 +61,7 @@ pub fn not_launched(
 ) -> wire::TaskStatus {
     let (state, reason) = match error {
         LaunchError::Invalid(_) => (TaskState::Error, wire::Reason::ReasonTaskInvalid),
+        LaunchError::InvalidGroup(_) => (TaskState::Error, wire::Reason::ReasonTaskGroupInvalid),
         LaunchError::InvalidOffers | LaunchError::Rejected(_) => (TaskState::Dropped, wire::Reason::ReasonInvalidOffers),
     };
     wire::TaskStatus {

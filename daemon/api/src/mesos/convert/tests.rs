@@ -481,6 +481,11 @@ fn statuses_of_the_master_need_no_acknowledgement() {
         (unknown("t1", None, &framework([]), NOW), wire::TaskState::TaskLost, wire::Reason::ReasonReconciliation),
         (not_launched(LaunchError::InvalidOffers), wire::TaskState::TaskDropped, wire::Reason::ReasonInvalidOffers),
         (not_launched(LaunchError::Invalid("why".into())), wire::TaskState::TaskError, wire::Reason::ReasonTaskInvalid),
+        (
+            not_launched(LaunchError::InvalidGroup("why".into())),
+            wire::TaskState::TaskError,
+            wire::Reason::ReasonTaskGroupInvalid,
+        ),
     ] {
         assert_eq!((status.state(), status.reason(), status.source()), (state, reason, wire::Source::SourceMaster));
         assert_eq!((status.task_id, status.uuid), ("t1".into(), None));

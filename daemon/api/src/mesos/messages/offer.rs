@@ -1,6 +1,6 @@
 //! Offers, and the operations on them.
 
-use super::{Address, AllocationInfo, DomainInfo, Id, Resource, TaskInfo, ValueType};
+use super::{Address, AllocationInfo, DomainInfo, ExecutorInfo, Id, Resource, TaskInfo, ValueType};
 use crate::mesos::json::{Name, OptionalName};
 use serde::{Deserialize, Serialize};
 
@@ -156,6 +156,8 @@ pub struct Volumes {
 /// Launches tasks that belong together.
 #[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
 pub struct LaunchGroup {
+    #[prost(message, optional, boxed, tag = "1")]
+    pub executor: Option<Box<ExecutorInfo>>,
     #[prost(message, required, tag = "2")]
     pub task_group: TaskGroupInfo,
 }

@@ -92,6 +92,7 @@ pub enum Reason {
     ReasonAgentRestarted = 12,
     ReasonTaskInvalid = 14,
     ReasonContainerLaunchFailed = 21,
+    ReasonTaskGroupInvalid = 25,
     ReasonTaskHealthCheckStatusUpdated = 29,
     ReasonAgentRemovedByOperator = 31,
     ReasonMaxCompletionTimeReached = 33,

@@ -133,7 +133,7 @@ impl<'a> Task<'a> {
             id: task_id(task),
             name,
             framework_id: task.spec.workload.framework(),
-            executor_id: task.spec.runs_in().map_or("", |(_, executor)| executor.as_str()),
+            executor_id: task.executor_id().map_or("", |executor| executor.as_str()),
             slave_id: &task.agent,
             state: task.visible_state().as_str(),
             resources: Resources::of_task(&task.allocation),

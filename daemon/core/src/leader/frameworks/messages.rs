@@ -117,6 +117,9 @@ pub enum LaunchError {
     /// The description of the task or operation is invalid. Another attempt is pointless.
     #[error("{0}")]
     Invalid(String),
+    /// The same for a task of a group, or for the group as a whole. None of its tasks is launched.
+    #[error("{0}")]
+    InvalidGroup(String),
     /// The state has changed in the meantime.
     #[error("{0}")]
     Rejected(String),

@@ -12,6 +12,7 @@ use crate::resources::Pools;
 use crate::variables::Variables;
 use proptest::prelude::*;
 
+mod groups;
 mod reservations;
 
 const START: Timestamp = Timestamp(1_000_000);
@@ -137,6 +138,9 @@ impl Cluster {
                         if matches!(launch.spec.workload, Workload::Framework { .. }) =>
                     {
                         self.scheduler.reject_framework_launch(launch, error.clone());
+                    }
+                    (Command::LaunchGroup { launches, .. }, Err(error)) => {
+                        launches.iter().for_each(|launch| self.scheduler.reject_framework_launch(launch, error.clone()));
                     }
                     (_, Err(error)) => panic!("{command:?}: {error}"),
                 }

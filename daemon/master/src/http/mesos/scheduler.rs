@@ -70,6 +70,7 @@ pub(super) fn read(state: &ClusterState, headers: &HeaderMap, body: &[u8]) {
     for operation in operations {
         let _request = convert::operation(operation).is_ok();
         tasks_of(operation).iter().for_each(|task| _ = convert::task_info(task).is_ok());
+        operation.launch_group.iter().for_each(|group| _ = convert::group_info(group, convert::task_info).is_ok());
     }
 }
 
@@ -158,11 +159,8 @@ impl Handler<'_> {
                 self.subscription.push(statuses.map(|event| Message::Response(Box::new(event))));
             }
             Type::Shutdown => {
-                let executor =
-                    call.shutdown.as_ref().and_then(|shutdown| self.executor(&shutdown.agent_id, &shutdown.executor_id));
-                if let Some(executor) = executor {
-                    let why = "requested by its framework".to_owned();
-                    self.propose(Command::KillTask { task: executor.id.clone(), why, at: clock::now() }).await?;
+                if let Some(shutdown) = &call.shutdown {
+                    self.shut_down(&shutdown.agent_id, &shutdown.executor_id).await?;
                 }
             }
             Type::Message => {
@@ -181,6 +179,24 @@ impl Handler<'_> {
             }
         }
         Ok(empty(StatusCode::ACCEPTED))
+    }
+
+    /// Kills an executor, or the tasks of the groups that name it.
+    async fn shut_down(&self, agent: &Id, executor: &Id) -> Result<(), CallError> {
+        let is_in_group = |task: &&Task| {
+            task.group.as_ref().is_some_and(|group| group.executor.as_str() == executor.value)
+                && task.spec.workload.framework() == self.framework.id
+        };
+        let in_groups = self.state.tasks_of_agent(&AgentId::new(agent.value.as_str())).filter(is_in_group);
+        let mut tasks: Vec<&Task> = in_groups.collect();
+        if tasks.is_empty() {
+            tasks.extend(self.executor(agent, executor));
+        }
+        for task in tasks.into_iter().filter(|task| task.kill.is_none()) {
+            let why = "requested by its framework".to_owned();
+            self.propose(Command::KillTask { task: task.id.clone(), why, at: clock::now() }).await?;
+        }
+        Ok(())
     }
 
     /// The executor of the framework that has this id on an agent.
@@ -237,11 +253,23 @@ impl Handler<'_> {
         let (mut operations, mut errors, mut ports_left) = (Vec::new(), Vec::new(), PORTS_MAX);
         for operation in &accept.operations {
             match operation.r#type() {
-                OperationType::Launch | OperationType::LaunchGroup => {
+                OperationType::LaunchGroup => {
+                    let Some(group) = &operation.launch_group else { continue };
+                    let kill_grace_max = self.api.config.limits.kill_grace;
+                    match convert::group_info(group, |task| read_task(operation, task, kill_grace_max, &mut ports_left)) {
+                        Ok(group) => operations.push(framework::Operation::LaunchGroup(group)),
+                        Err(messages) => {
+                            let tasks = group.task_group.tasks.iter().zip(messages);
+                            errors
+                                .extend(tasks.map(|(task, why)| self.invalid_task(task, Reason::ReasonTaskGroupInvalid, &why)));
+                        }
+                    }
+                }
+                OperationType::Launch => {
                     for task in tasks_of(operation) {
                         match read_task(operation, task, self.api.config.limits.kill_grace, &mut ports_left) {
                             Ok(task) => operations.push(framework::Operation::Launch(Box::new(task))),
-                            Err(why) => errors.push(self.invalid_task(task, &why)),
+                            Err(why) => errors.push(self.invalid_task(task, Reason::ReasonTaskInvalid, &why)),
                         }
                     }
                 }
@@ -260,11 +288,11 @@ impl Handler<'_> {
     }
 
     /// `TASK_ERROR` for a task that cannot be launched.
-    fn invalid_task(&self, task: &TaskInfo, why: &str) -> Event {
+    fn invalid_task(&self, task: &TaskInfo, reason: Reason, why: &str) -> Event {
         let agent = Some(task.agent_id.value.as_str());
         Event::update(TaskStatus {
             state: TaskState::TaskError.into(),
-            reason: Some(Reason::ReasonTaskInvalid.into()),
+            reason: Some(reason.into()),
             message: Some(cut(why, ERROR_BYTES_MAX).to_owned()),
             ..convert::unknown(&task.task_id.value, agent, self.framework, clock::now())
         })
@@ -297,13 +325,9 @@ impl Handler<'_> {
     }
 }
 
-/// The tasks that an operation launches.
+/// The single tasks that an operation launches.
 fn tasks_of(operation: &Operation) -> &[TaskInfo] {
-    match (&operation.launch, &operation.launch_group) {
-        (Some(launch), _) => &launch.task_infos,
-        (None, Some(group)) => &group.task_group.tasks,
-        (None, None) => &[],
-    }
+    operation.launch.as_ref().map_or(&[], |launch| &launch.task_infos)
 }
 
 /// Reads a task. Otherwise returns why it cannot be launched. `ports_left`: how many ports this and the next tasks of the call may need.
@@ -313,9 +337,6 @@ fn read_task(
     kill_grace_max: Millis,
     ports_left: &mut usize,
 ) -> Result<framework::TaskInfo, String> {
-    if operation.r#type() == OperationType::LaunchGroup {
-        return Err("task groups are not supported".to_owned());
-    }
     if operation.id.is_some() {
         return Err("an operation that launches tasks must not have an id".to_owned());
     }

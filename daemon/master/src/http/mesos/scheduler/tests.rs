@@ -169,6 +169,29 @@ async fn a_framework_subscribes_sends_calls_and_is_removed() {
     let status = second.read_between("\"status\":", "}}").await;
     assert!(status.contains("TASK_LOST") && status.contains("REASON_RECONCILIATION"), "{status}");
 
+    // A valid group only lacks an offer.
+    for (command, state, reason) in [
+        (Value::Null, "TASK_ERROR", "REASON_TASK_GROUP_INVALID"),
+        (json!({ "value": "true" }), "TASK_LOST", "REASON_INVALID_OFFERS"),
+    ] {
+        let task = |name: &str, command: &Value| {
+            let resources = json!([{ "name": "cpus", "type": "SCALAR", "scalar": { "value": 1 } }]);
+            json!({ "name": name, "task_id": { "value": name }, "agent_id": { "value": "a" }, "command": command, "resources": resources })
+        };
+        let tasks = [task("first", &json!({ "value": "true" })), task("second", &command)];
+        let group =
+            json!({ "executor": { "type": "DEFAULT", "executor_id": { "value": "e" } }, "task_group": { "tasks": tasks } });
+        let accept =
+            json!({ "offer_ids": [{ "value": "o" }], "operations": [{ "type": "LAUNCH_GROUP", "launch_group": group }] });
+        let call = json!({ "type": "ACCEPT", "framework_id": id, "accept": accept });
+        calls.send(&call, &format!("Mesos-Stream-Id: {second_stream}\r\n")).await;
+        assert_eq!(calls.read_between("HTTP/1.1 ", "\r\n").await, "202 Accepted");
+        for name in ["first", "second"] {
+            let status = second.read_between("\"status\":", "}}").await;
+            assert!(status.contains(name) && status.contains(state) && status.contains(reason), "{status}");
+        }
+    }
+
     calls.send(&json!({ "type": "TEARDOWN", "framework_id": id }), &format!("Mesos-Stream-Id: {second_stream}\r\n")).await;
     assert_eq!(calls.read_between("HTTP/1.1 ", "\r\n").await, "202 Accepted");
     second.ends().await;

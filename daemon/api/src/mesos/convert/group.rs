@@ -1,0 +1,174 @@
+//! Reads a task group. Its executor must have the type `DEFAULT`: systemd runs the tasks, so only the executor's id is used.
+
+use super::resource::read_resources;
+use super::{Errors, NOT_SUPPORTED, wire};
+use drover_core::framework::{GROUP_TASKS_MAX, GroupInfo, TaskInfo};
+use drover_core::health::cut;
+use drover_core::ids::FrameworkTaskId;
+use std::collections::BTreeSet;
+
+/// Maximum length of the text about a group that is repeated for each of its tasks, in bytes.
+const SHARED_ERROR_BYTES_MAX: usize = 512;
+
+/// Reads a task group. `read_task` reads each task, as [`task_info`](super::task_info) does.
+///
+/// # Errors
+/// The message of the `TASK_ERROR` status for each task, in their order. It has the errors of the group and those of this task.
+/// If there are none, it names an invalid task.
+pub fn group_info(
+    group: &wire::LaunchGroup,
+    mut read_task: impl FnMut(&wire::TaskInfo) -> Result<TaskInfo, String>,
+) -> Result<GroupInfo, Vec<String>> {
+    let (tasks, mut errors) = (&group.task_group.tasks, Errors::default());
+    if tasks.len() > GROUP_TASKS_MAX {
+        errors.add("task_group", format_args!("must have at most {GROUP_TASKS_MAX} tasks"));
+    }
+    let executor = errors.check("executor", group.executor.as_deref().ok_or("is missing"));
+    let executor = executor.and_then(|executor| read_executor(executor, &mut errors));
+    let mut ids = BTreeSet::new();
+    let read = |task: &wire::TaskInfo| {
+        let mut errors = Errors::default();
+        errors.add_if(!ids.insert(task.task_id.value.clone()), "task_id", "must not be used twice in a group");
+        let has_other_executor = task.executor.is_some() && task.executor != group.executor;
+        errors.add_if(has_other_executor, "executor", "of a task must be that of its group");
+        match read_task(&wire::TaskInfo { executor: None, ..task.clone() }) {
+            Ok(task) => errors.into_result().map(|()| task),
+            Err(why) => Err([errors.0, vec![why]].concat().join("; ")),
+        }
+    };
+    let results: Vec<Result<TaskInfo, String>> = tasks.iter().map(read).collect();
+    let invalid = tasks.iter().zip(&results).find(|(_, result)| result.is_err());
+    let shared = match (executor, invalid) {
+        (Some(executor), None) if errors.0.is_empty() => {
+            return Ok(GroupInfo { executor, tasks: results.into_iter().flatten().collect() });
+        }
+        (_, Some((task, _))) if errors.0.is_empty() => format!("task {} of the group is invalid", task.task_id.value),
+        _ => errors.0.join("; "),
+    };
+    let shared = cut(&shared, SHARED_ERROR_BYTES_MAX);
+    let message = |result: Result<TaskInfo, String>| match result {
+        Ok(_) => shared.to_owned(),
+        Err(own) if errors.0.is_empty() => own,
+        Err(own) => format!("{shared}; {own}"),
+    };
+    Err(results.into_iter().map(message).collect())
+}
+
+/// Checks the executor, and returns its id. Returns `None` only after an error.
+fn read_executor(executor: &wire::ExecutorInfo, errors: &mut Errors) -> Option<FrameworkTaskId> {
+    let is_default = executor.r#type() == wire::ExecutorType::Default;
+    errors.add_if(!is_default, "executor.type", "must be DEFAULT in a task group");
+    errors.add_if(is_default && executor.command.is_some(), "executor.command", "must not be set with the type DEFAULT");
+    errors.add_if(executor.container.is_some(), "executor.container", NOT_SUPPORTED);
+    if !executor.resources.is_empty() {
+        let mut own_errors = Errors::default();
+        let parts = read_resources(&executor.resources, &mut own_errors);
+        errors.0.extend(own_errors.0.into_iter().map(|error| format!("executor.{error}")));
+        // The resources of the executor stay free. The tasks would use these nevertheless.
+        let is_for_tasks = parts.iter().any(|part| part.volume.is_some() || !part.ports.is_empty() || part.scalars.gpus > 0);
+        errors.add_if(is_for_tasks, "executor.resources", "must not have ports, GPUs or volumes: give them to a task");
+    }
+    errors.check("executor.executor_id", FrameworkTaskId::parse(&executor.executor_id.value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::mesos::convert::task_info;
+    use crate::mesos::json;
+    use prost::Message as _;
+    use serde_json::{Value, json};
+
+    fn with(mut document: Value, fields: &Value) -> Value {
+        fields.as_object().unwrap().iter().for_each(|(name, value)| document[name] = value.clone());
+        document
+    }
+
+    fn scalar(name: &str, value: f64) -> Value {
+        json!({ "name": name, "type": "SCALAR", "scalar": { "value": value } })
+    }
+
+    fn executor(fields: &Value) -> Value {
+        let resources = [scalar("cpus", 0.1), scalar("mem", 32.0), scalar("disk", 10.0)];
+        with(json!({ "type": "DEFAULT", "executor_id": { "value": "e" }, "resources": resources }), fields)
+    }
+
+    fn task(id: &str, fields: &Value) -> Value {
+        let task = json!({
+            "name": id, "task_id": { "value": id }, "agent_id": { "value": "a1" }, "command": { "value": "true" },
+            "resources": [scalar("cpus", 0.5)],
+        });
+        with(task, fields)
+    }
+
+    /// Reads a group in both encodings.
+    fn read(executor: &Value, tasks: &[Value]) -> Result<GroupInfo, Vec<String>> {
+        let document = json!({ "executor": executor, "task_group": { "tasks": tasks } });
+        let group: wire::LaunchGroup = json::read(document.to_string().as_bytes()).unwrap();
+        let result = group_info(&group, task_info);
+        let decoded = wire::LaunchGroup::decode(group.encode_to_vec().as_slice()).unwrap();
+        assert_eq!(group_info(&decoded, task_info), result);
+        result
+    }
+
+    #[test]
+    fn a_group_has_commands_and_the_id_of_its_executor() {
+        let (none, executor) = (json!({}), executor(&json!({})));
+        let group = read(&executor, &[task("x", &none), task("y", &json!({ "executor": executor }))]).unwrap();
+        let tasks = group.tasks.iter().map(|task| (task.task.as_str(), task.resources.cpus_milli, task.executor.is_some()));
+        assert_eq!((group.executor.as_str(), tasks.collect::<Vec<_>>()), ("e", vec![("x", 500, false), ("y", 500, false)]));
+    }
+
+    #[test]
+    fn the_fields_have_the_numbers_of_mesos() {
+        // Field 1 is the executor with its id (1) and its type (15). Field 2 is the group.
+        let bytes = b"\x0a\x07\x0a\x03\x0a\x01e\x78\x01\x12\x00";
+        let group = group_info(&wire::LaunchGroup::decode(&bytes[..]).unwrap(), task_info).unwrap();
+        assert_eq!(group.executor.as_str(), "e");
+    }
+
+    #[test]
+    fn each_task_of_an_invalid_group_gets_a_reason() {
+        let none = json!({});
+        let ports = json!({ "name": "ports", "type": "RANGES", "ranges": { "range": [{ "begin": 80, "end": 80 }] } });
+        let for_tasks = "executor.resources must not have ports, GPUs or volumes: give them to a task";
+        for (executor, error) in [
+            (Value::Null, "executor is missing"),
+            (executor(&json!({ "type": null })), "executor.type must be DEFAULT in a task group"),
+            (
+                executor(&json!({ "type": "CUSTOM", "command": { "value": "run" } })),
+                "executor.type must be DEFAULT in a task group",
+            ),
+            (
+                executor(&json!({ "command": {}, "container": {}, "executor_id": { "value": "a/b" } })),
+                "executor.command must not be set with the type DEFAULT; executor.container is not supported; \
+                 executor.executor_id must not contain '/'",
+            ),
+            (executor(&json!({ "resources": [scalar("bugs", 1.0)] })), "executor.resources.bugs is not supported"),
+            (executor(&json!({ "resources": [scalar("gpus", 1.0)] })), for_tasks),
+            (executor(&json!({ "resources": [ports] })), for_tasks),
+        ] {
+            let errors = read(&executor, &[task("x", &none), task("y", &json!({ "command": null }))]).unwrap_err();
+            assert_eq!(errors, [error.to_owned(), format!("{error}; command is missing")]);
+        }
+        let other_executor = json!({ "executor": executor(&json!({ "name": "other" })) });
+        for (id, fields, error) in [
+            ("y", json!({ "check": {} }), "check is not supported"),
+            ("y", other_executor, "executor of a task must be that of its group"),
+            ("x", json!({ "command": null }), "task_id must not be used twice in a group; command is missing"),
+        ] {
+            let errors = read(&executor(&none), &[task("x", &none), task(id, &fields)]).unwrap_err();
+            assert_eq!(errors, [format!("task {id} of the group is invalid"), error.to_owned()]);
+        }
+    }
+
+    #[test]
+    fn the_number_of_tasks_and_the_repeated_text_are_limited() {
+        let none = json!({});
+        let tasks: Vec<Value> = (0..=GROUP_TASKS_MAX).map(|number| task(&number.to_string(), &none)).collect();
+        assert_eq!(read(&executor(&none), &tasks[1..]).unwrap().tasks.len(), GROUP_TASKS_MAX);
+        assert_eq!(read(&executor(&none), &tasks).unwrap_err(), vec!["task_group must have at most 256 tasks"; tasks.len()]);
+        let long = executor(&json!({ "resources": [scalar(&"x".repeat(5000), 1.0)] }));
+        assert!(read(&long, &tasks[..1]).unwrap_err()[0].len() <= SHARED_ERROR_BYTES_MAX);
+    }
+}
