@@ -209,7 +209,12 @@ impl Scheduler {
                 self.frameworks.rounds.add(&agent);
                 continue;
             }
-            let offered_since = self.frameworks.rounds.offered_since.remove(&agent);
+            let mut offered_since = self.frameworks.rounds.offered_since.remove(&agent);
+            if !self.queue_state.unplaced.is_empty() {
+                // A launch may need all offers of the agent. It could wait for ever if one of them were always new.
+                let outstanding = self.frameworks.book.of_agent(&agent).map(|offer| offer.made_at);
+                offered_since = outstanding.chain(offered_since).min();
+            }
             let earliest = now.monotonic.saturating_sub(HELD_AT_LEAST);
             let made_at = offered_since.map_or(now.monotonic, |since| since.max(earliest));
             while let Some(candidate) = self.next_candidate(state, &mut clients, &agent, &mut examined) {

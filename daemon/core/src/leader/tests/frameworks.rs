@@ -626,9 +626,8 @@ fn free_resources_are_offered_to_one_framework_after_the_other_before_an_app_get
     assert_eq!(cluster.instances_of("/other"), 1);
 }
 
-/// Each has half of an agent, and the app needs both halves.
-#[test]
-fn frameworks_that_decline_in_turns_without_a_filter_do_not_keep_an_agent_from_an_app() {
+/// `f` and `g` are each offered half of an agent, and `/web` needs both halves.
+fn cluster_with_divided_agent() -> Cluster {
     let mut cluster = Cluster::new(&[("a", 8, 8), ("b", 1, 1)]);
     let all = Scalars { cpus_milli: 8000, mem_bytes: 8 * GIB, ..Scalars::default() };
     cluster.put_app("/big", |app| (app.instances, app.resources) = (1, all));
@@ -639,6 +638,31 @@ fn frameworks_that_decline_in_turns_without_a_filter_do_not_keep_an_agent_from_a
     cluster.pass(Millis(100));
     assert_eq!((cluster.offers_of("f").len(), cluster.offers_of("g").len()), (1, 1));
     cluster.put_app("/web", |app| (app.instances, app.resources.cpus_milli) = (1, 2000));
+    cluster
+}
+
+#[test]
+fn frameworks_that_decline_in_turns_with_a_filter_do_not_keep_an_agent_from_an_app() {
+    let mut cluster = cluster_with_divided_agent();
+    // Whenever both halves are offered, both frameworks decline the older one. It is offered again when their filters end. So
+    // the agent always has an offer, and none gets 2 s old.
+    for _ in 0..12 {
+        cluster.pass(Millis(250));
+        for _ in ["f", "g"] {
+            let mut offers: Vec<Arc<Offer>> = cluster.scheduler.offers().cloned().collect();
+            offers.sort_by_key(|offer| offer.made_at);
+            if let [older, _, ..] = offers.as_slice() {
+                cluster.accept(older, vec![], Millis::from_secs(1));
+                cluster.settle();
+            }
+        }
+    }
+    assert_eq!(cluster.instances_of("/web"), 1);
+}
+
+#[test]
+fn frameworks_that_decline_in_turns_without_a_filter_do_not_keep_an_agent_from_an_app() {
+    let mut cluster = cluster_with_divided_agent();
     for framework in ["f", "g"].into_iter().cycle().take(10) {
         cluster.pass(Millis(500));
         cluster.offers_of(framework).iter().for_each(|offer| cluster.accept(offer, vec![], Millis(0)));
