@@ -376,11 +376,12 @@ impl Fields {
             Some(unit) => unit == unit_name(&TaskId::new(&*entry.task)) || is_fetch_unit(&unit),
             None => entry.pid == Some(1),
         };
-        // Tasks of apps have no job, and those of jobs no app. Otherwise the field is forged.
+        // Tasks of apps have no job, those of jobs no app, and those of frameworks neither. Otherwise the field is forged.
         let is_consistent = match framework.as_deref() {
             Some("apps") => entry.job.is_none() && entry.run.is_none(),
             Some("jobs") => entry.app.is_none(),
-            _ => false,
+            Some(_) => entry.app.is_none() && entry.job.is_none() && entry.run.is_none(),
+            None => false,
         };
         let is_authentic = is_of_the_task && !self.is_forged && is_consistent && !entry.task.is_empty();
         is_authentic.then(|| Entry { priority: self.priority.unwrap_or(6), ..entry })
@@ -565,6 +566,19 @@ mod tests {
         // journald may not know the fields of a new unit yet. Then only the forged ones exist.
         let other_task = [("_SYSTEMD_UNIT", "drover-web.2.service"), ("DROVER_FRAMEWORK", "apps"), ("DROVER_TASK", "web.1")];
         assert_eq!(entry_of(1, &other_task.map(|(name, value)| (name, value.as_bytes()))), None);
+    }
+
+    #[test]
+    fn the_task_of_a_framework_has_entries_but_no_app_or_job() {
+        let is_accepted = |more: (&str, &str)| {
+            let fields =
+                [("_SYSTEMD_UNIT", "drover-t.1.service"), ("DROVER_FRAMEWORK", "render-1"), ("DROVER_TASK", "t.1"), more];
+            entry_of(1, &fields.map(|(name, value)| (name, value.as_bytes()))).is_some()
+        };
+        assert!(is_accepted(("MESSAGE", "hello")));
+        for forged in [("DROVER_APP", "/api"), ("DROVER_JOB", "backup"), ("DROVER_RUN", "x")] {
+            assert!(!is_accepted(forged), "{forged:?}");
+        }
     }
 
     #[test]
