@@ -33,7 +33,7 @@ NAME = "client-test"
 TIMEOUT = 60
 
 # What the tasks run, by their last state.
-COMMANDS = {"TASK_FINISHED": "exit 0", "TASK_FAILED": "exit 3", "TASK_RUNNING": "sleep 600"}
+COMMANDS = {"TASK_FINISHED": "exit 0", "TASK_FAILED": "exit 3", "TASK_RUNNING": "echo 42 > result; echo started; exec sleep 600"}
 
 # The order in which a task can have its states. An agent reports the newest one, so a short task may skip some.
 ORDER = ["TASK_STARTING", "TASK_RUNNING", "TASK_FINISHED", "TASK_FAILED", "TASK_KILLED"]
@@ -271,6 +271,29 @@ def check_operator(operator, framework, running):
             raise AssertionError("a deployer has changed a weight")
 
 
+def check_files(operator, framework, cluster, running):
+    """Tests that the output of a task and its usage are found by the ids that its framework knows."""
+    task = min(running)
+    sandbox = f"/frameworks/{framework.id}/executors/{task}/runs/latest"
+
+    def read(name):
+        return pymesos.decode_data(operator.readFile(f"{sandbox}/{name}", offset=0, length=100)["read_file"]["data"])
+
+    wait_for("stdout has the output", lambda: read("stdout") == b"started\n")
+    assert read("result") == b"42\n"
+    infos = operator.listFiles(sandbox)["list_files"]["file_infos"]
+    assert [info["path"] for info in infos] == [f"{sandbox}/{name}" for name in ("result", "stderr", "stdout")], infos
+
+    def measured():
+        agent = {"slave_id": framework.updates_of(task)[-1].agent_id.value}
+        response = requests.get(f"{cluster.address}/monitor/statistics", params=agent, auth=cluster.auth, timeout=TIMEOUT)
+        response.raise_for_status()
+        return [each["statistics"] for each in response.json() if (each["framework_id"], each["executor_id"]) == (framework.id, task)]
+
+    statistics = wait_for("its usage is measured", measured)[0]
+    assert statistics["cpus_limit"] == 0.05 and "cpus_user_time_secs" in statistics, statistics
+
+
 def check_reconciliation(framework, running, cluster):
     # Until then, the states of terminated tasks are sent, too.
     wait_for("all updates are acknowledged", lambda: not cluster.count_unacknowledged(framework.id))
@@ -497,6 +520,7 @@ def main(address, token_file=None):
     wait_for("it is subscribed", lambda: framework.is_subscribed)
     running = check_tasks(framework, cluster)
     check_operator(operator, framework, running)
+    check_files(operator, framework, cluster, running)
     check_reconciliation(framework, running, cluster)
     check_kill(framework, running)
     check_offers(framework, cluster)

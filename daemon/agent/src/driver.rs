@@ -130,7 +130,7 @@ impl Driver {
         let (operations, results) = Operations::new(facts.manager, store.clone());
         let logs = Logs::new(info.host.clone(), session.streams.clone(), config.limits.log_streams);
         let tree = Tree::find();
-        let queries = NodeQueries::new(session.streams.clone(), tree.clone());
+        let queries = NodeQueries::new(session.streams.clone(), tree.clone(), &facts.state_root);
         let manager = manager_cgroup(facts.manager).map(|path| format!("/{}", path.display())).unwrap_or_default();
         let usage = UsageMeter::new(tree, config.limits.usage_interval, manager, &facts.task_slice);
         let forks = facts
@@ -358,7 +358,9 @@ impl Driver {
                 MasterMessage::Acknowledge { statuses } => Input::Acknowledged(statuses),
                 MasterMessage::OpenLogs { stream, query } => return self.logs.open(stream, query),
                 MasterMessage::CloseStream { stream } => return self.logs.close(&stream),
-                MasterMessage::Query { stream, query } => return self.queries.reply(stream, query, &self.usage),
+                MasterMessage::Query { stream, query } => {
+                    return self.queries.reply(stream, query, &self.usage, self.state.ledger(), self.logs.is_journal_late());
+                }
                 MasterMessage::ExecutorMessage(message) => return self.executors.pass(&message),
             },
             DriverInput::Units(changes) if changes.is_disconnected => {

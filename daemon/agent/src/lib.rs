@@ -26,6 +26,7 @@
 //! * `usage` measures what tasks use. The driver calls it at each tick for a tenth of the tasks.
 //! * `queries` answers the leader's queries about a task's unit from systemd and `/proc`, 16 at a time. Simultaneous
 //!   queries about one task share a response.
+//! * `files` reads the sandboxes of tasks for the leader's queries, on at most 4 blocking threads.
 //! * A log stream (`logs`) is a blocking reader and a sender, at most 64. All of them share one connection to the
 //!   leader (`streams`).
 
@@ -37,6 +38,7 @@ mod driver;
 mod executor_listener;
 mod executors;
 mod facts;
+mod files;
 mod last_contact;
 mod ledger;
 mod logs;

@@ -45,6 +45,11 @@ impl Logs {
         self.last_exit = Some(Instant::now());
     }
 
+    /// Whether the journal may still lack the last lines of a terminated task.
+    pub(crate) fn is_journal_late(&self) -> bool {
+        self.last_exit.is_some_and(|at| at.elapsed() < JOURNAL_DELAY_MAX)
+    }
+
     /// Sends the result of `query` as stream `name`. The stream ends with the last entry, or when it is no longer read.
     pub(crate) fn open(&mut self, name: String, query: LogQuery) {
         self.streams.retain(|_, closed| !closed.is_cancelled());
@@ -66,7 +71,7 @@ impl Logs {
             self.streams.insert(name.clone(), closed.clone());
         }
         // A stream that follows the journal gets late entries anyway.
-        let must_synchronize = !query.follow && self.last_exit.is_some_and(|at| at.elapsed() < JOURNAL_DELAY_MAX);
+        let must_synchronize = !query.follow && self.is_journal_late();
         tokio::task::spawn_blocking(move || {
             sender.note(LogLine::default(), LogNote::Opens);
             sender.send();

@@ -1,13 +1,14 @@
-//! Replies to the leader's queries about a task: its unit, its processes and its resource usage. Each reply is a stream
-//! of one line.
+//! Replies to the leader's queries about a task: its unit, its processes, its resource usage and its files. Each reply
+//! is a stream of one line.
 
 use crate::clock::now;
+use crate::files::Files;
 use crate::streams::StreamOpener;
 use crate::usage::UsageMeter;
-use drover_api::agent::{NodeQuery, NodeReply};
+use drover_api::agent::{FileError, NodeQuery, NodeReply};
 use drover_api::drover::{TaskProcess, TaskUnit};
 use drover_core::ids::TaskId;
-use drover_core::unit::unit_name;
+use drover_core::unit::{Ledger, unit_name};
 use drover_pki::batch::write_line;
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
@@ -33,6 +34,7 @@ pub(crate) struct NodeQueries {
     opener: StreamOpener,
     tree: Option<Tree>,
     lookups: Lookups,
+    files: Files,
     /// The newest connection.
     systemd: Option<Systemd>,
 }
@@ -52,8 +54,8 @@ enum Lookup {
 }
 
 impl NodeQueries {
-    pub(crate) fn new(opener: StreamOpener, tree: Option<Tree>) -> Self {
-        Self { opener, tree, lookups: Lookups::default(), systemd: None }
+    pub(crate) fn new(opener: StreamOpener, tree: Option<Tree>, state_root: &str) -> Self {
+        Self { opener, tree, lookups: Lookups::default(), files: Files::new(state_root), systemd: None }
     }
 
     /// Uses this connection for all further queries.
@@ -61,11 +63,23 @@ impl NodeQueries {
         self.systemd = Some(systemd);
     }
 
-    /// Sends the reply as stream `name`.
-    pub(crate) fn reply(&self, name: String, query: NodeQuery, usage: &UsageMeter) {
+    /// Sends the reply as stream `name`. `is_journal_late`: the journal may lack the last lines of a task.
+    pub(crate) fn reply(&self, name: String, query: NodeQuery, usage: &UsageMeter, ledger: &Ledger, is_journal_late: bool) {
         let failed = |reason: &str| NodeReply::Failed { reason: reason.to_owned() };
         let reply = match query {
             NodeQuery::Usage { task, range } => usage.history(task.as_ref(), range, now()),
+            NodeQuery::Counters => usage.counters(now()),
+            // Other directories beside the sandboxes, such as that of the volumes, must not be reached with a made-up id.
+            NodeQuery::Files { task, .. }
+                if !ledger.tasks.contains_key(&task) && !ledger.kept_directories.contains_key(&task) =>
+            {
+                NodeReply::NoFile { error: FileError::NoSandbox }
+            }
+            NodeQuery::Files { task, path, query } => {
+                let (opener, reply) = (self.opener.clone(), self.files.clone().reply(task, path, query, is_journal_late));
+                tokio::spawn(async move { send(&opener, &name, &reply.await).await });
+                return;
+            }
             NodeQuery::Unknown => failed("its version of drover does not support this query"),
             NodeQuery::Unit { task, arguments } => match &self.systemd {
                 None => failed("its systemd does not respond"),

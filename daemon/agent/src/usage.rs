@@ -9,7 +9,7 @@
 
 mod ring;
 
-use drover_api::agent::{CgroupUsage, NodeReply, UsageReport};
+use drover_api::agent::{CgroupUsage, NodeReply, TaskCounters, UsageReport};
 use drover_api::drover::UsageSeries;
 use drover_core::ids::TaskId;
 use drover_core::time::{Millis, Now};
@@ -120,6 +120,18 @@ impl UsageMeter {
         (report != UsageReport::default()).then_some(report)
     }
 
+    /// Returns the last reading of each task.
+    pub(crate) fn counters(&self, now: Now) -> NodeReply {
+        if let Err(reason) = self.tree {
+            return NodeReply::Failed { reason: reason.to_owned() };
+        }
+        let tasks = self.tasks.iter().filter_map(|(task, meter)| {
+            let (at, Counters { cpu_user_us, cpu_system_us, mem_bytes, .. }) = meter.last_reading?;
+            Some(TaskCounters { task: task.clone(), at_ms: time_ms(at, now), cpu_user_us, cpu_system_us, mem_bytes })
+        });
+        NodeReply::Counters { tasks: tasks.collect() }
+    }
+
     /// Returns the usage history of a task, or of all tasks together.
     pub(crate) fn history(&self, task: Option<&TaskId>, range: Millis, now: Now) -> NodeReply {
         let failed = |reason: &str| NodeReply::Failed { reason: reason.to_owned() };
@@ -131,9 +143,8 @@ impl UsageMeter {
             return failed("it has no measurements of it");
         };
         let ring = meter.history.over(range.to_duration());
-        let ago = i64::try_from(now.monotonic.saturating_sub(ring.start()).as_millis()).unwrap_or(i64::MAX);
         NodeReply::Usage {
-            from_ms: now.time.0.saturating_sub(ago),
+            from_ms: time_ms(ring.start(), now),
             step: Millis(ring.step().as_millis() as u64),
             series: series(ring),
         }
@@ -181,6 +192,11 @@ impl CgroupMeter {
         }
         has_changed.then_some(usage)
     }
+}
+
+/// Converts a past time of the monotonic clock to milliseconds since 1970.
+fn time_ms(at: Duration, now: Now) -> i64 {
+    now.time.0.saturating_sub(i64::try_from(now.monotonic.saturating_sub(at).as_millis()).unwrap_or(i64::MAX))
 }
 
 /// Converts the difference of two readings to rates.
@@ -282,7 +298,7 @@ mod tests {
             let unit = format!("drover-{task}.service");
             let directory = self.directory(task);
             std::fs::create_dir_all(&directory).unwrap();
-            std::fs::write(directory.join("cpu.stat"), format!("usage_usec {cpu_us}\n")).unwrap();
+            std::fs::write(directory.join("cpu.stat"), format!("usage_usec {cpu_us}\nuser_usec {cpu_us}\n")).unwrap();
             std::fs::write(directory.join("memory.current"), mem_bytes.to_string()).unwrap();
             let (task, slice) = (Some(TaskId::new(task)), "drover-apps.slice".to_owned());
             let (is_loaded, active) = (true, ActiveState::Active);
@@ -363,6 +379,17 @@ mod tests {
         for task in [None, Some(TaskId::new("b"))] {
             assert!(matches!(kernel.meter.history(task.as_ref(), Millis(1), now), NodeReply::Failed { .. }), "{task:?}");
         }
+    }
+
+    #[test]
+    fn counters_have_the_time_of_their_reading() {
+        let mut kernel = Kernel::new();
+        kernel.has("a", 7, 9);
+        kernel.pass(1);
+        let now = Now { time: Timestamp(5_000_000), monotonic: kernel.now + 3 * SECOND };
+        let task = TaskId::new("a");
+        let counters = TaskCounters { task, at_ms: 4_997_000, cpu_user_us: Some(7), cpu_system_us: None, mem_bytes: Some(9) };
+        assert_eq!(kernel.meter.counters(now), NodeReply::Counters { tasks: vec![counters] });
     }
 
     #[test]

@@ -25,11 +25,13 @@
 //! ([`MasterMessage::OpenLogs`]), the agent opens a request `POST /agent/v1/streams/{id}` whose body has one [`LogLine`] a
 //! line. The reply to a [`MasterMessage::Query`] is sent in the same way: one [`NodeReply`].
 
+mod files;
 mod services;
 mod usage;
 
+pub use files::{FileEntry, FileError, FileList, FilePage, FileQuery, PAGE_BYTES_MAX, names_in};
 pub use services::{EncodedChanges, EncodedServices};
-pub use usage::{CgroupUsage, NodeQuery, NodeReply, UsageReport};
+pub use usage::{CgroupUsage, NodeQuery, NodeReply, TaskCounters, UsageReport};
 
 use drover_core::agent::AgentInfo;
 use drover_core::ids::TaskId;

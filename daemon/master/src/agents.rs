@@ -14,6 +14,7 @@ mod query;
 mod session;
 mod usage;
 
+pub(crate) use query::NoReply;
 pub(crate) use usage::UsageOfNodes;
 
 use crate::clock;

@@ -1,5 +1,6 @@
 //! Resource usage as agents report it, and the queries that a leader sends to a node.
 
+use super::files::{FileError, FileList, FilePage, FileQuery};
 use crate::drover::{Pressure, TaskProcess, TaskUnit, UsageSeries, Use};
 use drover_core::ids::TaskId;
 use drover_core::time::Millis;
@@ -59,6 +60,22 @@ fn thousandths(number: impl Into<f64>) -> f64 {
     number.into() / 1000.0
 }
 
+/// The last reading of the control group of a task. `None` if the kernel does not measure it there.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TaskCounters {
+    /// Task id.
+    pub task: TaskId,
+    /// Time of the reading, in milliseconds since 1970.
+    pub at_ms: i64,
+    /// CPU time in user mode since the start, in microseconds.
+    pub cpu_user_us: Option<u64>,
+    /// CPU time in the kernel since the start, in microseconds.
+    pub cpu_system_us: Option<u64>,
+    /// Bytes of memory, including the page cache.
+    pub mem_bytes: Option<u64>,
+}
+
 /// A query from the leader to a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "kebab-case", rename_all_fields = "camelCase")]
@@ -78,6 +95,17 @@ pub enum NodeQuery {
         /// Whether to include the arguments of processes.
         #[serde(default)]
         arguments: bool,
+    },
+    /// The counters of all tasks.
+    Counters,
+    /// A directory or a file in the sandbox of a task.
+    Files {
+        /// Task id. The task may have terminated.
+        task: TaskId,
+        /// Relative to the sandbox.
+        path: String,
+        /// What to return.
+        query: FileQuery,
     },
     /// A query of a later release.
     #[serde(other)]
@@ -104,6 +132,20 @@ pub enum NodeReply {
         unit: Option<TaskUnit>,
         /// Processes of the unit.
         processes: Vec<TaskProcess>,
+    },
+    /// The counters of all tasks that have been measured.
+    Counters {
+        /// One entry for each task.
+        tasks: Vec<TaskCounters>,
+    },
+    /// Entries of a directory.
+    Files(FileList),
+    /// A part of a file.
+    File(FilePage),
+    /// The agent does not serve the path.
+    NoFile {
+        /// The reason.
+        error: FileError,
     },
     /// The query failed.
     Failed {

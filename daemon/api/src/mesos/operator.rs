@@ -7,10 +7,12 @@
 
 mod agent;
 mod cluster;
+pub mod files;
 mod framework;
 mod quota;
 mod resources;
 mod role;
+mod statistics;
 mod task;
 pub mod v1;
 
@@ -19,6 +21,7 @@ mod tests;
 
 pub use cluster::{Cluster, MESOS_VERSION, Master, ServerInfo, master_info};
 pub use quota::{QuotaConfig, QuotaRequest, QuotaStatus, Scalar, WeightInfo, quota_status, role_field_name, weight_infos};
+pub use statistics::statistics;
 pub use task::task_id;
 
 use agent::{Agent, AgentDetails, AgentSummary, registered_agents};

@@ -32,10 +32,20 @@ pub(crate) enum NoReply {
 impl Agents {
     /// Sends a query, and waits for the reply.
     pub(crate) async fn query(self: &Arc<Self>, agent: &AgentId, query: NodeQuery) -> Result<NodeReply, NoReply> {
+        let _permit = self.queries.try_acquire().map_err(|_| NoReply::Busy)?;
+        self.send_query(agent, query).await
+    }
+
+    /// As [`Agents::query`], but waits if there are too many queries. The caller limits how many of its own wait.
+    pub(crate) async fn query_in_turn(self: &Arc<Self>, agent: &AgentId, query: NodeQuery) -> Result<NodeReply, NoReply> {
+        let _permit = self.queries.acquire().await.expect("it is never closed");
+        self.send_query(agent, query).await
+    }
+
+    async fn send_query(self: &Arc<Self>, agent: &AgentId, query: NodeQuery) -> Result<NodeReply, NoReply> {
         if !self.contacts().get(agent).ok_or(NoReply::NotConnected)?.answers_queries {
             return Err(NoReply::TooOld);
         }
-        let _permit = self.queries.try_acquire().map_err(|_| NoReply::Busy)?;
         let mut stream = self.expect_stream();
         if !self.send(agent, MasterMessage::Query { stream: stream.name().to_owned(), query }) {
             return Err(NoReply::NotConnected);

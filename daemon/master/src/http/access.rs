@@ -38,7 +38,7 @@ use drover_core::time::Timestamp;
 use drover_pki::client::Body;
 use futures_util::{StreamExt, stream};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue};
+use hyper::header::{AUTHORIZATION, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderMap, HeaderValue};
 use hyper::{Request, Response};
 use rejection::Rejection;
 use site::SiteCheck;
@@ -101,7 +101,7 @@ pub(super) fn close_with_token(api: &Arc<Api>, caller: &Caller, response: Respon
     let AuthMethod::Token(hash) = &caller.auth_method else { return response };
     let headers = response.headers();
     let is_event_stream = headers.get(CONTENT_TYPE).is_some_and(|kind| kind == "text/event-stream" || kind == NDJSON);
-    if !is_event_stream && !headers.contains_key(mesos::STREAM_ID) {
+    if !is_event_stream && !headers.contains_key(mesos::STREAM_ID) && !headers.contains_key(CONTENT_DISPOSITION) {
         return response;
     }
     let (api, hash) = (Arc::clone(api), hash.clone());

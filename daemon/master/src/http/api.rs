@@ -23,6 +23,9 @@ use tokio::sync::{Mutex, Semaphore, watch};
 /// guesses tokens cannot use up the requests of authenticated callers.
 const TOKEN_LOOKUPS_MAX: usize = 64;
 
+/// Number of files that are downloaded from sandboxes at a time. Each download uses one of the queries that all agents share.
+const DOWNLOADS_MAX: usize = 16;
+
 /// Shared by all request handlers.
 pub(crate) struct Api {
     pub(crate) consensus: Consensus,
@@ -51,6 +54,7 @@ pub(crate) struct Api {
     /// Of Mesos' operator API.
     pub(super) subscribers: Subscribers,
     pub(super) log_streams: Arc<Semaphore>,
+    pub(super) downloads: Arc<Semaphore>,
     pub(super) requests: Arc<Semaphore>,
     /// For requests over the Unix socket. Separate from `requests`: the holder of a token cannot keep an administrator from
     /// revoking it there.
@@ -94,6 +98,7 @@ impl Api {
             subscribers: Subscribers::default(),
             event_streams: Arc::new(Semaphore::new(limits.event_subscribers)),
             log_streams: Arc::new(Semaphore::new(limits.log_streams)),
+            downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
             requests: Arc::new(Semaphore::new(limits.requests)),
             socket_requests: Arc::new(Semaphore::new(limits.requests)),
             body_bytes: Arc::new(Semaphore::new(limits.bodies.max(limits.body))),

@@ -21,7 +21,7 @@ pub(super) enum Dialect {
 }
 
 /// The first part of the paths of a Mesos master, without `api` and `metrics`. All of them also exist below `/master`.
-const MESOS_ENDPOINTS: [&str; 22] = [
+const MESOS_ENDPOINTS: [&str; 23] = [
     "create-volumes",
     "destroy-volumes",
     "files",
@@ -31,6 +31,7 @@ const MESOS_ENDPOINTS: [&str; 22] = [
     "logging",
     "machine",
     "maintenance",
+    "monitor",
     "quota",
     "redirect",
     "reserve",

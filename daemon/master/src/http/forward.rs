@@ -31,7 +31,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) const FORWARD_PREFIX: &str = "/api";
 
 /// Paths with streamed responses.
-const STREAMS: [&str; 2] = ["/drover/v1/logs", "/drover/v1/snapshot"];
+const STREAMS: [&str; 3] = ["/drover/v1/logs", "/drover/v1/snapshot", "/files/download"];
 
 /// Forwards requests, over one connection to each other master.
 pub(crate) struct Forwarder {

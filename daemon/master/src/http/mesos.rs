@@ -1,11 +1,13 @@
 //! Mesos' HTTP APIs: the [scheduler API](scheduler), with which frameworks register and launch tasks, the [operator API](operator::v1), and
-//! older [endpoints for tools](operator). Errors are one sentence of plain text.
+//! older [endpoints for tools](operator), also those of agents ([`files`], [`statistics`]). Errors are one sentence of plain text.
 
+mod files;
 mod operator;
 mod protocol;
 mod quota;
 mod record_stream;
 mod scheduler;
+mod statistics;
 
 pub(super) use operator::v1::Subscribers;
 pub(crate) use protocol::is_mesos_api;
@@ -36,6 +38,12 @@ pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, head: &Parts, body: 
         return response;
     }
     if let Some(response) = operator::forms::handle(api, caller, head, &body).await {
+        return response;
+    }
+    if let Some(response) = files::handle(api, caller, head).await {
+        return response;
+    }
+    if let Some(response) = statistics::handle(api, head).await {
         return response;
     }
     let response = operator::handle(api, head).await;

@@ -27,6 +27,10 @@ pub struct Tree {
 pub struct Counters {
     /// CPU time, in microseconds.
     pub cpu_us: Option<u64>,
+    /// The part of it in user mode.
+    pub cpu_user_us: Option<u64>,
+    /// The part of it in the kernel.
+    pub cpu_system_us: Option<u64>,
     /// Current memory including the page cache, in bytes: systemd's `MemoryCurrent`.
     pub mem_bytes: Option<u64>,
     /// Bytes read from and written to disks.
@@ -72,7 +76,8 @@ impl Tree {
     pub fn counters(&self, control_group: &str, before: &Counters, has_waited: bool) -> Counters {
         let directory = below(&self.directory, control_group);
         let read = |file: &str, parse: fn(&str) -> Option<u64>| parse(&std::fs::read_to_string(directory.join(file)).ok()?);
-        let cpu_us = read("cpu.stat", |text| field(text, "usage_usec "));
+        let cpu = std::fs::read_to_string(directory.join("cpu.stat")).unwrap_or_default();
+        let cpu_us = field(&cpu, "usage_usec ");
         let mem_bytes = read("memory.current", |text| text.trim().parse().ok());
         let io_stall_us = read("io.pressure", stall);
         if cpu_us.is_some() && cpu_us == before.cpu_us && !has_waited {
@@ -80,6 +85,8 @@ impl Tree {
         }
         Counters {
             cpu_us,
+            cpu_user_us: field(&cpu, "user_usec "),
+            cpu_system_us: field(&cpu, "system_usec "),
             mem_bytes,
             io_bytes: read("io.stat", |text| Some(transferred(text))),
             cpu_stall_us: read("cpu.pressure", stall),
@@ -196,9 +203,10 @@ mod tests {
         let read = |before, has_waited| tree.counters("/drover.slice/drover-x.service", &before, has_waited);
         assert_eq!(read(Counters::default(), false), Counters::default(), "the group does not exist");
 
-        write(&unit, &[("cpu.stat", "usage_usec 5000\nuser_usec 4000\n"), ("cpu.pressure", PRESSURE)]);
+        write(&unit, &[("cpu.stat", "usage_usec 5000\nuser_usec 4000\nsystem_usec 1000\n"), ("cpu.pressure", PRESSURE)]);
         let first = read(Counters::default(), false);
-        assert_eq!(first, Counters { cpu_us: Some(5000), cpu_stall_us: Some(42), ..Counters::default() });
+        let [cpu_us, cpu_user_us, cpu_system_us] = [5000, 4000, 1000].map(Some);
+        assert_eq!(first, Counters { cpu_us, cpu_user_us, cpu_system_us, cpu_stall_us: Some(42), ..Counters::default() });
 
         write(&unit, &[("io.stat", "8:0 rbytes=3 wbytes=4 rios=1 wios=1 dbytes=9\n8:16 \n"), ("memory.current", "4096\n")]);
         write(&unit, &[("memory.pressure", PRESSURE)]);

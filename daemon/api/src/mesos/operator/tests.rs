@@ -123,6 +123,25 @@ pub(super) fn check(value: &impl Serialize, expected: &[&str]) {
 }
 
 #[test]
+fn the_statistics_of_an_executor_have_the_limits_of_its_tasks_too() {
+    let state = cluster_with_executor();
+    let counters = ["e1.1", "shop_web.1", "e1.1", "unknown.1"].map(|task| {
+        serde_json::from_value(json!({ "task": task, "atMs": 1500, "cpuUserUs": 2_500_000, "memBytes": 7 })).unwrap()
+    });
+    let one = state.tasks["e1.1"].spec.resources;
+    let expected = |id: &str, name: &str, framework: &str, tasks: u64| {
+        let statistics = json!({
+            "timestamp": 1.5, "cpus_limit": (tasks * one.cpus_milli) as f64 / 1e3, "cpus_user_time_secs": 2.5,
+            "mem_limit_bytes": tasks * one.mem_bytes, "mem_total_bytes": 7,
+        });
+        json!({ "executor_id": id, "executor_name": name, "framework_id": framework, "source": id, "statistics": statistics })
+    };
+    let of = |agent: &str| serde_json::to_value(statistics(&state, &AgentId::new(agent), &counters)).unwrap();
+    assert_eq!(of("a1"), json!([expected("e1", "e1", "spark-1", 2), expected("shop_web.1", "/shop/web", "apps", 1)]));
+    assert_eq!(of("a2"), json!([]), "a node cannot report the tasks of another");
+}
+
+#[test]
 fn an_agent() {
     let (state, server, offers) = (cluster(), server(), [offer()]);
     let cluster = Cluster { state: &state, offers: &offers, server: &server };

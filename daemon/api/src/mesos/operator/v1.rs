@@ -14,7 +14,7 @@ mod task;
 #[cfg(test)]
 mod tests;
 
-pub use call::{Call, CallError, Change, Read, UpdateQuota, read_call, read_form, why_unsupported};
+pub use call::{Call, CallError, Change, FileCall, Read, UpdateQuota, read_call, read_form, why_unsupported};
 pub use event::{Known, News};
 
 use super::agent::registered_agents;

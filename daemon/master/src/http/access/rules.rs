@@ -21,6 +21,7 @@ const fn rule(verb: Verb, object: Object<'static>) -> Rule {
 }
 
 const READ: Rule = rule(Verb::Read, Object::State);
+const READ_SECRETS: Rule = rule(Verb::Read, Object::Environments);
 const WRITE_APPS: Rule = rule(Verb::Write, Object::AnyApp);
 const WRITE_JOBS: Rule = rule(Verb::Write, Object::AnyJob);
 const WRITE_FRAMEWORKS: Rule = rule(Verb::Write, Object::Frameworks);
@@ -127,7 +128,15 @@ pub const ROUTES: &[(&str, &str, Rule)] = &[
     ("POST", "/machine/*", WRITE_CLUSTER),
     ("POST", "/master/machine/*", WRITE_CLUSTER),
     ("POST", "/logging/toggle", WRITE_CLUSTER),
-    ("GET", "/files/*", READ),
+    ("GET", "/monitor/statistics", READ),
+    ("GET", "/monitor/statistics.json", READ),
+    // The caller must also be allowed to write what the task belongs to.
+    ("GET", "/files/browse", READ_SECRETS),
+    ("GET", "/files/browse.json", READ_SECRETS),
+    ("GET", "/files/read", READ_SECRETS),
+    ("GET", "/files/read.json", READ_SECRETS),
+    ("GET", "/files/download", READ_SECRETS),
+    ("GET", "/files/download.json", READ_SECRETS),
     // drover.
     ("GET", "/drover/v1/status", READ),
     ("GET", "/drover/v1/apps", READ),

@@ -16,6 +16,27 @@ pub enum Call {
     Subscribe,
     /// Changes something. The response is empty.
     Change(Change),
+    /// Reads something in the sandbox of a task.
+    Files(FileCall),
+}
+
+/// What a call reads in a sandbox.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FileCall {
+    /// The entries of a directory.
+    List {
+        /// The directory.
+        path: String,
+    },
+    /// A part of a file.
+    Read {
+        /// The file.
+        path: String,
+        /// Position of the first byte.
+        offset: u64,
+        /// Most bytes; `None`: as many as a response can have.
+        length: Option<u64>,
+    },
 }
 
 /// What a call reads.
@@ -70,11 +91,9 @@ impl Read {
 }
 
 /// The types of calls that drover does not support, each with what the operator can do instead.
-const UNSUPPORTED: [(&str, &str); 9] = [
+const UNSUPPORTED: [(&str, &str); 7] = [
     ("UNKNOWN", "it is not the type of a call"),
     ("SET_LOGGING_LEVEL", "DROVER_LOG in the environment of droverd sets the log level"),
-    ("LIST_FILES", "masters and agents serve no files; `drover logs` shows the output of tasks"),
-    ("READ_FILE", "masters and agents serve no files; `drover logs` shows the output of tasks"),
     ("GROW_VOLUME", "create another volume"),
     ("SHRINK_VOLUME", "create another volume"),
     ("UPDATE_MAINTENANCE_SCHEDULE", MAINTENANCE),
@@ -168,6 +187,20 @@ struct Fields {
     reactivate_agent: Option<OneAgent>,
     mark_agent_gone: Option<OneAgent>,
     teardown: Option<Teardown>,
+    list_files: Option<ListFiles>,
+    read_file: Option<ReadFile>,
+}
+
+#[derive(Deserialize)]
+struct ListFiles {
+    path: String,
+}
+
+#[derive(Deserialize)]
+struct ReadFile {
+    path: String,
+    offset: u64,
+    length: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -264,6 +297,11 @@ pub fn read_call(body: &[u8]) -> Result<Call, CallError> {
     }
     let change = match kind {
         "SUBSCRIBE" => return Ok(Call::Subscribe),
+        "LIST_FILES" => return Ok(Call::Files(FileCall::List { path: required(fields.list_files, "list_files")?.path })),
+        "READ_FILE" => {
+            let ReadFile { path, offset, length } = required(fields.read_file, "read_file")?;
+            return Ok(Call::Files(FileCall::Read { path, offset, length }));
+        }
         "UPDATE_WEIGHTS" => Change::UpdateWeights(required(fields.update_weights, "update_weights")?.weight_infos),
         "UPDATE_QUOTA" => Change::UpdateQuota(required(fields.update_quota, "update_quota")?),
         "SET_QUOTA" => Change::SetQuota(required(fields.set_quota, "set_quota")?.quota_request),

@@ -289,6 +289,10 @@ fn calls() {
             r#"{"type":"TEARDOWN","teardown":{"framework_id":{"value":"f2"}}}"#.to_owned(),
             Call::Change(Change::Teardown(FrameworkId::new("f2"))),
         ),
+        (
+            r#"{"type":"READ_FILE","read_file":{"path":"x","offset":"7"}}"#.to_owned(),
+            Call::Files(FileCall::Read { path: "x".into(), offset: 7, length: None }),
+        ),
     ] {
         assert_eq!(read_call(body.as_bytes()), Ok(expected), "{body}");
     }
@@ -300,7 +304,7 @@ fn calls() {
         (r#"{"type":"TEARDOWN","teardown":{}}"#.to_owned(), true, "framework_id"),
         (drain_agent(r#","max_grace_period":{"seconds":-1}"#), true, "must not be negative"),
         (r#"{"type":"GROW_VOLUME"}"#.to_owned(), false, "GROW_VOLUME is not supported"),
-        (r#"{"type":"READ_FILE","read_file":{"path":"x","offset":0}}"#.to_owned(), false, "drover logs"),
+        (r#"{"type":"READ_FILE","read_file":{"path":"x","offset":-1}}"#.to_owned(), true, "read_file: offset"),
     ] {
         let (why, was_supported) = match read_call(body.as_bytes()) {
             Err(CallError::Invalid(why)) => (why, true),

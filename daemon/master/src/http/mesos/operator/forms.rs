@@ -34,7 +34,6 @@ pub(in crate::http::mesos) async fn handle(api: &Api, caller: &Caller, head: &Pa
         (&Method::POST, ["machine", "down"]) => "START_MAINTENANCE",
         (&Method::POST, ["machine", "up"]) => "STOP_MAINTENANCE",
         (&Method::POST, ["logging", "toggle"]) => "SET_LOGGING_LEVEL",
-        (&Method::GET, ["files", ..]) => "READ_FILE",
         _ => return None,
     };
     let why = why_unsupported(unsupported).unwrap_or_default();

@@ -3,6 +3,7 @@
 //! ```text
 //! call ─▶ read ─┬─ GET_… ─────▶ response; clients that wait for the same one share it
 //!               ├─ SUBSCRIBE ─▶ stream ◀── events of the log
+//!               ├─ …_FILE(S) ─▶ files, with access rules of their own
 //!               └─ others ────▶ changes ─▶ commands
 //! ```
 //! The type of a call is in its body, so the [rule](crate::http::access::rules) of the route only requires that the caller may
@@ -23,6 +24,7 @@ use crate::clock;
 use crate::http::access::Caller;
 use crate::http::api::Api;
 use crate::http::dialect::Dialect;
+use crate::http::mesos::files;
 use crate::http::mesos::protocol::accepts;
 use crate::http::shared_responses::{RequestKey, can_wait};
 use bytes::Bytes;
@@ -56,6 +58,7 @@ pub(in crate::http::mesos) async fn handle(
     match call {
         Call::Read(read) => respond(api, headers, read).await,
         Call::Subscribe => stream::open(api, caller).await,
+        Call::Files(call) => files::handle_call(api, caller, call).await,
         Call::Change(change) => changes::make(api, caller, &change).await,
     }
 }

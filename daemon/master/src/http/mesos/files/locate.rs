@@ -1,0 +1,119 @@
+//! Finds the sandbox that a path leads to, and decides whether the caller may read it.
+//!
+//! ```text
+//! [/slaves/NODE]/frameworks/FRAMEWORK/executors/EXECUTOR/runs/latest/FILE    the ids of Mesos
+//! [/slaves/NODE]/tasks/TASK/FILE                                            drover's id of the task
+//! ```
+//! The masters do not keep terminated tasks, so these have only the second path, with the node.
+
+use drover_api::agent::{FileQuery, NodeQuery, names_in};
+use drover_api::mesos::operator::task_id;
+use drover_core::access::{Object, Verb, check};
+use drover_core::agent::Agent;
+use drover_core::ids::{AgentId, FrameworkId, TaskId};
+use drover_core::principal::Grant;
+use drover_core::state::ClusterState;
+use drover_core::task::{Task, Workload};
+use hyper::StatusCode;
+
+/// Only the path `/` allows writing this, and that path allows writing all apps, jobs and frameworks.
+const ALL_WORKLOADS: Object<'static> = Object::AnyJob;
+
+/// A file in a sandbox.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Location {
+    pub(super) agent: AgentId,
+    pub(super) host: String,
+    /// The task whose unit has the sandbox.
+    pub(super) task: TaskId,
+    /// Relative to the sandbox.
+    pub(super) path: String,
+}
+
+/// The status and the text of an error response.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{1}")]
+pub(super) struct Rejected(pub(super) StatusCode, pub(super) String);
+
+impl Location {
+    pub(super) fn query(&self, query: FileQuery) -> NodeQuery {
+        NodeQuery::Files { task: self.task.clone(), path: self.path.clone(), query }
+    }
+}
+
+impl Rejected {
+    pub(super) fn invalid(errors: &[String]) -> Self {
+        Self(StatusCode::BAD_REQUEST, errors.join("; "))
+    }
+
+    fn not_found(message: String) -> Self {
+        Self(StatusCode::NOT_FOUND, message)
+    }
+}
+
+/// Finds the file with this path for a caller with this grant.
+pub(super) fn locate(state: &ClusterState, grant: &Grant, path: &str) -> Result<Location, Rejected> {
+    // The route of the operator API is open to viewers.
+    check(grant, Verb::Read, Object::Environments).map_err(|missing| forbidden(grant, "files", &missing))?;
+    let names = names_in(path).map_err(|errors| Rejected::invalid(&errors))?;
+    let (agent, names) = match &names[..] {
+        ["slaves", node, rest @ ..] => {
+            let agent = state.agents.get(*node).or_else(|| state.agent_by_host(node));
+            (Some(agent.ok_or_else(|| Rejected::not_found(format!("there is no node {node:?}")))?), rest)
+        }
+        names => (None, names),
+    };
+    let is_there = |task: &&Task| agent.is_none_or(|agent| agent.info.id == task.agent);
+    let (task, names) = match names {
+        ["tasks", id, rest @ ..] => match (state.tasks.get(*id).filter(is_there), agent) {
+            (Some(task), _) => (task, rest),
+            (None, Some(agent)) => return of_terminated(grant, agent, id, rest),
+            (None, None) => {
+                let hint = "the files of a terminated task are in /slaves/NODE/tasks/TASK";
+                return Err(Rejected::not_found(format!("no task {id:?} runs: {hint}")));
+            }
+        },
+        ["frameworks", framework, "executors", id, "runs", "latest", rest @ ..] => {
+            let found: Vec<&Task> = executors(state, framework, id).into_iter().filter(is_there).collect();
+            match found[..] {
+                [task] => (task, rest),
+                [] => return Err(Rejected::not_found(format!("framework {framework:?} runs no executor or task {id:?}"))),
+                _ => return Err(Rejected::invalid(&[format!("{id:?} runs more than once: start the path with /slaves/NODE")])),
+            }
+        }
+        _ => {
+            let forms = "/tasks/TASK or /frameworks/FRAMEWORK/executors/EXECUTOR/runs/latest, also after /slaves/NODE";
+            return Err(Rejected::not_found(format!("the path is in no sandbox: it must start with {forms}")));
+        }
+    };
+    // Files can contain the credentials of a task, so only those who can replace its program may read them.
+    let object = match &task.spec.workload {
+        Workload::App { app, .. } => Object::App(app),
+        Workload::Run { .. } | Workload::Framework { .. } => ALL_WORKLOADS,
+    };
+    check(grant, Verb::Write, object).map_err(|missing| forbidden(grant, "the files of this task", &missing))?;
+    let with_unit = task.spec.runs_in().map_or(&task.id, |(executor, _)| executor);
+    Ok(Location { agent: task.agent.clone(), host: task.host.clone(), task: with_unit.clone(), path: names.join("/") })
+}
+
+/// The masters do not know what a terminated task belonged to.
+fn of_terminated(grant: &Grant, agent: &Agent, task: &str, names: &[&str]) -> Result<Location, Rejected> {
+    check(grant, Verb::Write, ALL_WORKLOADS)
+        .map_err(|_| forbidden(grant, "the files of terminated tasks", &"this takes the path /"))?;
+    Ok(Location { agent: agent.info.id.clone(), host: agent.info.host.clone(), task: TaskId::new(task), path: names.join("/") })
+}
+
+/// The tasks with a unit that a framework knows by this id. As in Mesos, a task without an executor is its own.
+fn executors<'a>(state: &'a ClusterState, framework: &str, id: &str) -> Vec<&'a Task> {
+    let framework = FrameworkId::new(framework);
+    let of_app_or_job = state.tasks.get(id).filter(|task| {
+        !matches!(task.spec.workload, Workload::Framework { .. }) && task.spec.workload.framework() == framework
+    });
+    let commands = state.tasks_of_framework(&framework).filter(|task| task.spec.executor.is_none());
+    let of_framework = commands.chain(state.executors_of(&framework, None)).filter(|task| task_id(task) == id);
+    of_app_or_job.into_iter().chain(of_framework).collect()
+}
+
+fn forbidden(grant: &Grant, what: &str, missing: &dyn std::fmt::Display) -> Rejected {
+    Rejected(StatusCode::FORBIDDEN, format!("{grant} may not read {what}: {missing}"))
+}
