@@ -5,7 +5,7 @@ mod request;
 mod streams;
 
 pub(crate) use failures::{decode, own_code};
-pub(crate) use streams::{EventStream, LineStream};
+pub(crate) use streams::{ByteStream, EventStream, LineStream};
 
 use crate::endpoint::{Connections, Endpoint, LOOPBACK, SOCKET, tls};
 use crate::exit::{Exit, Failure};
@@ -206,6 +206,12 @@ impl Client {
         let (master, response) = self.send_to_any(&RequestTemplate::new(Method::GET, path, FILE, None)).await?;
         let body = response.into_body().collect().await;
         body.map(|body| body.to_bytes()).map_err(|error| connection_lost(&master, &error))
+    }
+
+    /// Opens a file that may be too large for the memory.
+    pub(crate) async fn open_file(&self, path: &str) -> Result<ByteStream, Failure> {
+        let (master, response) = self.send_to_any(&RequestTemplate::new(Method::GET, path, FILE, None)).await?;
+        Ok(ByteStream { master, body: response.into_body() })
     }
 
     /// Opens a stream of lines. A request that is too long for a path has a `body`.

@@ -19,6 +19,7 @@ mod documents;
 mod endpoint;
 mod events;
 mod exit;
+mod files;
 mod frameworks;
 mod generate;
 mod graph;
@@ -119,6 +120,9 @@ enum Command {
     /// Show the logs of apps, jobs, runs, tasks and nodes, from all machines in one stream
     #[command(visible_alias = "log")]
     Logs(logs::LogsArgs),
+    /// Files in the directories of tasks
+    #[command(subcommand, visible_alias = "file")]
+    Files(files::FilesCommand),
     /// Show why an app, job or task is not running, or why a framework gets no offers, with the reasons of each node
     Why(why::WhyArgs),
     /// Show what applying files would change, and the effect on running tasks
@@ -220,6 +224,7 @@ async fn run(cli: Cli, screen: Screen) -> Result<Exit, Failure> {
         Some(Command::Tasks(command)) => tasks::run(context, command).await,
         Some(Command::Top(args)) => top::run(context, args).await,
         Some(Command::Logs(args)) => logs::run(context, args).await,
+        Some(Command::Files(command)) => files::run(context, command).await,
         Some(Command::Why(args)) => why::run(context, args).await,
         Some(Command::Plan(args)) => plan::run(context, args).await,
         Some(Command::Validate(args)) => validate::run(context, args).await,

@@ -354,8 +354,17 @@ impl Screen {
 
     /// Writes data unchanged.
     pub(crate) fn print_raw(&self, text: &str) -> Result<(), Failure> {
+        self.write(text.as_bytes())
+    }
+
+    /// Writes a part of a file: unchanged, or as text with control characters escaped if a terminal shows it.
+    pub(crate) fn print_bytes(&self, bytes: &[u8]) -> Result<(), Failure> {
+        if self.out.terminal { self.print_raw(&self.out.encode(&String::from_utf8_lossy(bytes))) } else { self.write(bytes) }
+    }
+
+    fn write(&self, bytes: &[u8]) -> Result<(), Failure> {
         let mut out = std::io::stdout().lock();
-        out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(|error| Failure::output_failed(&error))
+        out.write_all(bytes).and_then(|()| out.flush()).map_err(|error| Failure::output_failed(&error))
     }
 
     /// Writes one line to standard error.

@@ -6,6 +6,7 @@ mod access;
 mod copying;
 mod draining;
 mod exits;
+mod files;
 mod joining;
 mod names;
 mod owner;

@@ -1,4 +1,4 @@
-//! Open streams of lines and of events.
+//! Open streams of bytes, of lines and of events.
 
 use super::failures::{connection_lost, cut_short, too_long};
 use crate::exit::Failure;
@@ -6,6 +6,20 @@ use crate::stream::{Events, Lines, SseEvent};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+
+/// An open stream of bytes.
+#[derive(Debug)]
+pub(crate) struct ByteStream {
+    pub(super) master: String,
+    pub(super) body: Incoming,
+}
+
+impl ByteStream {
+    /// The next bytes; `None` at the end.
+    pub(crate) async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
+        next_bytes(&self.master, &mut self.body).await
+    }
+}
 
 /// An open stream of lines.
 #[derive(Debug)]

@@ -52,6 +52,17 @@ with subtest("tasks with other accounts read and change what it wrote"):
     eventually("the journal has its content", lambda: journal(node, f"DROVER_FRAMEWORK={framework.id}") == lines)
     assert node.succeed(f"cat {VOLUMES}/data.*/tasks").split() == ["first", "second", "third"]
 
+with subtest("the masters serve the files and the output of these tasks after they have terminated, and follow no link"):
+    for name, lines in (("second", ["first"]), ("third", ["first", "second"])):
+        task = node.succeed(f"cd /var/lib/drover && ls -dt {name}.*").split()[0]
+        sandbox = f"/slaves/{node.name}/tasks/{task}"
+        for master in masters:
+            assert api(master, "GET", f"/files/download?path={sandbox}/copy").split() == lines
+        assert drover_on(masters[0], f"files cat --node {node.name} {task} stdout")[0].split() == lines
+        assert drover_on(masters[0], f"files list --node {node.name} {task} -o name")[0].split() == ["copy", "data", "stderr", "stdout"]
+        code, text = request(masters[0], "GET", f"/files/read?path={sandbox}/data/tasks&offset=0")
+        assert code == 400 and "symbolic link" in text, (code, text)
+
 with subtest("the volume is destroyed, and its data is deleted"):
     offer, found = eventually("the volume is offered", offered_volume)[0]
     destroy = {"type": "DESTROY", "id": {"value": "destroy"}, "destroy": {"volumes": [found]}}
