@@ -9,6 +9,7 @@
 //! [`executor`] does the same for executors, at the agent.
 
 pub mod convert;
+mod decode;
 pub mod executor;
 mod json;
 pub mod messages;

@@ -4,8 +4,8 @@ use super::convert::core_state;
 use super::messages::executor::{
     Acknowledged, AgentInfo, Call, CallType, Event, EventType, Kill, Launch, MessageToExecutor, Subscribed, Update,
 };
-use super::messages::{ExecutorInfo, FrameworkInfo, Id, Source, TaskInfo, TaskState, Unread};
-use super::{Encoding, UUID_BYTES, json, record};
+use super::messages::{ExecutorInfo, FrameworkInfo, Id, Source, TaskInfo, TaskState};
+use super::{Encoding, UUID_BYTES, decode, json, record};
 use data_encoding::BASE64;
 use drover_core::framework::EXECUTOR_DATA_BYTES_MAX;
 use drover_core::health::cut;
@@ -17,26 +17,6 @@ use std::collections::BTreeSet;
 
 /// Maximum length of the message of a status, in bytes. A longer one is cut.
 const MESSAGE_BYTES_MAX: usize = 4096;
-
-/// Maximum number of values in JSON, and of tasks and updates in protobuf. They can take a hundred times as much memory as their
-/// encoding, and every program on the node can send a call.
-const VALUES_MAX: usize = 500_000;
-
-/// The tasks and updates of a call, without memory for them.
-#[derive(Clone, PartialEq, prost::Message)]
-struct Outline {
-    #[prost(message, optional, tag = "4")]
-    subscribe: Option<SubscribeOutline>,
-}
-
-/// See [`Outline`].
-#[derive(Clone, PartialEq, prost::Message)]
-struct SubscribeOutline {
-    #[prost(message, repeated, tag = "1")]
-    tasks: Vec<Unread>,
-    #[prost(message, repeated, tag = "2")]
-    updates: Vec<Unread>,
-}
 
 /// What an executor requests.
 #[derive(Debug, Clone)]
@@ -61,22 +41,7 @@ pub enum Request {
 /// # Errors
 /// Names the first field that is missing or has the wrong type. Or there are too many values.
 pub fn decode_call(encoding: Encoding, body: &[u8]) -> Result<Call, String> {
-    let values = match encoding {
-        // Each value follows one of these. The few that are in texts count, too.
-        Encoding::Json => body.iter().filter(|byte| b"{[,".contains(byte)).count(),
-        Encoding::Protobuf => {
-            let outline = Outline::decode(body).map_err(|error| format!("invalid call: {error}"))?;
-            outline.subscribe.map_or(0, |subscribe| subscribe.tasks.len() + subscribe.updates.len())
-        }
-    };
-    if values > VALUES_MAX {
-        return Err(format!("a call must not have more than {VALUES_MAX} values"));
-    }
-    match encoding {
-        Encoding::Json => json::read(body),
-        Encoding::Protobuf => Call::decode(body).map_err(|error| error.to_string()),
-    }
-    .map_err(|error| format!("invalid call: {error}"))
+    decode::call(encoding, body)
 }
 
 /// Reads the request of a call.
@@ -227,6 +192,8 @@ fn decode_data(data: &str) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::mesos::decode::VALUES_MAX;
+    use crate::mesos::messages::executor::Subscribe;
     use serde_json::{Value, json};
 
     fn read(encoding: Encoding, call: &Value) -> Result<Request, String> {
@@ -303,8 +270,9 @@ mod tests {
 
     #[test]
     fn a_call_with_too_many_values_is_refused_before_it_takes_memory() {
-        let updates = vec![Unread {}; VALUES_MAX + 1];
-        let protobuf = Outline { subscribe: Some(SubscribeOutline { tasks: Vec::new(), updates }) }.encode_to_vec();
+        let updates = vec![Update::default(); VALUES_MAX / 4];
+        let subscribe = Some(Subscribe { unacknowledged_updates: updates, ..Subscribe::default() });
+        let protobuf = Call { subscribe, ..Call::default() }.encode_to_vec();
         let json = format!("[{}]", "0,".repeat(VALUES_MAX)).into_bytes();
         for (encoding, body) in [(Encoding::Protobuf, protobuf), (Encoding::Json, json)] {
             let error = decode_call(encoding, &body).unwrap_err();

@@ -4,7 +4,7 @@ use super::messages::call::Message;
 use super::messages::call::Type as CallType;
 use super::messages::event::{Error, Failure, Offers, Rescind, Subscribed, Type, Update, UpdateOperationStatus};
 use super::messages::{Call, Event, Id, MasterInfo, Offer, Operation, OperationStatus, TaskStatus};
-use super::{Encoding, UUID_BYTES, json, record};
+use super::{Encoding, UUID_BYTES, decode, record};
 use data_encoding::BASE64;
 use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId};
 use prost::Message as _;
@@ -20,12 +20,10 @@ const ITEMS_MAX: usize = 100_000;
 /// Reads a call.
 ///
 /// # Errors
-/// Names the first field that is missing or has the wrong type. Protobuf does not show whether a required field is missing: it is empty then.
+/// Names the first field that is missing or has the wrong type. Or there are too many values. Protobuf does not show whether a required
+/// field is missing: it is empty then.
 pub fn decode_call(encoding: Encoding, body: &[u8]) -> Result<Call, String> {
-    match encoding {
-        Encoding::Json => json::read(body).map_err(|error| format!("invalid call: {error}")),
-        Encoding::Protobuf => Call::decode(body).map_err(|error| format!("invalid call: {error}")),
-    }
+    decode::call(encoding, body)
 }
 
 /// Checks that a call has the fields that its type needs, and not too many items.

@@ -1,5 +1,6 @@
 //! Tests of the encodings. The requests have the format of pymesos.
 
+use super::decode::VALUES_MAX;
 use super::messages::call::Type as CallType;
 use super::messages::event::{Type as EventType, UpdateOperationStatus};
 use super::messages::{
@@ -195,6 +196,29 @@ fn the_number_of_items_in_a_call_is_limited() {
     assert!(size_of::<TaskInfo>() <= 216, "a body of empty tasks takes {} times its length", size_of::<TaskInfo>() / 2);
 }
 
+/// Resources are no items, and an empty one has two bytes.
+#[test]
+fn the_number_of_values_in_a_call_is_limited() {
+    let field = |key: u8, value: Vec<u8>| {
+        let mut field = vec![key];
+        prost::encode_length_delimiter(value.len(), &mut field).unwrap();
+        [field, value].concat()
+    };
+    // The task, the launch, the operation and `accept` are four more values.
+    let call = |resources: usize| {
+        [0x0a, 0x12, 0x12, 0x22].into_iter().fold(b"\x22\x00".repeat(resources), |value, key| field(key, value))
+    };
+    let largest = decode_call(Encoding::Protobuf, &call(VALUES_MAX - 4)).unwrap().accept.unwrap();
+    assert_eq!(largest.operations[0].launch.as_ref().unwrap().task_infos[0].resources.len(), VALUES_MAX - 4);
+    let json = json!({ "type": "REVIVE", "unknown": vec![0; VALUES_MAX] }).to_string().into_bytes();
+    for (encoding, body) in
+        [(Encoding::Protobuf, call(VALUES_MAX - 3)), (Encoding::Protobuf, call(2_000_000)), (Encoding::Json, json)]
+    {
+        let error = decode_call(encoding, &body).err();
+        assert_eq!(error.as_deref(), Some("a call must not have more than 500000 values"));
+    }
+}
+
 #[test]
 fn events_have_the_format_of_mesos() {
     let json = |event: &Event| {
@@ -303,6 +327,9 @@ fn field_numbers_are_those_of_mesos() {
         call,
         read(&json!({ "type": "KILL", "framework_id": { "value": "f" }, "kill": { "task_id": { "value": "t" } } })).unwrap()
     );
+    // Field 10 with a label, and field 11 with the visibility for discovery.
+    let task = TaskInfo::decode(b"\x52\x05\x0a\x03\x0a\x01k\x5a\x02\x08\x01".as_slice()).unwrap();
+    assert_eq!(task.labels.unwrap().labels[0].key, "k");
 }
 
 #[test]

@@ -30,7 +30,7 @@ pub struct TaskInfo {
     pub health_check: Option<Box<HealthCheck>>,
     #[prost(message, optional, tag = "9")]
     pub container: Option<Unread>,
-    #[prost(message, optional, boxed, tag = "11")]
+    #[prost(message, optional, boxed, tag = "10")]
     pub labels: Option<Box<Labels>>,
     #[prost(message, optional, tag = "12")]
     pub kill_policy: Option<KillPolicy>,
