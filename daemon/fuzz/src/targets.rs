@@ -36,6 +36,11 @@ pub const TARGETS: &[Target] = &[
         run: mesos::scheduler_call,
     },
     Target {
+        name: "mesos-executor",
+        input: "a call of an executor to /api/v1/executor, in JSON or protobuf",
+        run: mesos::executor_call,
+    },
+    Target {
         name: "mesos-operator",
         input: "a call of an operator to /api/v1, or the name of a form and its fields, one per line",
         run: mesos::operator_call,

@@ -5,11 +5,12 @@ use crate::fixture::{self, Leader};
 use drover_api::mesos::messages::{Call, Event};
 use drover_api::mesos::operator::v1::{self, CallError};
 use drover_api::mesos::scheduler::{decode_call, validate};
-use drover_api::mesos::{Encoding, convert};
-use drover_core::framework::{FrameworkInfo, Operation, TaskInfo};
+use drover_api::mesos::{Encoding, convert, executor};
+use drover_core::framework::{EXECUTOR_DATA_BYTES_MAX, FrameworkInfo, Operation, TaskInfo};
 use drover_core::framework_spec::task_spec;
 use drover_core::ids::{FrameworkId, Role, TaskId};
 use drover_core::leader::frameworks::FrameworkCall;
+use drover_core::node::ExecutorStatus;
 use drover_core::state::Command;
 use drover_core::time::Millis;
 use prost::Message as _;
@@ -148,6 +149,32 @@ fn use_offer(operations: Vec<Operation>) {
         leader.decide(&mut state, fixture::after(later));
     }
     check_state(&state);
+}
+
+/// A call of an executor, which every program on a node can send. It is rejected with a sentence, or it is the same after
+/// encoding, and what the agent keeps of it has a limited size.
+pub(super) fn executor_call(bytes: &[u8]) {
+    let check_data = |base64: &str| assert!(base64.len() <= EXECUTOR_DATA_BYTES_MAX.div_ceil(3) * 4, "the data is too long");
+    let check_status = |status: &ExecutorStatus| {
+        assert_eq!(status.update.id.len(), 24, "the id of an update has 16 bytes");
+        assert!(status.message.len() <= 4096, "a message has {} bytes", status.message.len());
+        check_data(status.update.data.as_deref().unwrap_or_default());
+    };
+    for encoding in [Encoding::Json, Encoding::Protobuf] {
+        let request = executor::decode_call(encoding, bytes).and_then(|call| {
+            let protobuf = call.encode_to_vec();
+            let again = executor::decode_call(Encoding::Protobuf, &protobuf).expect("an encoded call can be decoded");
+            assert_eq!(again.encode_to_vec(), protobuf, "the call is different after encoding");
+            executor::request(&call)
+        });
+        match request {
+            Ok(executor::Request::Subscribe { updates, .. }) => updates.iter().for_each(check_status),
+            Ok(executor::Request::Update(status)) => check_status(&status),
+            Ok(executor::Request::Message(data)) => check_data(&data),
+            Ok(executor::Request::Heartbeat) => {}
+            Err(error) => check_sentence(&error),
+        }
+    }
 }
 
 /// A call of an operator, or a form of an older endpoint. An invalid one is rejected with a sentence.
