@@ -41,12 +41,12 @@ pub(super) async fn handle(api: &Api, caller: &Caller, head: &Parts, body: &[u8]
 
 /// `UPDATE_WEIGHTS`, and `PUT /weights`.
 pub(super) async fn update_weights(api: &Api, caller: &Caller, weights: &[WeightInfo]) -> Response<Body> {
-    change(api, caller, weights.iter().map(WeightInfo::to_change), false, StatusCode::BAD_REQUEST).await
+    change(api, caller, weights.iter().map(WeightInfo::to_change), false, Requires::Nothing).await
 }
 
 /// `UPDATE_QUOTA`. Each quota replaces that of its role completely.
 pub(super) async fn update_quota(api: &Api, caller: &Caller, quotas: &[QuotaConfig], force: bool) -> Response<Body> {
-    change(api, caller, quotas.iter().map(QuotaConfig::to_change), force, StatusCode::BAD_REQUEST).await
+    change(api, caller, quotas.iter().map(QuotaConfig::to_change), force, Requires::Nothing).await
 }
 
 /// `SET_QUOTA`, and `POST /quota`: the role must not have a quota yet.
@@ -55,36 +55,45 @@ pub(super) async fn set(api: &Api, caller: &Caller, request: &QuotaRequest) -> R
         Ok(quota) => quota,
         Err(error) => return bad_request(&error),
     };
-    if has_quota(api, &quota.role) {
-        return bad_request(&format!("role {} has a quota already: remove it first, or use UPDATE_QUOTA", quota.role));
-    }
-    change(api, caller, [quota.to_change()], request.force, StatusCode::CONFLICT).await
+    change(api, caller, [quota.to_change()], request.force, Requires::NoQuota).await
 }
 
 /// `REMOVE_QUOTA`, and `DELETE /quota/<role>`.
 pub(super) async fn remove(api: &Api, caller: &Caller, role: &str) -> Response<Body> {
-    if !has_quota(api, role) {
-        return bad_request(&format!("role {role} has no quota"));
-    }
     let change_of_role = RoleChange { role: Role::new(role), weight_milli: None, quota: Some(Quota::default()) };
-    change(api, caller, [Ok(change_of_role)], false, StatusCode::BAD_REQUEST).await
+    change(api, caller, [Ok(change_of_role)], false, Requires::Quota).await
 }
 
-fn has_quota(api: &Api, role: &str) -> bool {
-    api.read(|state| state.roles.get(role).is_some_and(|record| record.quota.is_some()))
+/// What a request requires of its roles. It is checked on the state on which the change is planned, so of two simultaneous requests one
+/// fails.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Requires {
+    Nothing,
+    Quota,
+    NoQuota,
+}
+
+impl Requires {
+    fn check(self, state: &ClusterState, role: &Role) -> Result<(), String> {
+        match (self, state.roles.get(role).is_some_and(|record| record.quota.is_some())) {
+            (Self::Quota, false) => Err(format!("role {role} has no quota")),
+            (Self::NoQuota, true) => Err(format!("role {role} has a quota already: remove it first, or use UPDATE_QUOTA")),
+            _ => Ok(()),
+        }
+    }
 }
 
 fn bad_request(error: &str) -> Response<Body> {
     Dialect::Mesos.error(StatusCode::BAD_REQUEST, error, "")
 }
 
-/// Makes all changes, or none. `conflict`: the status if the request would be accepted with `force`.
+/// Makes all changes, or none.
 async fn change(
     api: &Api,
     caller: &Caller,
     changes: impl IntoIterator<Item = Result<RoleChange, Vec<String>>>,
     force: bool,
-    conflict: StatusCode,
+    requires: Requires,
 ) -> Response<Body> {
     let (mut valid, mut errors) = (Vec::new(), Vec::new());
     for change in changes {
@@ -99,23 +108,23 @@ async fn change(
     if !errors.is_empty() {
         return bad_request(&errors.join("; "));
     }
-    let plan = |state: &ClusterState| -> Result<Vec<Command>, Vec<RoleChangeError>> {
-        role_change::plan(state, &valid, &api.config.weights_milli, force, clock::now())
-    };
-    match api.change_roles(caller, plan).await {
-        Ok(()) => empty(StatusCode::OK),
-        Err(DecisionError::Request(errors)) => {
-            let can_be_forced = errors.iter().all(|error| error.can_be_forced);
+    let plan = |state: &ClusterState| -> Result<Vec<Command>, (StatusCode, String, &'static str)> {
+        let checked = valid.iter().try_for_each(|change| requires.check(state, &change.role));
+        checked.map_err(|why| (StatusCode::BAD_REQUEST, why, ""))?;
+        role_change::plan(state, &valid, &api.config.weights_milli, force, clock::now()).map_err(|errors| {
             let text = |error: &RoleChangeError| {
                 format!("{} of role {}: {}", role_field_name(error.field), valid[error.index].role, error.why)
             };
             let texts: Vec<String> = errors.iter().map(text).collect();
-            let (status, hint) = match can_be_forced {
-                true => (conflict, "use 'force' to set it in spite of that"),
-                false => (StatusCode::BAD_REQUEST, ""),
-            };
-            Dialect::Mesos.error(status, &texts.join("; "), hint)
-        }
+            let can_be_forced = errors.iter().all(|error| error.can_be_forced);
+            let status =
+                if can_be_forced && requires == Requires::NoQuota { StatusCode::CONFLICT } else { StatusCode::BAD_REQUEST };
+            (status, texts.join("; "), if can_be_forced { "use 'force' to set it in spite of that" } else { "" })
+        })
+    };
+    match api.change_roles(caller, plan).await {
+        Ok(()) => empty(StatusCode::OK),
+        Err(DecisionError::Request((status, error, hint))) => Dialect::Mesos.error(status, &error, hint),
         Err(DecisionError::NoLeader) => Dialect::Mesos.no_leader(),
         Err(DecisionError::Propose(error)) => Dialect::Mesos.error(propose_error_status(&error), &error.to_string(), ""),
         Err(DecisionError::Contended) => {

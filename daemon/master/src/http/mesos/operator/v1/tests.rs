@@ -120,6 +120,23 @@ impl Master {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn of_two_simultaneous_requests_to_set_or_remove_a_quota_one_succeeds() {
+    let master = Master::start().await;
+    let set = |cpus: u32| {
+        let guarantee = json!([{ "name": "cpus", "type": "SCALAR", "scalar": { "value": cpus } }]);
+        let request = json!({ "role": "eng", "force": true, "guarantee": guarantee });
+        master.call(Grant::Admin, json!({ "type": "SET_QUOTA", "set_quota": { "quota_request": request } }))
+    };
+    let (first, second) = tokio::join!(biased; set(1), set(2));
+    assert_eq!((first.status(), second.status()), (StatusCode::OK, StatusCode::BAD_REQUEST));
+    assert_eq!(master.machine.state().roles["eng"].quota.unwrap().guarantee.cpus_milli, 1000);
+
+    let remove = || master.call(Grant::Admin, json!({ "type": "REMOVE_QUOTA", "remove_quota": { "role": "eng" } }));
+    let (first, second) = tokio::join!(biased; remove(), remove());
+    assert_eq!((first.status(), second.status()), (StatusCode::OK, StatusCode::BAD_REQUEST));
+}
+
 /// The records of a stream.
 struct Records {
     body: Body,
