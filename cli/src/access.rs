@@ -20,6 +20,7 @@ read.
 
 Examples:
   (umask 077; drover access create ci --role deployer --path /shop > ci.token)
+  (umask 077; drover access create render --role deployer --path /render --resource-role render > render.token)
   drover access create prometheus --role viewer --expires 1y > /etc/prometheus/drover.token
   drover --addr https://n1:7070 --api-token-file ci.token apps list")]
     Create {
@@ -31,6 +32,9 @@ Examples:
         /// The path of the apps that a deployer may write; / includes jobs
         #[arg(long, value_name = "PATH", required_if_eq("role", "deployer"))]
         path: Option<String>,
+        /// A role, as in `drover roles`, that a deployer may use for frameworks, apps and jobs; it can use no others. Can be repeated
+        #[arg(long = "resource-role", value_name = "ROLE")]
+        resource_roles: Vec<String>,
         /// How long it is valid, such as 12h or 90d [default: set by the masters]
         #[arg(long, value_name = "SPAN")]
         expires: Option<String>,
@@ -88,8 +92,8 @@ impl From<RoleChoice> for AccessRole {
 /// `drover access …`.
 pub(crate) async fn run(context: &CommandContext, command: AccessCommand) -> Result<Exit, Failure> {
     match command {
-        AccessCommand::Create { name, role, path, expires } => {
-            create(context, AccessRequest { name, role: role.into(), path, expires_in: expires }).await
+        AccessCommand::Create { name, role, path, resource_roles, expires } => {
+            create(context, AccessRequest { name, role: role.into(), path, resource_roles, expires_in: expires }).await
         }
         AccessCommand::List => list(context).await,
         AccessCommand::Revoke { name } => {
@@ -123,7 +127,7 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     let list: AccessList = decode(PATH, response)?;
     let screen = &context.screen;
     let now = screen.now();
-    let mut table = Table::new(&["NAME", "ROLE", "PATH", "CREATED", "EXPIRES"]);
+    let mut table = Table::new(&["NAME", "ROLE", "PATH", "CREATED", "EXPIRES", "RESOURCE ROLES"]);
     for principal in &list.principals {
         let is_over = principal.expires_at.millis() <= now.as_millisecond();
         table.row(
@@ -134,6 +138,7 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
                 principal.path.clone().unwrap_or_default(),
                 text::relative(principal.created_at, now),
                 text::relative(principal.expires_at, now),
+                principal.resource_roles.join(","),
             ],
         );
     }
@@ -157,6 +162,9 @@ async fn whoami(context: &CommandContext) -> Result<Exit, Failure> {
         list.line("Name", &me.name);
         list.line("Role", label(me.role));
         list.line("Path", me.path.clone().unwrap_or_default());
+        if !me.resource_roles.is_empty() {
+            list.line("Resource roles", me.resource_roles.join(", "));
+        }
         list.line("By", &me.via);
         list.render()
     })?;
@@ -175,6 +183,10 @@ fn label(role: AccessRole) -> &'static str {
 fn allows(principal: &AccessPrincipal) -> String {
     match (principal.role, principal.path.as_deref().unwrap_or("/")) {
         (AccessRole::Admin, _) => "may do everything".to_owned(),
+        (AccessRole::Deployer, path) if !principal.resource_roles.is_empty() => {
+            let roles = principal.resource_roles.join(", ");
+            format!("reads everything, and writes frameworks, and apps below {path}, with the roles {roles}")
+        }
         (AccessRole::Deployer, "/") => "reads everything, and writes apps and jobs".to_owned(),
         (AccessRole::Deployer, path) => format!("reads everything, and writes apps below {path}"),
         (AccessRole::Viewer, _) => "reads".to_owned(),

@@ -64,6 +64,7 @@ async fn make_token(client: &Client, me: &WhoAmI) -> Result<AccessGrant, Failure
         name: format!("page-{user:.32}-{}", drover_pki::random_hex(2)),
         role: me.role,
         path: me.path.clone(),
+        resource_roles: me.resource_roles.clone(),
         expires_in: Some(TOKEN_TTL.to_owned()),
     };
     let body = serde_json::to_value(&request).expect("a request is plain data");

@@ -51,7 +51,7 @@ const NoFrameworks = () => html`
   <${Head} mark="off" title="No frameworks are registered" command="drover frameworks list">A framework is a program that launches tasks itself, with the resources that the leader offers to it.<//>
   <${Empty} title="Register a framework"><p class="dim">It must use version 1 of Mesos' scheduler API.</p>
     <ol>${status.value?.version < VERSION && html`<li>raise the version of the cluster <${Command} command="drover cluster raise-version" /></li>`}
-      <li>create a token for it <${Command} command="drover access create my-framework --role deployer --path /" /></li>
+      <li>create a token for it <${Command} command="drover access create my-framework --role deployer --path /my-framework --resource-role '*'" /></li>
       <li>start it with this token as its secret, and with the address of any master as its Mesos master, such as <code>${location.host}</code></li></ol>
     <p class="dim">docs/frameworks.md has an example and lists what is not supported.</p><//>`;
 

@@ -151,6 +151,9 @@ fn a_token_is_made_shown_once_and_revoked() {
     assert!(!outcome.err.contains(SECRET));
     let sent = &server.asked_of("POST /drover/v1/access")[0].body;
     assert_eq!(*sent, json!({"name": "ci", "role": "deployer", "path": "/shop", "expiresIn": "3 months"}));
+    let roles = ["--resource-role", "eng", "--resource-role", "*"];
+    run(&server, &[["access", "create", "ci", "--role", "deployer", "--path", "/shop"].as_slice(), &roles].concat());
+    assert_eq!(server.asked_of("POST /drover/v1/access")[1].body["resourceRoles"], json!(["eng", "*"]));
 
     server.on("GET /drover/v1/access", [ok(json!({"apiVersion": "drover/v1", "principals": [principal]}))]);
     let listed = run(&server, &["access", "list", "--no-legend"]);

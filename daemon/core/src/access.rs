@@ -6,13 +6,16 @@
 //! | `deployer` | all                              | apps at or below its path; jobs and frameworks only if that is `/` |
 //! | `admin`    | all, including principals        | everything                                        |
 //!
+//! A deployer can have resource roles. Then it also writes frameworks, whatever its path is. But everything that it writes must
+//! have one of these roles, so it cannot use the quotas, reservations and volumes of others.
+//!
 //! Environment variables often contain passwords, so a viewer only sees their names.
 //!
 //! A request is checked twice: by its route before the body is read, and by the resulting commands ([`check_all`])
 //! before they are proposed. A handler therefore cannot write anything that its caller may not write.
 
 use crate::deployment::Deployment;
-use crate::ids::{AppId, DeploymentId, GroupId, JobName};
+use crate::ids::{AppId, DeploymentId, GroupId, JobName, Role};
 use crate::principal::Grant;
 use crate::state::{ClusterState, Command};
 use crate::task::Workload;
@@ -45,6 +48,8 @@ pub enum Object<'a> {
     Job(&'a JobName),
     /// Registered frameworks with their tasks.
     Frameworks,
+    /// The resources of a role, including its reservations and volumes. To write them is to use them.
+    Role(&'a Role),
     /// The cluster itself: masters, nodes, join tokens, principals.
     Cluster,
 }
@@ -61,9 +66,15 @@ pub enum RequiredGrant {
     /// A path that contains the app.
     #[error("this takes a path that the app is in")]
     Path,
-    /// The path `/`, because jobs and frameworks have no path.
-    #[error("jobs and frameworks take the path /")]
+    /// The path `/`, because jobs have no path.
+    #[error("jobs take the path /")]
     RootPath,
+    /// The path `/`, or any resource role.
+    #[error("frameworks take a resource role, or the path /")]
+    Frameworks,
+    /// A resource role that contains the role.
+    #[error("this takes a resource role that contains its role")]
+    ResourceRole,
 }
 
 /// Checks whether a grant allows a verb on an object.
@@ -71,21 +82,34 @@ pub enum RequiredGrant {
 /// # Errors
 /// Returns what the grant lacks.
 pub fn check(grant: &Grant, verb: Verb, object: Object<'_>) -> Result<(), RequiredGrant> {
+    let is_restricted = grant.resource_roles().next().is_some();
+    let check_role = |role: &Role| {
+        let is_granted = !is_restricted || grant.resource_roles().any(|granted| role.is_within(granted));
+        if is_granted { Ok(()) } else { Err(RequiredGrant::ResourceRole) }
+    };
     match (grant, verb, object) {
         (Grant::Admin, _, _) | (_, Verb::Read, Object::State) => Ok(()),
         (_, _, Object::Cluster) => Err(RequiredGrant::Admin),
         (Grant::Viewer, _, _) => Err(RequiredGrant::Deployer),
         (Grant::Deployer { .. }, Verb::Read, _) | (Grant::Deployer { .. }, Verb::Write, Object::AnyApp) => Ok(()),
-        (Grant::Deployer { path }, Verb::Write, Object::App(app)) => {
-            if path.as_str() == app.as_str() || path.contains(app) {
-                Ok(())
+        (Grant::Deployer { path, .. }, Verb::Write, Object::App(app)) => {
+            if path.as_str() == app.as_str() || path.contains(app) { Ok(()) } else { Err(RequiredGrant::Path) }
+        }
+        (Grant::Deployer { path, .. }, Verb::Write, Object::AnyJob | Object::Job(_)) => {
+            if *path == GroupId::root() {
+                check_role(&Role::new(Role::JOBS))
             } else {
-                Err(RequiredGrant::Path)
+                Err(RequiredGrant::RootPath)
             }
         }
-        (Grant::Deployer { path }, Verb::Write, Object::AnyJob | Object::Job(_) | Object::Frameworks) => {
-            if *path == GroupId::root() { Ok(()) } else { Err(RequiredGrant::RootPath) }
+        (Grant::Deployer { path, .. }, Verb::Write, Object::Frameworks) => {
+            if is_restricted || *path == GroupId::root() {
+                Ok(())
+            } else {
+                Err(RequiredGrant::Frameworks)
+            }
         }
+        (Grant::Deployer { .. }, Verb::Write, Object::Role(role)) => check_role(role),
         // These consist of other objects and are not written directly.
         (Grant::Deployer { .. }, Verb::Write, Object::State | Object::Environments) => Err(RequiredGrant::Admin),
     }
@@ -141,7 +165,8 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                 let cancelled: BTreeMap<&DeploymentId, &Deployment> = cancelled.collect();
                 apps.extend(cancelled.values().flat_map(|other| other.apps()));
             }
-            apps.into_iter().map(Object::App).collect()
+            let roles = changes.iter().filter_map(|change| Some(Object::Role(&change.to.as_ref()?.role)));
+            apps.into_iter().map(Object::App).chain(roles).collect()
         }
         Command::CancelDeployment { id, .. } => {
             let apps = state.deployments.get(id).map(|deployment| deployment.apps()).unwrap_or_default();
@@ -153,7 +178,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
         Command::KillTask { task, .. } => match state.tasks.get(task).map(|task| &task.spec.workload) {
             Some(Workload::App { app, .. }) => vec![Object::App(app)],
             Some(Workload::Run { job, .. }) => vec![Object::Job(job)],
-            Some(Workload::Framework { .. }) => vec![Object::Frameworks],
+            Some(Workload::Framework { role, .. }) => vec![Object::Frameworks, Object::Role(role)],
             None => Vec::new(),
         },
         Command::PutJob { job, .. } => vec![Object::Job(&job.name)],
@@ -162,9 +187,18 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
         }
         Command::StartRun { run, .. } => vec![Object::Job(&run.job)],
         Command::MarkJobSuccess { job, .. } => vec![Object::Job(job)],
-        Command::SubscribeFramework { .. } | Command::RemoveFramework { .. } | Command::AcknowledgeUpdate { .. } => {
-            vec![Object::Frameworks]
+        // The subscriber of a known framework gets its tasks, also those of roles that the framework no longer has.
+        Command::SubscribeFramework { id, info, .. } => {
+            let known = state.frameworks.get(id).into_iter().flat_map(|known| &known.info.roles);
+            let tasks = state.tasks_of_framework(id).chain(state.executors_of(id, None));
+            let of_tasks = tasks.filter_map(|task| match &task.spec.workload {
+                Workload::Framework { role, .. } => Some(role),
+                Workload::App { .. } | Workload::Run { .. } => None,
+            });
+            info.roles.iter().chain(known).chain(of_tasks).map(Object::Role).chain([Object::Frameworks]).collect()
         }
+        // Only the subscriber of a framework causes these, or a new framework that replaces an unused one.
+        Command::RemoveFramework { .. } | Command::AcknowledgeUpdate { .. } => vec![Object::Frameworks],
         _ => vec![Object::Cluster],
     }
 }
@@ -179,6 +213,7 @@ impl fmt::Display for Object<'_> {
             Self::AnyJob => f.write_str("jobs"),
             Self::Job(job) => write!(f, "job {job}"),
             Self::Frameworks => f.write_str("frameworks"),
+            Self::Role(role) => write!(f, "role {role}"),
             Self::Cluster => f.write_str("the cluster"),
         }
     }

@@ -1,8 +1,9 @@
 //! Principals: the holders of API tokens. [`crate::access`] decides what their grants allow.
 
-use crate::ids::GroupId;
+use crate::ids::{GroupId, Role};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// The rights of a principal.
@@ -15,6 +16,10 @@ pub enum Grant {
     Deployer {
         /// The path; `/` also includes jobs.
         path: GroupId,
+        /// The roles that its frameworks, apps and jobs may have, with their subroles. Empty: all, but frameworks need the
+        /// path `/`. Since cluster version 9.
+        #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+        resource_roles: BTreeSet<Role>,
     },
     /// Reads and writes everything.
     Admin,
@@ -46,9 +51,18 @@ impl Grant {
     /// The path of a deployer.
     pub fn path(&self) -> Option<&GroupId> {
         match self {
-            Self::Deployer { path } => Some(path),
+            Self::Deployer { path, .. } => Some(path),
             Self::Viewer | Self::Admin => None,
         }
+    }
+
+    /// The roles to which a deployer is restricted. None if it is not.
+    pub fn resource_roles(&self) -> impl Iterator<Item = &Role> {
+        let roles = match self {
+            Self::Deployer { resource_roles, .. } => Some(resource_roles),
+            Self::Viewer | Self::Admin => None,
+        };
+        roles.into_iter().flatten()
     }
 }
 
@@ -57,7 +71,7 @@ impl fmt::Display for Grant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Viewer => f.write_str("a viewer"),
-            Self::Deployer { path } => write!(f, "a deployer of {path}"),
+            Self::Deployer { path, .. } => write!(f, "a deployer of {path}"),
             Self::Admin => f.write_str("an admin"),
         }
     }

@@ -26,6 +26,9 @@ pub struct AccessPrincipal {
     /// For a deployer: the path of its apps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
+    /// For a deployer: the roles that its frameworks, apps and jobs may have, with their subroles. Empty: it is not restricted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub resource_roles: Vec<String>,
     /// When the token was created.
     pub created_at: Time,
     /// When the token expires.
@@ -53,6 +56,9 @@ pub struct AccessRequest {
     /// For a deployer: the path of its apps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
+    /// For a deployer: the roles that its frameworks, apps and jobs may have, with their subroles. Empty: it is not restricted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub resource_roles: Vec<String>,
     /// Lifetime of the token, a time span such as `90d`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_in: Option<String>,
@@ -84,6 +90,9 @@ pub struct WhoAmI {
     /// For a deployer: the path of its apps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
+    /// For a deployer: the roles that its frameworks, apps and jobs may have, with their subroles. Empty: it is not restricted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub resource_roles: Vec<String>,
     /// How the client was authenticated: `socket`, `token` or `anonymous`.
     pub via: String,
 }

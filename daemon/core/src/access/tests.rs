@@ -1,9 +1,12 @@
 use super::*;
+use crate::app::App;
 use crate::deployment::{Action, ActionKind, Deployment};
-use crate::ids::{DeploymentId, PrincipalName, TaskId};
+use crate::framework::FrameworkInfo;
+use crate::ids::{DeploymentId, FrameworkId, PrincipalName, TaskId};
 use crate::join_token::NodeRole;
 use crate::principal::Principal;
 use crate::state::{AppChange, Rejection};
+use crate::task::Program;
 use crate::time::Timestamp;
 use std::collections::BTreeMap;
 
@@ -12,7 +15,11 @@ fn app(id: &str) -> AppId {
 }
 
 fn deployer(path: &str) -> Grant {
-    Grant::Deployer { path: GroupId::parse(path).unwrap() }
+    Grant::Deployer { path: GroupId::parse(path).unwrap(), resource_roles: BTreeSet::new() }
+}
+
+fn deployer_with_roles(path: &str, roles: &[&str]) -> Grant {
+    Grant::Deployer { path: GroupId::parse(path).unwrap(), resource_roles: roles.iter().map(|role| Role::new(*role)).collect() }
 }
 
 #[test]
@@ -87,6 +94,51 @@ fn every_object_of_a_command_is_checked() {
     }
     let forbidden = check_all(&deployer("/shop"), &[change(&["/a"], false)], &state).unwrap_err();
     assert_eq!(forbidden.to_string(), "a deployer of /shop may not write app /a: this takes a path that the app is in");
+}
+
+#[test]
+fn a_deployer_with_resource_roles_writes_nothing_of_other_roles() {
+    let (mut state, at) = (ClusterState::at_newest_version(), Timestamp(2));
+    let subscribe = |id: &str, roles: &[&str]| {
+        let info = FrameworkInfo { roles: roles.iter().map(|role| Role::new(*role)).collect(), ..FrameworkInfo::default() };
+        Command::SubscribeFramework { id: FrameworkId::new(id), info: Box::new(info), at }
+    };
+    assert_eq!(state.apply(&subscribe("database", &["db"])).result, Ok(()));
+    let deploy = |role: &str| {
+        let to = Some(App { role: Role::new(role), ..App::new(app("/shop/web"), Program::Shell("true".into())) });
+        let changes = vec![AppChange { id: app("/shop/web"), based_on: None, to, ownership: None }];
+        Command::ChangeApps { changes, deployment: Box::new(deployment("new", &[])), force: false, at }
+    };
+    let job = || Command::MarkJobSuccess { job: JobName::parse("etl").unwrap(), at };
+    let eng = || deployer_with_roles("/shop", &["eng"]);
+    for (grant, command, forbidden) in [
+        (eng(), subscribe("new", &["eng", "eng/web"]), vec![]),
+        (eng(), subscribe("new", &["eng", "engine", "db", "*"]), vec!["role *", "role db", "role engine"]),
+        (deployer_with_roles("/", &["eng/web"]), subscribe("new", &["eng"]), vec!["role eng"]),
+        (deployer_with_roles("/", &["*"]), subscribe("new", &["*", "db"]), vec!["role db"]),
+        (eng(), subscribe("database", &["eng"]), vec!["role db"]),
+        (deployer("/"), subscribe("database", &["eng"]), vec![]),
+        (deployer("/shop"), subscribe("new", &["eng"]), vec!["frameworks"]),
+        (eng(), deploy("eng/web"), vec![]),
+        (eng(), deploy("db"), vec!["role db"]),
+        (eng(), deploy("*"), vec!["role *"]),
+        (deployer("/shop"), deploy("db"), vec![]),
+        (deployer_with_roles("/", &["eng"]), job(), vec!["job etl"]),
+        (deployer_with_roles("/", &["jobs"]), job(), vec![]),
+    ] {
+        let got = check_all(&grant, [&command], &state).map_or_else(|forbidden| forbidden.objects, |()| vec![]);
+        assert_eq!(got, forbidden, "{grant:?}: {command:?}");
+    }
+}
+
+/// An earlier release would ignore them, and allow all roles.
+#[test]
+fn resource_roles_need_cluster_version_9() {
+    for (grant, since) in [(deployer("/"), 3), (deployer_with_roles("/", &["eng"]), 9)] {
+        let (name, at) = (PrincipalName::parse("ci").unwrap(), Timestamp(0));
+        let principal = Box::new(Principal { grant, token_hash: String::new(), created_at: at, expires_at: at });
+        assert_eq!(Command::PutPrincipal { name, principal, at }.since(), since);
+    }
 }
 
 #[test]

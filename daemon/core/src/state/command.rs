@@ -307,6 +307,7 @@ impl Command {
             | Self::MarkJobSuccess { .. }
             | Self::PutJoinToken { .. }
             | Self::UseJoinToken { .. } => 1,
+            Self::PutPrincipal { principal, .. } if principal.grant.resource_roles().next().is_some() => 9,
             Self::PutPrincipal { .. } | Self::RemovePrincipal { .. } => 3,
             Self::By { .. } => 3,
         }

@@ -9,7 +9,7 @@ use crate::http::dialect::Dialect;
 use bytes::Bytes;
 use data_encoding::BASE64;
 use drover_api::drover::WhoAmI;
-use drover_core::ids::GroupId;
+use drover_core::ids::{GroupId, Role};
 use drover_core::principal::Grant;
 use drover_pki::API_TOKEN_PREFIX;
 use http_body_util::BodyExt;
@@ -50,7 +50,8 @@ impl Api {
         let body = response.into_body().collect().await.map_err(|_| Rejection::NoLeader)?;
         let who: WhoAmI = serde_json::from_slice(&body.to_bytes()).map_err(|_| Rejection::NoLeader)?;
         let path = who.path.and_then(|path| GroupId::parse(&path).ok());
-        let grant = grant_for(who.role, path).ok_or(Rejection::NoLeader)?;
+        let resource_roles = who.resource_roles.into_iter().map(Role::new).collect();
+        let grant = grant_for(who.role, path, resource_roles).ok_or(Rejection::NoLeader)?;
         Ok(Caller { name: who.name, grant, ..caller })
     }
 }

@@ -3,11 +3,12 @@
 use crate::config::Anonymous;
 use drover_api::drover::{AccessRole, WhoAmI};
 use drover_core::access::{Object, Verb, check};
-use drover_core::ids::GroupId;
+use drover_core::ids::{GroupId, Role};
 use drover_core::principal::Grant;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 use hyper::header::{HeaderName, HeaderValue};
+use std::collections::BTreeSet;
 
 /// Names the caller in a forwarded request. Only masters may send it.
 pub(in crate::http) const CALLER_HEADER: HeaderName = HeaderName::from_static("drover-caller");
@@ -90,6 +91,7 @@ impl Caller {
             name: self.name.clone(),
             role: role_of(&self.grant),
             path: self.grant.path().map(ToString::to_string),
+            resource_roles: self.grant.resource_roles().map(ToString::to_string).collect(),
             via: via.to_owned(),
         }
     }
@@ -103,12 +105,12 @@ pub(in crate::http) fn role_of(grant: &Grant) -> AccessRole {
     }
 }
 
-/// The grant for a role. `None` if a deployer has no path, or another role has one.
-pub(in crate::http) fn grant_for(role: AccessRole, path: Option<GroupId>) -> Option<Grant> {
+/// The grant for a role. `None` if a deployer has no path, or another role has one. Only a deployer has resource roles.
+pub(in crate::http) fn grant_for(role: AccessRole, path: Option<GroupId>, resource_roles: BTreeSet<Role>) -> Option<Grant> {
     match (role, path) {
         (AccessRole::Viewer, None) => Some(Grant::Viewer),
         (AccessRole::Admin, None) => Some(Grant::Admin),
-        (AccessRole::Deployer, Some(path)) => Some(Grant::Deployer { path }),
+        (AccessRole::Deployer, Some(path)) => Some(Grant::Deployer { path, resource_roles }),
         _ => None,
     }
 }

@@ -10,12 +10,13 @@ use crate::http::response::json;
 use crate::metrics;
 use drover_api::drover::{AccessGrant, AccessList, AccessPrincipal, AccessRequest, AccessRole, ApiVersion, ValidationError};
 use drover_consensus::ProposeError;
-use drover_core::ids::{GroupId, PrincipalName};
+use drover_core::ids::{GroupId, PrincipalName, Role};
 use drover_core::principal::{Grant, Principal};
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::Millis;
 use drover_pki::client::Body;
 use hyper::{Response, StatusCode};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// How long a token is valid by default.
@@ -23,6 +24,12 @@ const LIFETIME_DEFAULT: Millis = Millis::from_secs(90 * 24 * 3600);
 
 /// The maximum lifetime of a token: ten years.
 const LIFETIME_MAX: Millis = Millis::from_secs(3660 * 24 * 3600);
+
+/// Maximum number of resource roles of a token: as many as a framework has.
+const RESOURCE_ROLES_MAX: usize = 100;
+
+/// Maximum length of each, in bytes.
+const RESOURCE_ROLE_BYTES_MAX: usize = 255;
 
 pub(super) fn list(state: &ClusterState) -> AccessList {
     let principals = state.principals.iter().map(|(name, principal)| to_api(name, principal)).collect();
@@ -34,6 +41,7 @@ fn to_api(name: &PrincipalName, principal: &Principal) -> AccessPrincipal {
         name: name.to_string(),
         role: role_of(&principal.grant),
         path: principal.grant.path().map(ToString::to_string),
+        resource_roles: principal.grant.resource_roles().map(ToString::to_string).collect(),
         created_at: principal.created_at.into(),
         expires_at: principal.expires_at.into(),
     }
@@ -96,6 +104,7 @@ pub(super) fn read_request(body: &[u8]) -> Result<(PrincipalName, Grant, Millis)
         }
         _ => {}
     }
+    let resource_roles = read_resource_roles(&request).map_err(|why| reject("/resourceRoles", why)).unwrap_or_default();
     let lifetime = match &request.expires_in {
         None => LIFETIME_DEFAULT,
         Some(text) => {
@@ -105,15 +114,41 @@ pub(super) fn read_request(body: &[u8]) -> Result<(PrincipalName, Grant, Millis)
             })
         }
     };
-    match (name, grant_for(request.role, path)) {
+    match (name, grant_for(request.role, path, resource_roles)) {
         (Some(name), Some(grant)) if errors.is_empty() => Ok((name, grant, lifetime)),
         _ => Err(ProblemResponse::invalid(errors)),
     }
 }
 
+fn read_resource_roles(request: &AccessRequest) -> Result<BTreeSet<Role>, String> {
+    let names = &request.resource_roles;
+    if request.role != AccessRole::Deployer && !names.is_empty() {
+        return Err("are for the role deployer only".to_owned());
+    }
+    if names.len() > RESOURCE_ROLES_MAX || names.iter().any(|name| name.len() > RESOURCE_ROLE_BYTES_MAX) {
+        return Err(format!("must be at most {RESOURCE_ROLES_MAX} roles of at most {RESOURCE_ROLE_BYTES_MAX} bytes"));
+    }
+    names.iter().map(|name| Role::parse(name).map_err(|error| error.0)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_deployer_has_resource_roles() {
+        for (role, path, roles, count) in [
+            ("deployer", Some("/"), vec!["eng/web".to_owned(), "*".to_owned()], Some(2)),
+            ("deployer", Some("/"), vec!["eng/".to_owned()], None),
+            ("deployer", Some("/"), vec!["x".repeat(RESOURCE_ROLE_BYTES_MAX + 1)], None),
+            ("deployer", Some("/"), (0..=RESOURCE_ROLES_MAX).map(|number| number.to_string()).collect(), None),
+            ("admin", None, vec!["eng".to_owned()], None),
+        ] {
+            let body = serde_json::json!({ "name": "ci", "role": role, "path": path, "resourceRoles": roles }).to_string();
+            let read = read_request(body.as_bytes()).ok().map(|(_, grant, _)| grant.resource_roles().count());
+            assert_eq!(read, count, "{body}");
+        }
+    }
 
     #[test]
     fn lifetimes_are_read() {
