@@ -2,6 +2,8 @@
 
 #![allow(dead_code, reason = "each test binary uses a part of this")]
 
+pub(crate) mod protobuf;
+
 use drover_pki::Role;
 use drover_pki::join::{JoinOptions, join};
 use serde_json::Value;

@@ -7,6 +7,7 @@ use super::forward::Forwarder;
 use super::mesos::Subscribers;
 use super::planning::PlanningState;
 use super::shared_responses::{SharedResponses, StateVersion};
+use super::token_shares::TokenShares;
 use super::ui::WebUi;
 use crate::agents::Agents;
 use crate::clock;
@@ -57,6 +58,10 @@ pub(crate) struct Api {
     pub(super) socket_requests: Arc<Semaphore>,
     /// One permit for each byte of a request body in memory.
     pub(super) body_bytes: Arc<Semaphore>,
+    /// What each token uses of `requests`, of `body_bytes`, and of the subscriptions of frameworks.
+    pub(super) request_shares: TokenShares,
+    pub(super) body_shares: TokenShares,
+    pub(super) subscription_shares: TokenShares,
     pub(super) token_lookups: Semaphore,
 }
 
@@ -97,6 +102,9 @@ impl Api {
             requests: Arc::new(Semaphore::new(limits.requests)),
             socket_requests: Arc::new(Semaphore::new(limits.requests)),
             body_bytes: Arc::new(Semaphore::new(limits.bodies.max(limits.body))),
+            request_shares: TokenShares::new(limits.requests),
+            body_shares: TokenShares::new(limits.bodies.max(limits.body)),
+            subscription_shares: TokenShares::new(limits.frameworks),
             token_lookups: Semaphore::new(TOKEN_LOOKUPS_MAX),
             frameworks: Arc::new(Frameworks::new(limits.frameworks)),
             consensus,

@@ -4,9 +4,11 @@
 //! before: curl 7.88 does, although RFC 9113, section 8.1, forbids it. So this module keeps reading the body of a rejected request for a
 //! while.
 
+use super::access::Caller;
 use super::api::Api;
 use super::dialect::Dialect;
 use super::request::segments;
+use super::token_shares::TokenShare;
 use crate::config::Limits;
 use crate::metrics;
 use bytes::Bytes;
@@ -26,19 +28,21 @@ const DISCARD_TIMEOUT: Duration = Duration::from_secs(10);
 const DISCARD_MAX: usize = 64 << 20;
 
 impl Api {
-    /// Reads the body of a request. Its share of `[master.limits] bodies` is free again when the permit is dropped.
+    /// Reads the body of a request. Its share of `[master.limits] bodies` is free again when the permits are dropped.
     pub(super) async fn read_body(
         &self,
+        caller: &Caller,
         path: &str,
         headers: &mut HeaderMap,
         body: &mut Incoming,
-    ) -> Result<(Bytes, OwnedSemaphorePermit), BodyError> {
+    ) -> Result<(Bytes, (OwnedSemaphorePermit, TokenShare)), BodyError> {
         let limits = self.config.limits;
         let (limit, key) = limit_of(path, limits);
         let length = body.size_hint().upper().and_then(|bytes| usize::try_from(bytes).ok());
         if length.is_some_and(|bytes| bytes > limit) {
             return Err(BodyError::TooLarge { limit, key });
         }
+        let mut share = self.body_shares.try_take(caller, length.unwrap_or(limit)).ok_or(BodyError::LimitReached)?;
         let reserved = u32::try_from(length.unwrap_or(limit)).unwrap_or(u32::MAX);
         let mut permits = Arc::clone(&self.body_bytes).try_acquire_many_owned(reserved).map_err(|_| BodyError::LimitReached)?;
         // The first read sends `100 Continue` to a client that waits for it.
@@ -51,7 +55,8 @@ impl Api {
         };
         // Without a Content-Length, permits for the longest body were reserved.
         drop(permits.split(permits.num_permits().saturating_sub(body.len())));
-        Ok((body, permits))
+        share.shrink_to(body.len());
+        Ok((body, (permits, share)))
     }
 }
 
@@ -70,7 +75,7 @@ fn limit_of(path: &str, limits: Limits) -> (usize, &'static str) {
 
 /// Why a body could not be read.
 pub(super) enum BodyError {
-    /// `[master.limits] bodies` is reached.
+    /// `[master.limits] bodies` is reached, or the share of the caller.
     LimitReached,
     /// It is longer than the limit with this key.
     TooLarge { limit: usize, key: &'static str },
@@ -85,7 +90,9 @@ impl BodyError {
         match self {
             Self::LimitReached => {
                 let bytes = limits.bodies;
-                let message = format!("the bodies of requests in progress may have {bytes} bytes, and this one does not fit");
+                let message = format!(
+                    "the bodies of requests in progress may have {bytes} bytes, those of one token three quarters of that, and this one does not fit"
+                );
                 dialect.limit_reached("bodies", &message)
             }
             Self::TooLarge { limit, key } => {

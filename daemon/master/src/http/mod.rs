@@ -34,6 +34,7 @@ mod response;
 mod roles;
 mod router;
 mod shared_responses;
+mod token_shares;
 mod ui;
 mod v2;
 

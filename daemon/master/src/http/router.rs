@@ -6,6 +6,7 @@ use super::dialect::Dialect;
 use super::request::{Origin, PREFER, allows_stale, is_read, request_id, without_double_slash};
 use super::response::empty;
 use super::shared_responses::{RequestKey, can_wait};
+use super::token_shares::TokenShare;
 use super::{body, chronos, drover, events, mesos, v2};
 use crate::metrics;
 use crate::scrape;
@@ -101,7 +102,10 @@ impl Api {
             return self.metrics(&request);
         }
         let Some(permit) = self.request_permit(caller) else {
-            let message = format!("this master is answering {} requests already", self.config.limits.requests);
+            let message = format!(
+                "this master handles {} requests at a time, three quarters of them for one token",
+                self.config.limits.requests
+            );
             body::discard(request);
             return dialect.limit_reached("requests", &message);
         };
@@ -111,7 +115,7 @@ impl Api {
             request.headers_mut().remove(PREFER);
         }
         let (mut head, mut body) = request.into_parts();
-        let (body, _permits) = match self.read_body(head.uri.path(), &mut head.headers, &mut body).await {
+        let (body, _permits) = match self.read_body(caller, head.uri.path(), &mut head.headers, &mut body).await {
             Ok(read) => read,
             Err(error) => {
                 body::discard_rest(&head.headers, body);
@@ -157,10 +161,11 @@ impl Api {
         if is_complete { response } else { without_environments(response).await }
     }
 
-    /// A permit for one request; `None` if `[master.limits] requests` is reached.
-    fn request_permit(&self, caller: &Caller) -> Option<OwnedSemaphorePermit> {
+    /// A permit for one request; `None` if `[master.limits] requests` is reached, or the share of the caller.
+    fn request_permit(&self, caller: &Caller) -> Option<(OwnedSemaphorePermit, TokenShare)> {
+        let share = self.request_shares.try_take(caller, 1)?;
         let requests = if caller.auth_method == AuthMethod::Socket { &self.socket_requests } else { &self.requests };
-        Arc::clone(requests).try_acquire_owned().ok()
+        Some((Arc::clone(requests).try_acquire_owned().ok()?, share))
     }
 
     /// `GET /metrics`: the metrics of this master, for Prometheus. Marathon's JSON of the same path describes its JVM and is not supported.

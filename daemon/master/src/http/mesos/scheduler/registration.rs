@@ -138,6 +138,18 @@ async fn register(
     Registration { id, info, suppressed }: Registration,
     encoding: Encoding,
 ) -> Result<Response<Body>, CallError> {
+    let info = Box::new(info);
+    let command = |at| Command::SubscribeFramework { id: id.clone(), info: info.clone(), at };
+    // Before anything has an effect: a subscription ends the earlier one of its framework.
+    if let Err(error) = api.check_access(caller, &[command(clock::now())]) {
+        return not_registered(api, encoding, &error);
+    }
+    let shares = &api.subscription_shares;
+    let is_failover = api.frameworks.subscription(&id).is_some();
+    let Some(share) = (if is_failover { shares.try_replace(caller, 1) } else { shares.try_take(caller, 1) }) else {
+        let message = format!("this token has three quarters of {} subscriptions already", api.config.limits.frameworks);
+        return Ok(Dialect::Mesos.limit_reached("frameworks", &message));
+    };
     let limit_reached = || {
         let message = format!("{} frameworks are registered already", api.config.limits.frameworks);
         Ok(Dialect::Mesos.limit_reached("frameworks", &message))
@@ -161,9 +173,8 @@ async fn register(
         Err(SubscribeError::LimitReached) => return limit_reached(),
     };
     subscription.scheduled().await;
-    let command = Command::SubscribeFramework { id, info: Box::new(info), at: clock::now() };
-    match api.propose(caller, command).await {
-        Ok(_) => Ok(stream::open(api, subscription, encoding)),
+    match api.propose(caller, command(clock::now())).await {
+        Ok(_) => Ok(stream::open(api, subscription, encoding, share)),
         Err(error) => {
             api.frameworks.unsubscribe(&subscription).await;
             not_registered(api, encoding, &error)

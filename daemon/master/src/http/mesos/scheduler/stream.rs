@@ -9,6 +9,7 @@ use crate::http::api::{Api, without_port};
 use crate::http::frame_sender::FrameSender;
 use crate::http::mesos::operator::server_info::known_address;
 use crate::http::mesos::record_stream::{leadership_lost, response};
+use crate::http::token_shares::TokenShare;
 use drover_api::mesos::messages::{Event, MasterInfo, Offer};
 use drover_api::mesos::scheduler::HEARTBEAT_INTERVAL;
 use drover_api::mesos::{Encoding, convert, operator};
@@ -31,13 +32,16 @@ const RECORD_OFFERS_MAX: usize = 500;
 /// Number of requested states of tasks that are read together.
 const RECONCILED_TOGETHER: usize = 100;
 
-/// Opens the stream of a subscription.
-pub(super) fn open(api: &Arc<Api>, subscription: Arc<Subscription>, encoding: Encoding) -> Response<Body> {
+/// Opens the stream of a subscription. `share` is dropped when it has ended.
+pub(super) fn open(api: &Arc<Api>, subscription: Arc<Subscription>, encoding: Encoding, share: TokenShare) -> Response<Body> {
     let (client, records) = FrameSender::new(api.config.limits);
     let response = response(encoding, &subscription.stream_id, records);
     // The first heartbeat follows the first event immediately.
     let stream = Stream { api: Arc::clone(api), subscription, encoding, client, heartbeat_at: Instant::now() };
-    tokio::spawn(stream.run());
+    tokio::spawn(async move {
+        stream.run().await;
+        drop(share);
+    });
     response
 }
 
