@@ -2,7 +2,7 @@
 operator watches it.
 
 The client ends the process if a response or an event has another format than those of Mesos, or if the master closes its idle connection.
-It only supports JSON, so one subscription in protobuf is tested without it.
+It only supports JSON, so `mesos_protobuf.py` tests protobuf.
 
     pip install pymesos==0.3.15
     python tests/clients/mesos_python.py http://127.0.0.1:7070 [TOKEN_FILE]
@@ -13,7 +13,6 @@ Needs at least one agent. Takes about a minute, half of it for an idle connectio
 them at the end.
 """
 
-import http.client
 import io
 import json
 import pathlib
@@ -415,68 +414,6 @@ def check_teardown(framework, cluster, subscribe):
     removed.driver.join()
 
 
-def encoded(number, value):
-    """A field of a protobuf message: a number below 128, or a text or a message that is shorter than that."""
-    if isinstance(value, int):
-        return bytes([number << 3, value])
-    value = value.encode() if isinstance(value, str) else value
-    return bytes([number << 3 | 2, len(value)]) + value
-
-
-def decoded(message):
-    """The fields of a protobuf message by their numbers. Fixed-length numbers remain bytes."""
-    fields, at = {}, 0
-
-    def varint():
-        nonlocal at
-        value = shift = 0
-        while True:
-            byte = message[at]
-            at += 1
-            value |= (byte & 127) << shift
-            shift += 7
-            if byte < 128:
-                return value
-
-    while at < len(message):
-        number, wire_type = divmod(varint(), 8)
-        if wire_type == 0:
-            fields[number] = varint()
-        else:
-            length = {1: 8, 5: 4}.get(wire_type) or varint()
-            fields[number] = message[at : at + length]
-            at += length
-    return fields
-
-
-def check_protobuf(master, login):
-    headers = {"Content-Type": "application/x-protobuf", "Accept": "application/x-protobuf"}
-    if login:
-        headers["Authorization"] = basic(login)
-
-    def send(call, **more):
-        connection = http.client.HTTPConnection(master, timeout=TIMEOUT)
-        connection.request("POST", "/api/v1/scheduler", call, {**headers, **more})
-        return connection.getresponse()
-
-    info = encoded(1, "root") + encoded(2, f"{NAME}-protobuf")
-    stream = send(encoded(2, 1) + encoded(3, encoded(1, info)))
-    assert (stream.status, stream.headers["Content-Type"]) == (200, "application/x-protobuf"), (stream.status, stream.read())
-
-    def event():
-        return decoded(stream.read(int(stream.readline())))
-
-    subscribed = event()
-    assert subscribed[1] == 1, subscribed
-    framework_id = decoded(decoded(subscribed[2])[1])[1]
-    assert framework_id.startswith(NAME.encode()), framework_id
-    assert event() == {1: 8}, "the second event is a heartbeat"
-    teardown = encoded(1, encoded(1, framework_id)) + encoded(2, 2)
-    response = send(teardown, **{"Mesos-Stream-Id": stream.headers["Mesos-Stream-Id"]})
-    assert response.status == 202, (response.status, response.read())
-    stream.read()  # Returns when the stream has ended.
-
-
 def main(address, token_file=None):
     master = urlsplit(address).netloc
     login = {}
@@ -487,7 +424,6 @@ def main(address, token_file=None):
         # A framework may only name the principal of its token.
         login["principal"] = Cluster(address, login).get("whoami")["name"]
     cluster = Cluster(address, login)
-    check_protobuf(master, login)
 
     def subscribe(framework_id=None):
         return Framework(master, login, framework_id)
