@@ -10,12 +10,14 @@ It only supports JSON, so `mesos_protobuf.py` tests protobuf.
 The token needs the role `deployer` with the path `/`. It is the password for HTTP Basic, because the client supports nothing else.
 
 Needs at least one agent. Takes about a minute, half of it for an idle connection. The test only uses frameworks of its own, and removes
-them at the end.
+them at the end. If `KILL_MASTER` is set, the test also runs this shell command, which must kill the leader.
 """
 
 import io
 import json
+import os
 import pathlib
+import subprocess
 import sys
 import time
 import zipfile
@@ -466,6 +468,31 @@ def check_groups(framework, cluster):
         framework.wait_for_state(task, "TASK_KILLED")
 
 
+def check_master_killed(cluster, subscribe, command):
+    """Tests that the client subscribes again by itself after `command` has killed the master, and that it loses nothing."""
+    framework = subscribe()
+    offer = framework.wait_for_offers(cluster.count_nodes())[0]
+    framework.launch(offer, dict.fromkeys(["stays", "killed"], COMMANDS["TASK_RUNNING"]))
+    for task in ("stays", "killed"):
+        framework.wait_for_state(task, "TASK_RUNNING")
+    wait_for("it has acknowledged both", lambda: cluster.count_unacknowledged(framework.id) == 0)
+    framework.driver.implicit_acknowledgements = False
+    framework.driver.killTask({"value": "killed"})
+    unacknowledged = framework.wait_for_state("killed", "TASK_KILLED")
+    framework_id, before = framework.id, cluster.invocations(framework.id)
+
+    framework.is_subscribed = False
+    framework.offers.clear()
+    subprocess.run(command, shell=True, check=True)
+    wait_for("it has subscribed again", lambda: framework.is_subscribed)
+    framework.updates.clear()
+    assert framework.id == framework_id
+    assert framework.wait_for_state("killed", "TASK_KILLED").uuid == unacknowledged.uuid, "it is another update"
+    wait_for("it gets offers", lambda: framework.offers)
+    assert list(before) == ["stays"] and cluster.invocations(framework_id) == before, "the task has restarted"
+    check_teardown(framework, cluster, subscribe)
+
+
 def check_teardown(framework, cluster, subscribe):
     framework_id = framework.id
     framework.driver.stop()
@@ -507,6 +534,8 @@ def main(address, token_file=None):
     assert operator.getHealth()["get_health"]["healthy"], "its connection was idle meanwhile"
     operator.stop()
     operator.join()
+    if command := os.environ.get("KILL_MASTER"):
+        check_master_killed(cluster, subscribe, command)
     print(f"pymesos: {len(framework.updates) + len(second.updates)} status updates, all are valid")
 
 

@@ -519,13 +519,13 @@ mod tests {
     #[test]
     fn an_entry_of_a_later_version_is_rejected_even_if_it_can_be_decoded() {
         for commands in [r#"{"SetRoleWeight":{"role":"apps","weight_milli":2000,"at":5}}"#, r#"{"Unheard":{"of":5}}"#] {
-            let text = ENTRIES[2].replace(r#""version":1"#, r#""version":9"#);
+            let text = ENTRIES[2].replace(r#""version":1"#, r#""version":999"#);
             let (from, to) = (text.find("{\"SetRole").unwrap(), text.rfind(']').unwrap());
             let text = format!("{}{commands}{}", &text[..from], &text[to..]);
             let error = decode(Path::new("log"), text.as_bytes()).unwrap_err();
-            assert!(matches!(&error, StoreError::TooNew { too_new: TooNew(9), .. }), "{error}");
+            assert!(matches!(&error, StoreError::TooNew { too_new: TooNew(999), .. }), "{error}");
             let message = format!(r#"{{"vote":{VOTE_VALUE},"entries":[{text}]}}"#);
-            assert_eq!(types::too_new(message.as_bytes()), Some(TooNew(9)));
+            assert_eq!(types::too_new(message.as_bytes()), Some(TooNew(999)));
         }
         let unknown = ENTRIES[2].replace("SetRoleWeight", "Unheard");
         assert!(matches!(decode(Path::new("log"), unknown.as_bytes()), Err(StoreError::Corrupt { .. })));

@@ -7,7 +7,7 @@
 //! | `admin`    | all, including principals        | everything                                        |
 //!
 //! A deployer can have resource roles. Then it also writes frameworks, whatever its path is. But everything that it writes must
-//! have one of these roles, so it cannot use the quotas, reservations and volumes of others.
+//! have one of these roles. So it only uses their quotas, and what is reserved for them or for the roles that contain them.
 //!
 //! Environment variables often contain passwords, so a viewer only sees their names.
 //!

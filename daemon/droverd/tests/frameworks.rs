@@ -50,7 +50,7 @@ async fn cluster(offer_timeout: &str, limits: &str) -> Master {
         "version": "0", "enforces": [], "runs_framework_tasks": true,
     });
     let (credentials, info) = (Credentials::load(&data_dir, Role::Agent).unwrap(), serde_json::from_value(info).unwrap());
-    tokio::spawn(simulate(credentials, info, Box::leak(Box::default()), CancellationToken::new()));
+    tokio::spawn(simulate(credentials, info, true, Box::leak(Box::default()), CancellationToken::new()));
     master
 }
 
@@ -268,7 +268,8 @@ async fn a_framework_that_stops_reading_keeps_its_offers_neither_from_apps_nor_f
     let master = cluster("1h", "stall_timeout = \"300ms\"").await;
     let mut stalled = Scheduler::new(&master, "stalled").await;
     stalled.offer().await;
-    assert_eq!(master.send("POST /v2/apps", json!({ "id": "/web", "cmd": "sleep 600", "cpus": 1 })).await.status, 201);
+    let app = json!({ "id": "/web", "cmd": "sleep 600", "cpus": 1, "portDefinitions": [] });
+    assert_eq!(master.send("POST /v2/apps", app).await.status, 201);
     wait_for_running_tasks(&master, 1).await;
 
     // The last event that it reads: it has the rest of the agent.

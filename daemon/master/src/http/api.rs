@@ -66,6 +66,8 @@ pub(crate) struct Api {
     pub(super) request_shares: TokenShares,
     pub(super) body_shares: TokenShares,
     pub(super) subscription_shares: TokenShares,
+    /// For requests for files of tasks, including downloads.
+    pub(super) file_shares: TokenShares,
     pub(super) token_lookups: Semaphore,
 }
 
@@ -110,6 +112,7 @@ impl Api {
             request_shares: TokenShares::new(limits.requests),
             body_shares: TokenShares::new(limits.bodies.max(limits.body)),
             subscription_shares: TokenShares::new(limits.frameworks),
+            file_shares: TokenShares::new(DOWNLOADS_MAX),
             token_lookups: Semaphore::new(TOKEN_LOOKUPS_MAX),
             frameworks: Arc::new(Frameworks::new(limits.frameworks)),
             consensus,

@@ -17,6 +17,7 @@ use crate::http::access::Caller;
 use crate::http::api::Api;
 use crate::http::request::{query, segments};
 use crate::http::response::ApiResponse;
+use crate::http::token_shares::TokenShare;
 use download::Page;
 use drover_api::agent::{FileEntry, FileError, FileList, FileQuery, NodeReply, PAGE_BYTES_MAX, names_in};
 use drover_api::mesos::operator::files;
@@ -57,13 +58,14 @@ pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, head: &Parts) -> Opt
     let response = async {
         let (path, request) = request?;
         let location = api.read(|state| locate(state, &caller.grant, &path))?;
+        let share = take_share(api, caller)?;
         Ok(match request {
             FileRequest::Browse { after } => listed(&list(api, &location, after).await?, |list| files::browse(&path, list)),
             FileRequest::Read { offset: None, .. } => ok(&files::read(read(api, &location, 0, Some(0)).await?.size, &[])),
             FileRequest::Read { offset: Some(offset), length } => {
                 ok(&files::read(offset, &read(api, &location, offset, length).await?.bytes))
             }
-            FileRequest::Download => download(api, location).await?,
+            FileRequest::Download => download(api, location, share).await?,
         })
     };
     Some(finish(response.await))
@@ -74,6 +76,7 @@ pub(super) async fn handle_call(api: &Arc<Api>, caller: &Caller, call: FileCall)
     let response = async {
         let (FileCall::List { path } | FileCall::Read { path, .. }) = &call;
         let location = api.read(|state| locate(state, &caller.grant, path))?;
+        let _share = take_share(api, caller)?;
         Ok(match call {
             FileCall::List { .. } => listed(&list(api, &location, None).await?, |list| files::list_files(path, list)),
             FileCall::Read { offset, length, .. } => {
@@ -83,6 +86,12 @@ pub(super) async fn handle_call(api: &Arc<Api>, caller: &Caller, call: FileCall)
         })
     };
     finish(response.await)
+}
+
+/// A task decides how long its files take, so one token must not use up the downloads, or the queries to agents.
+fn take_share(api: &Api, caller: &Caller) -> Result<TokenShare, Rejected> {
+    let share = api.file_shares.try_take(caller, 1);
+    share.ok_or_else(|| Rejected(StatusCode::SERVICE_UNAVAILABLE, "this token reads too many files already".to_owned()))
 }
 
 /// Reads the parameters of an endpoint. `None`: there is no such endpoint.
@@ -121,12 +130,12 @@ async fn read(api: &Api, location: &Location, offset: u64, length: Option<u64>) 
     page(location, length, api.agents.query(&location.agent, location.query(FileQuery::Read { offset, length })).await)
 }
 
-async fn download(api: &Arc<Api>, location: Location) -> Result<Response<Body>, Rejected> {
+async fn download(api: &Arc<Api>, location: Location, share: TokenShare) -> Result<Response<Body>, Rejected> {
     let Ok(permit) = Arc::clone(&api.downloads).try_acquire_owned() else {
         return Err(Rejected(StatusCode::SERVICE_UNAVAILABLE, "the leader serves too many downloads already".to_owned()));
     };
     let name = location.path.rsplit('/').next().unwrap_or_default().to_owned();
-    let shared = Arc::new((Arc::clone(&api.agents), location, permit));
+    let shared = Arc::new((Arc::clone(&api.agents), location, (permit, share)));
     let fetch = move |offset: u64| {
         let shared = Arc::clone(&shared);
         async move {

@@ -16,9 +16,6 @@ use drover_core::state::ClusterState;
 use drover_core::task::{Task, Workload};
 use hyper::StatusCode;
 
-/// Only the path `/` allows writing this, and that path allows writing all apps, jobs and frameworks.
-const ALL_WORKLOADS: Object<'static> = Object::AnyJob;
-
 /// A file in a sandbox.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Location {
@@ -87,19 +84,24 @@ pub(super) fn locate(state: &ClusterState, grant: &Grant, path: &str) -> Result<
         }
     };
     // Files can contain the credentials of a task, so only those who can replace its program may read them.
-    let object = match &task.spec.workload {
-        Workload::App { app, .. } => Object::App(app),
-        Workload::Run { .. } | Workload::Framework { .. } => ALL_WORKLOADS,
+    let may_write = |object| check(grant, Verb::Write, object);
+    let allowed = match &task.spec.workload {
+        Workload::App { app, .. } => may_write(Object::App(app)),
+        Workload::Run { job, .. } => may_write(Object::Job(job)),
+        Workload::Framework { role, .. } => may_write(Object::Frameworks).and(may_write(Object::Role(role))),
     };
-    check(grant, Verb::Write, object).map_err(|missing| forbidden(grant, "the files of this task", &missing))?;
+    allowed.map_err(|missing| forbidden(grant, "the files of this task", &missing))?;
     let with_unit = task.spec.runs_in().map_or(&task.id, |(executor, _)| executor);
     Ok(Location { agent: task.agent.clone(), host: task.host.clone(), task: with_unit.clone(), path: names.join("/") })
 }
 
 /// The masters do not know what a terminated task belonged to.
 fn of_terminated(grant: &Grant, agent: &Agent, task: &str, names: &[&str]) -> Result<Location, Rejected> {
-    check(grant, Verb::Write, ALL_WORKLOADS)
-        .map_err(|_| forbidden(grant, "the files of terminated tasks", &"this takes the path /"))?;
+    // Jobs need the path `/`.
+    let may_write_all = check(grant, Verb::Write, Object::AnyJob).is_ok() && grant.resource_roles().next().is_none();
+    if !may_write_all {
+        return Err(forbidden(grant, "the files of terminated tasks", &"this takes the path / without resource roles"));
+    }
     Ok(Location { agent: agent.info.id.clone(), host: agent.info.host.clone(), task: TaskId::new(task), path: names.join("/") })
 }
 

@@ -81,15 +81,25 @@ fn a_path_names_a_task_by_the_ids_of_mesos_or_of_drover() {
 #[test]
 fn only_those_who_may_write_the_app_job_or_framework_read_its_files() {
     let state = cluster();
-    let deployer = |path: &str| Grant::Deployer { path: GroupId::parse(path).unwrap() };
-    let grants = [('v', Grant::Viewer), ('o', deployer("/other")), ('d', deployer("/shop")), ('r', deployer("/"))];
+    let deployer = |path: &str, role: Option<&str>| Grant::Deployer {
+        path: GroupId::parse(path).unwrap(),
+        resource_roles: role.map(drover_core::ids::Role::new).into_iter().collect(),
+    };
+    let grants = [
+        ('v', Grant::Viewer),
+        ('o', deployer("/other", None)),
+        ('d', deployer("/shop", None)),
+        ('r', deployer("/", None)),
+        ('f', deployer("/other", Some("data"))),
+        ('j', deployer("/", Some("jobs"))),
+    ];
     for (path, allowed) in [
-        ("/tasks/shop_web.1", "dr"),
-        ("/slaves/n1/tasks/shop_web.1", "dr"),
+        ("/tasks/shop_web.1", "drj"),
+        ("/slaves/n1/tasks/shop_web.1", "drj"),
         ("/slaves/n2/tasks/shop_web.1", "r"),
         ("/slaves/n1/tasks/shop_web.0", "r"),
-        ("/tasks/ct:1:0:backup:", "r"),
-        ("/frameworks/f-1/executors/t/runs/latest", "r"),
+        ("/tasks/ct:1:0:backup:", "rj"),
+        ("/frameworks/f-1/executors/t/runs/latest", "rf"),
     ] {
         for (letter, grant) in &grants {
             let rejected = locate(&state, grant, path).err().map(|rejected| rejected.0);

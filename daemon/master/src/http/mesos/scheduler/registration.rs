@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_failed_removal_of_another_framework_has_its_own_error() {
+    async fn a_caller_who_may_not_subscribe_removes_no_other_framework() {
         let master = Machine::bootstrap("n1", SETTINGS).await;
         master.consensus().raise_version(None, None, Timestamp(0)).await.unwrap();
         let new = || read(&master.state(), json!({})).unwrap();
@@ -311,5 +311,6 @@ mod tests {
         let body = response.into_body().collect().await.unwrap().to_bytes();
         let body = String::from_utf8_lossy(&body);
         assert!(body.contains("may not write"), "{body}");
+        assert!(master.state().frameworks.contains_key("unused"));
     }
 }
