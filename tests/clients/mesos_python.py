@@ -15,6 +15,7 @@ them at the end. If `KILL_MASTER` is set, the test also runs this shell command,
 
 import io
 import json
+import logging
 import os
 import pathlib
 import subprocess
@@ -483,6 +484,8 @@ def check_master_killed(cluster, subscribe, command):
 
     framework.is_subscribed = False
     framework.offers.clear()
+    # The client tries again without a pause, and would log each attempt.
+    logging.getLogger("pymesos.process").disabled = True
     subprocess.run(command, shell=True, check=True)
     wait_for("it has subscribed again", lambda: framework.is_subscribed)
     framework.updates.clear()

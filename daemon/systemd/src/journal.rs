@@ -119,6 +119,8 @@ pub struct Entry {
     pub message: String,
     /// journald split a long line here; the next entry of the same process continues it.
     pub continues: bool,
+    /// Whether a program wrote it to its standard output or standard error.
+    pub is_output: bool,
 }
 
 /// Reads entries until `sink` returns false or, without `follow`, there are no more.
@@ -357,7 +359,7 @@ impl Fields {
                 self.unit = Some(text(value)).filter(is_known).or(self.unit.take());
             }
             "_LINE_BREAK" => self.entry.continues = value == b"line-max",
-            "_TRANSPORT" => self.is_of_journald = value == b"driver",
+            "_TRANSPORT" => (self.is_of_journald, self.entry.is_output) = (value == b"driver", value == b"stdout"),
             "MESSAGE_ID" => self.is_about_dropped = value == DROPPED.as_bytes(),
             _ => {}
         }

@@ -43,13 +43,14 @@ pub(super) fn read(task: &TaskId, is_late: bool, deadline: Instant) -> io::Resul
     if is_late && let Err(error) = journald::synchronize(SYNCHRONIZE_TIMEOUT) {
         debug!(%error, "journald did not write its queued messages in time; the output is read without them");
     }
-    let query = Query { any_of: vec![(FIELD_TASK.to_owned(), task.to_string())], programs_only: true, ..Query::default() };
+    let query = Query { any_of: vec![(FIELD_TASK.to_owned(), task.to_string())], ..Query::default() };
     let (mut output, mut has_timed_out) = (Output::default(), false);
     journal::read(&query, |item| {
         has_timed_out = Instant::now() >= deadline;
         match item {
-            Item::Entry(entry) => output.add(&entry) && !has_timed_out,
-            Item::Start(_) | Item::Gap(_) | Item::Skipped | Item::Pause => !has_timed_out,
+            // systemd also logs from the task's processes, before they execute the program.
+            Item::Entry(entry) if entry.is_output => output.add(&entry) && !has_timed_out,
+            Item::Entry(_) | Item::Start(_) | Item::Gap(_) | Item::Skipped | Item::Pause => !has_timed_out,
         }
     })?;
     if has_timed_out { Err(io::ErrorKind::TimedOut.into()) } else { Ok(output) }

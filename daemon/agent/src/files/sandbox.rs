@@ -4,7 +4,7 @@
 //! name, from one file descriptor to the next, and each check is made on a descriptor:
 //!
 //! * Descriptors are opened with `O_PATH | O_NOFOLLOW`, which follows no symbolic link and has no effect on a FIFO or a device.
-//! * Only a directory or a regular file is accepted, on the file system of the sandbox and with its owner. A hard link to a file
+//! * Only a directory or a regular file is accepted, on the mount of the sandbox and with its owner. A hard link to a file
 //!   of another user has another owner.
 //! * The content is opened through `/proc/self/fd`, so it is that of the checked file, whatever its name refers to by then.
 //!
@@ -69,7 +69,7 @@ impl Sandbox {
 
     /// Finds a directory or a regular file. `names` are the result of [`names_in`](drover_api::agent::names_in).
     pub(super) fn find(&self, names: &[&str]) -> Result<Found, Error> {
-        let own = &self.0.metadata;
+        let (own, mount) = (&self.0.metadata, self.0.mount_id()?);
         let mut found = Found { descriptor: self.0.descriptor.try_clone()?, metadata: own.clone() };
         for name in names {
             found = Found::open(&found.descriptor, Path::new(name))?;
@@ -80,7 +80,7 @@ impl Sandbox {
             if !metadata.is_dir() && !metadata.is_file() {
                 return Err(FileError::Special.into());
             }
-            if (metadata.dev(), metadata.uid()) != (own.dev(), own.uid()) {
+            if metadata.uid() != own.uid() || found.mount_id()? != mount {
                 return Err(FileError::Foreign.into());
             }
         }
@@ -133,6 +133,13 @@ impl Found {
         let mut identity = DefaultHasher::new();
         (self.metadata.ino(), self.metadata.created().ok()).hash(&mut identity);
         Ok(FilePage::new(size, identity.finish(), &bytes))
+    }
+
+    /// Identifies its mount. The device number does not: on an overlay file system, directories and files have different ones.
+    fn mount_id(&self) -> io::Result<u64> {
+        let info = fs::read_to_string(format!("/proc/self/fdinfo/{}", self.descriptor.as_raw_fd()))?;
+        let id = info.lines().find_map(|line| line.strip_prefix("mnt_id:")?.trim().parse().ok());
+        id.ok_or_else(|| io::Error::other("the kernel does not report its mount"))
     }
 
     fn path(&self) -> PathBuf {
