@@ -48,6 +48,7 @@ def measure(enclosure) -> Report:
             rate, pid1 = bare(nodes, agent, count)
             bares.append(rate)
             pid1_bares.append(pid1)
+            machine.host.say(f"  {count} starts with {there} existing units: {number(agents[-1])} per second, the loop {number(rate)}")
         each = [ours / theirs for ours, theirs in zip(agents, bares)]
         ratios[there, count] = each
         table.add(str(there), str(count), spread(agents), spread(bares), spread(each), statistics.median(whole),
