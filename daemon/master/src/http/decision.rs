@@ -205,7 +205,8 @@ mod tests {
         (api, Caller { name: "root".to_owned(), grant: Grant::Admin, auth_method: AuthMethod::Socket })
     }
 
-    #[tokio::test(flavor = "multi_thread")]
+    /// With one thread, no change can be applied before its request is dropped.
+    #[tokio::test]
     async fn a_change_is_planned_on_those_of_clients_that_have_disconnected() {
         let master = Machine::bootstrap("n1", SETTINGS).await;
         // Before `PREDICTED_SINCE`, no change is planned on a predicted state.
