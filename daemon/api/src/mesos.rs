@@ -1,6 +1,6 @@
 //! Mesos' HTTP APIs: the scheduler API and the executor API (version 1), and the endpoints for operators ([`operator`]).
 //!
-//! Messages of the first two have two encodings. They are converted to and from the types of `drover_core`:
+//! Their messages have two encodings. Those of the first two are converted to and from the types of `drover_core`:
 //!
 //! ```text
 //! request ── scheduler::decode_call ──▶ Call ── convert::framework_info, task_info ──▶ core

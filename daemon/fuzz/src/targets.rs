@@ -42,7 +42,7 @@ pub const TARGETS: &[Target] = &[
     },
     Target {
         name: "mesos-operator",
-        input: "a call of an operator to /api/v1, or the name of a form and its fields, one per line",
+        input: "a call of an operator to /api/v1 in JSON or protobuf, or the name of a form and its fields, one per line",
         run: mesos::operator_call,
     },
     Target { name: "agent-message", input: "messages from an agent to the leader, one per line", run: nodes::agent_messages },

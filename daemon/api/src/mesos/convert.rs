@@ -16,7 +16,7 @@ pub use offer::offer;
 pub(in crate::mesos) use offer::{AGENT_PORT, attributes, domain};
 pub use operation::{operation, operation_status, unknown_operation};
 pub use resource::{named_resources, resources};
-pub(in crate::mesos) use status::{core_state, is_healthy, origin};
+pub(in crate::mesos) use status::{core_state, is_healthy, origin, wire_state};
 pub use status::{not_launched, reconciled, status, unknown, update_id};
 pub use task::task_info;
 
@@ -88,6 +88,13 @@ pub fn framework_info(info: &wire::FrameworkInfo) -> Result<FrameworkInfo, Strin
         webui_url: info.webui_url.clone(),
         labels: labels.map(|label| (label.key.clone(), label.value.clone())).collect(),
     })
+}
+
+/// The capabilities of a framework, as it has sent them.
+pub(in crate::mesos) fn capabilities(capabilities: &BTreeSet<Capability>) -> Vec<wire::Capability> {
+    let all = (0..).map_while(|number| wire::CapabilityType::try_from(number).ok());
+    let own = all.filter(|kind| supported(*kind).is_some_and(|capability| capabilities.contains(&capability)));
+    own.map(|kind| wire::Capability { r#type: Some(kind.into()) }).collect()
 }
 
 fn supported(capability: wire::CapabilityType) -> Option<Capability> {

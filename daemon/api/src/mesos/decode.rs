@@ -1,4 +1,4 @@
-//! Reads the calls of schedulers and executors, up to a number of values. A value of two bytes can take hundreds in memory, so the length
+//! Reads the calls of schedulers, executors and operators, up to a number of values. A value of two bytes can take hundreds in memory, so the length
 //! of a body is no sufficient limit.
 
 use super::{Encoding, json};

@@ -66,27 +66,35 @@ pub struct FrameworkInfo {
     #[prost(string, required, tag = "2")]
     pub name: String,
     #[prost(message, optional, tag = "3")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<Id>,
     /// In seconds.
     #[prost(double, optional, tag = "4")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub failover_timeout: Option<f64>,
     #[prost(bool, optional, tag = "5")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub checkpoint: Option<bool>,
     #[prost(string, optional, tag = "6", default = "*")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
     #[prost(string, optional, tag = "7")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
     #[prost(string, optional, tag = "8")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub principal: Option<String>,
     #[prost(string, optional, tag = "9")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub webui_url: Option<String>,
     #[prost(message, repeated, tag = "10")]
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub capabilities: Vec<Capability>,
     #[prost(message, optional, tag = "11")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub labels: Option<Labels>,
     #[prost(string, repeated, tag = "12")]
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub roles: Vec<String>,
 }
 

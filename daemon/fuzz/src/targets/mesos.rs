@@ -187,8 +187,10 @@ pub(super) fn executor_call(bytes: &[u8]) {
 
 /// A call of an operator, or a form of an older endpoint. An invalid one is rejected with a sentence.
 pub(super) fn operator_call(bytes: &[u8]) {
-    if let Err(CallError::Invalid(why) | CallError::Unsupported(why)) = v1::read_call(bytes) {
-        check_sentence(&why);
+    for encoding in [Encoding::Json, Encoding::Protobuf] {
+        if let Err(CallError::Invalid(why) | CallError::Unsupported(why)) = v1::read_call(encoding, bytes) {
+            check_sentence(&why);
+        }
     }
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     let (endpoint, fields) = text.split_once('\n').unwrap_or((text, ""));

@@ -70,9 +70,9 @@ impl RequestKey {
         Some(Self { path_and_query, sees_environments: caller.may_read_environments() })
     }
 
-    /// For calls of Mesos' operator API, whose responses only depend on the type of the call. They contain no environments.
-    pub(super) fn of_call(kind: &str) -> Self {
-        Self { path_and_query: kind.to_owned(), sees_environments: false }
+    /// For calls of Mesos' operator API, whose responses only depend on the type of the call and the encoding, which `kind` names. They contain no environments.
+    pub(super) fn of_call(kind: String) -> Self {
+        Self { path_and_query: kind, sees_environments: false }
     }
 }
 

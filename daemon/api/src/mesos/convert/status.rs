@@ -102,19 +102,29 @@ fn by_master(reason: wire::Reason, status: wire::TaskStatus) -> wire::TaskStatus
 
 /// The state that a framework understands. Without the capability `PARTITION_AWARE`, a task is lost whatever has happened to its agent.
 fn supported(state: TaskState, framework: &Framework) -> wire::TaskState {
+    use TaskState::{Dropped, Gone, GoneByOperator, Killing, Lost, Running, Unknown, Unreachable};
+    wire_state(match state {
+        Killing if !framework.has(Capability::TaskKillingState) => Running,
+        Lost | Gone | Dropped | Unreachable | GoneByOperator | Unknown if !framework.has(Capability::PartitionAware) => Lost,
+        // drover has expunged it. Such a framework does not expect TASK_LOST.
+        Lost => Gone,
+        other => other,
+    })
+}
+
+/// The state with the same name.
+pub(in crate::mesos) fn wire_state(state: TaskState) -> wire::TaskState {
     match state {
         TaskState::Staging => wire::TaskState::TaskStaging,
         TaskState::Starting => wire::TaskState::TaskStarting,
         TaskState::Running => wire::TaskState::TaskRunning,
-        TaskState::Killing if framework.has(Capability::TaskKillingState) => wire::TaskState::TaskKilling,
-        TaskState::Killing => wire::TaskState::TaskRunning,
+        TaskState::Killing => wire::TaskState::TaskKilling,
         TaskState::Finished => wire::TaskState::TaskFinished,
         TaskState::Failed => wire::TaskState::TaskFailed,
         TaskState::Killed => wire::TaskState::TaskKilled,
         TaskState::Error => wire::TaskState::TaskError,
-        _ if !framework.has(Capability::PartitionAware) => wire::TaskState::TaskLost,
-        // drover has expunged it. Such a framework does not expect TASK_LOST.
-        TaskState::Lost | TaskState::Gone => wire::TaskState::TaskGone,
+        TaskState::Lost => wire::TaskState::TaskLost,
+        TaskState::Gone => wire::TaskState::TaskGone,
         TaskState::Dropped => wire::TaskState::TaskDropped,
         TaskState::Unreachable => wire::TaskState::TaskUnreachable,
         TaskState::GoneByOperator => wire::TaskState::TaskGoneByOperator,

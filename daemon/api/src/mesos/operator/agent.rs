@@ -4,6 +4,7 @@ use super::cluster::{Cluster, MESOS_VERSION, host_and_port, nanoseconds, seconds
 use super::framework::StateCounts;
 use super::resources::{Resources, list};
 use crate::mesos::convert::{self, AGENT_PORT};
+use crate::mesos::json::Name;
 use crate::mesos::messages::{DomainInfo, Nanoseconds, Resource};
 use drover_core::agent;
 use drover_core::ids::{AgentId, FrameworkId, Role};
@@ -11,11 +12,23 @@ use drover_core::resources::{Pool, Pools};
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
 use drover_core::time::Timestamp;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What drover's agents support, of the things for which Mesos has names.
-pub(super) const CAPABILITIES: [&str; 4] = ["MULTI_ROLE", "HIERARCHICAL_ROLE", "RESERVATION_REFINEMENT", "AGENT_DRAINING"];
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+#[repr(i32)]
+pub(super) enum Capability {
+    MultiRole = 1,
+    HierarchicalRole = 2,
+    ReservationRefinement = 3,
+    AgentDraining = 7,
+}
+
+/// All of them.
+pub(super) const CAPABILITIES: [Capability; 4] =
+    [Capability::MultiRole, Capability::HierarchicalRole, Capability::ReservationRefinement, Capability::AgentDraining];
 
 /// An agent with what the responses about it are made of.
 pub(super) struct AgentRow<'a> {
@@ -45,8 +58,8 @@ impl<'a> AgentRow<'a> {
     pub(super) fn drain(&self) -> Option<(DrainInfo, Timestamp)> {
         let drain = self.agent.drain()?;
         let max_grace_period = nanoseconds(drain.deadline.since(drain.since));
-        let state = if self.tasks.is_empty() { "DRAINED" } else { "DRAINING" };
-        Some((DrainInfo { state, config: DrainConfig { max_grace_period, mark_gone: false } }, drain.since))
+        let state = if self.tasks.is_empty() { DrainState::Drained } else { DrainState::Draining };
+        Some((DrainInfo { state: state.into(), config: DrainConfig { max_grace_period, mark_gone: false } }, drain.since))
     }
 }
 
@@ -61,17 +74,31 @@ pub(super) fn registered_agents(cluster: Cluster<'_>) -> impl Iterator<Item = Ag
 }
 
 /// How far an agent is drained.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
 pub(super) struct DrainInfo {
-    state: &'static str,
+    #[prost(enumeration = "DrainState", required, tag = "1")]
+    #[serde(with = "Name::<DrainState>")]
+    state: i32,
+    #[prost(message, required, tag = "2")]
     config: DrainConfig,
 }
 
-#[derive(Debug, Clone, Serialize)]
+/// Whether an agent still has tasks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+#[repr(i32)]
+enum DrainState {
+    Draining = 1,
+    Drained = 2,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
 struct DrainConfig {
     /// Time from the request until the last tasks are killed.
+    #[prost(message, required, tag = "1")]
     max_grace_period: Nanoseconds,
     /// Whether the agent is removed when it is drained. drover does not do that.
+    #[prost(bool, required, tag = "2")]
     mark_gone: bool,
 }
 
@@ -96,7 +123,7 @@ pub(super) struct Agent<'a> {
     /// Whether an operator has requested that nothing is launched on it.
     deactivated: bool,
     version: &'static str,
-    capabilities: [&'static str; CAPABILITIES.len()],
+    capabilities: [Capability; CAPABILITIES.len()],
     #[serde(skip_serializing_if = "Option::is_none")]
     drain_info: Option<DrainInfo>,
     #[serde(skip_serializing_if = "Option::is_none")]

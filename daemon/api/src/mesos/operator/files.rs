@@ -1,20 +1,11 @@
-//! Files of sandboxes in responses: those of `/files/browse` and `/files/read`, and of the calls `LIST_FILES` and `READ_FILE`.
+//! Files of sandboxes in responses: those of `/files/browse` and `/files/read`.
 
 use crate::agent::FileEntry;
-use data_encoding::BASE64;
 use serde_json::{Value, json};
 
 /// `/files/browse`: the entries of the directory `path`.
 pub fn browse(path: &str, entries: &[FileEntry]) -> Value {
-    entries.iter().map(|entry| file_info(path, entry, json!(mode_text(entry.mode)), json!(entry.modified_secs))).collect()
-}
-
-/// `LIST_FILES`: the entries of the directory `path`.
-pub fn list_files(path: &str, entries: &[FileEntry]) -> Value {
-    let time = |entry: &FileEntry| json!({ "nanoseconds": entry.modified_secs.saturating_mul(1_000_000_000) });
-    let infos: Vec<Value> = entries.iter().map(|entry| file_info(path, entry, json!(entry.mode), time(entry))).collect();
-    let content = if infos.is_empty() { json!({}) } else { json!({ "file_infos": infos }) };
-    json!({ "type": "LIST_FILES", "list_files": content })
+    entries.iter().map(|entry| file_info(path, entry)).collect()
 }
 
 /// `/files/read`: the bytes at `offset`, as text.
@@ -34,19 +25,19 @@ pub fn read(offset: u64, bytes: &[u8]) -> Value {
     json!({ "data": text, "offset": offset })
 }
 
-/// `READ_FILE`: bytes of a file with this size.
-pub fn read_file(size: u64, bytes: &[u8]) -> Value {
-    json!({ "type": "READ_FILE", "read_file": { "size": size, "data": BASE64.encode(bytes) } })
+/// The path of an entry of a directory.
+pub(super) fn path_of(directory: &str, entry: &FileEntry) -> String {
+    format!("{}/{}", directory.trim_end_matches('/'), entry.name)
 }
 
 /// Owners are numbers, as in Mesos for those without a name: a dynamic user has one only while its task runs.
-fn file_info(directory: &str, entry: &FileEntry, mode: Value, mtime: Value) -> Value {
+fn file_info(directory: &str, entry: &FileEntry) -> Value {
     json!({
-        "path": format!("{}/{}", directory.trim_end_matches('/'), entry.name),
+        "path": path_of(directory, entry),
         "nlink": entry.links,
         "size": entry.size,
-        "mtime": mtime,
-        "mode": mode,
+        "mtime": entry.modified_secs,
+        "mode": mode_text(entry.mode),
         "uid": entry.uid.to_string(),
         "gid": entry.gid.to_string(),
     })
@@ -70,15 +61,16 @@ fn mode_text(mode: u32) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::mesos::operator::v1::list_files;
 
     #[test]
     fn each_api_has_its_format_of_an_entry() {
         let entries = [FileEntry { name: "a".into(), mode: 0o040_751, links: 2, size: 7, modified_secs: 9, uid: 1, gid: 3 }];
         let old = json!([{ "path": "/x/a", "nlink": 2, "size": 7, "mtime": 9, "mode": "drwxr-x--x", "uid": "1", "gid": "3" }]);
         assert_eq!(browse("/x/", &entries), old);
-        let info = &list_files("/x", &entries)["list_files"]["file_infos"][0];
+        let info = &json!(list_files("/x", &entries))["list_files"]["file_infos"][0];
         assert_eq!((&info["mode"], &info["mtime"]), (&json!(0o040_751), &json!({ "nanoseconds": 9_000_000_000_u64 })));
-        assert_eq!(list_files("/x", &[]), json!({ "type": "LIST_FILES", "list_files": {} }));
+        assert_eq!(json!(list_files("/x", &[])), json!({ "type": "LIST_FILES", "list_files": {} }));
         assert_eq!([0o100_644, 0o120_777, 0o010_600].map(mode_text), ["-rw-r--r--", "lrwxrwxrwx", "prw-------"]);
     }
 

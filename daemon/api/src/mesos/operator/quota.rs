@@ -2,6 +2,7 @@
 //! are in MiB.
 
 use crate::mesos::json;
+use crate::mesos::messages::Resource;
 use crate::quota;
 use crate::v2::Decimal;
 use drover_core::ids::Role;
@@ -111,11 +112,13 @@ pub fn quota_status(state: &ClusterState) -> QuotaStatus<'_> {
 }
 
 /// The weight of a role: an item of `/weights`, and of `weight_infos` in the calls `GET_WEIGHTS` and `UPDATE_WEIGHTS`.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
 pub struct WeightInfo {
     /// The role.
+    #[prost(string, required, tag = "2")]
     pub role: String,
     /// Its weight.
+    #[prost(double, required, tag = "1")]
     pub weight: f64,
 }
 
@@ -205,12 +208,15 @@ fn read_amounts(amounts: &BTreeMap<String, Scalar<f64>>, field: &str, errors: &m
 }
 
 /// The body of `POST /quota`.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[derive(Clone, PartialEq, prost::Message, Deserialize)]
 pub struct QuotaRequest {
+    #[prost(string, required, tag = "2")]
     role: String,
+    #[prost(message, repeated, tag = "3")]
     #[serde(default)]
-    guarantee: Vec<Guarantee<String, f64>>,
+    guarantee: Vec<Resource>,
     /// Whether the guarantees may exceed the resources of the cluster.
+    #[prost(bool, required, tag = "1")]
     #[serde(default)]
     pub force: bool,
 }
@@ -229,10 +235,10 @@ impl QuotaRequest {
     /// # Errors
     /// There is no guarantee, or it has a resource twice.
     pub fn to_config(&self) -> Result<QuotaConfig, String> {
-        let guarantees: BTreeMap<String, Scalar<f64>> =
-            self.guarantee.iter().map(|resource| (resource.name.clone(), resource.scalar)).collect();
+        let amount = |resource: &Resource| Some((resource.name.clone(), Scalar { value: resource.scalar.as_ref()?.value }));
+        let guarantees: BTreeMap<String, Scalar<f64>> = self.guarantee.iter().filter_map(amount).collect();
         if guarantees.is_empty() || guarantees.len() < self.guarantee.len() {
-            return Err("guarantee must have each resource once, and at least one".to_owned());
+            return Err("guarantee must have each resource once, as a scalar, and at least one".to_owned());
         }
         Ok(QuotaConfig { role: self.role.clone(), limits: guarantees.clone(), guarantees })
     }

@@ -2,13 +2,15 @@
 
 use super::cluster::seconds;
 use super::resources::Resources;
-use crate::mesos::convert::is_healthy;
+use crate::mesos::convert::{is_healthy, wire_state};
+use crate::mesos::json::Name;
+use crate::mesos::messages::{self as wire, Id, IpProtocol, Labels};
 use drover_core::app::App;
 use drover_core::ids::{AgentId, AppId, FrameworkId, Role};
 use drover_core::state::ClusterState;
 use drover_core::task::{self, TaskState, Workload};
 use drover_core::time::Timestamp;
-use serde::{Serialize, Serializer};
+use serde::{Deserialize, Serialize, Serializer};
 use std::net::IpAddr;
 
 /// A list of tasks. Each is converted only when it is written, because there can be a hundred thousand.
@@ -33,16 +35,16 @@ pub(super) struct Task<'a> {
     /// Empty for a task without an executor, as in Mesos.
     pub(super) executor_id: &'a str,
     slave_id: &'a AgentId,
-    pub(super) state: &'static str,
+    pub(super) state: wire::TaskState,
     resources: Resources,
     pub(super) role: Role,
-    pub(super) statuses: Vec<Status<'a>>,
+    pub(super) statuses: Vec<Status>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) user: Option<&'a str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) labels: Vec<Label<&'a str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) discovery: Option<Discovery<'a>>,
+    pub(super) discovery: Option<Discovery>,
 }
 
 /// A label. Only [`Discovery`] has them in a further object, as Mesos does.
@@ -55,70 +57,85 @@ pub(super) struct Label<T> {
 
 /// The latest status update with a state.
 #[derive(Debug, Clone, Serialize)]
-pub(super) struct Status<'a> {
-    state: &'static str,
-    timestamp: f64,
+pub(super) struct Status {
+    pub(super) state: wire::TaskState,
+    pub(super) timestamp: f64,
     #[serde(skip_serializing_if = "Option::is_none")]
-    healthy: Option<bool>,
-    container_status: ContainerStatus<'a>,
+    pub(super) healthy: Option<bool>,
+    pub(super) container_status: ContainerStatus,
 }
 
-#[derive(Debug, Clone, Serialize)]
-struct ContainerStatus<'a> {
+/// Where a task runs.
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
+pub(super) struct ContainerStatus {
+    /// The invocation id of the unit.
+    #[prost(message, optional, tag = "4")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    container_id: Option<ContainerId<'a>>,
+    container_id: Option<Id>,
+    #[prost(message, repeated, tag = "1")]
     network_infos: Vec<NetworkInfo>,
 }
 
-/// The invocation id of the unit.
-#[derive(Debug, Clone, Serialize)]
-struct ContainerId<'a> {
-    value: &'a str,
-}
-
-#[derive(Debug, Clone, Serialize)]
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
 struct NetworkInfo {
-    ip_addresses: [IpAddress; 1],
+    #[prost(message, repeated, tag = "5")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ip_addresses: Vec<IpAddress>,
 }
 
-#[derive(Debug, Clone, Serialize)]
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
 struct IpAddress {
-    protocol: &'static str,
-    ip_address: IpAddr,
+    #[prost(enumeration = "IpProtocol", required, tag = "1")]
+    #[serde(with = "Name::<IpProtocol>")]
+    protocol: i32,
+    #[prost(string, required, tag = "2")]
+    ip_address: String,
 }
 
 /// The name and the ports under which clients find an instance of an app, as Marathon sets them.
-#[derive(Debug, Clone, Serialize)]
-pub(super) struct Discovery<'a> {
-    visibility: &'static str,
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
+pub(super) struct Discovery {
+    #[prost(enumeration = "Visibility", required, tag = "1")]
+    #[serde(with = "Name::<Visibility>")]
+    visibility: i32,
+    #[prost(string, required, tag = "2")]
     name: String,
-    ports: DiscoveryPorts<'a>,
+    #[prost(message, required, tag = "6")]
+    ports: DiscoveryPorts,
 }
 
-#[derive(Debug, Clone, Serialize)]
-struct DiscoveryPorts<'a> {
-    ports: Vec<DiscoveryPort<'a>>,
+/// Who may find a task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+#[repr(i32)]
+enum Visibility {
+    Framework = 0,
 }
 
-#[derive(Debug, Clone, Serialize)]
-struct DiscoveryPort<'a> {
-    number: u16,
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
+struct DiscoveryPorts {
+    #[prost(message, repeated, tag = "1")]
+    ports: Vec<DiscoveryPort>,
+}
+
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
+struct DiscoveryPort {
+    #[prost(uint32, required, tag = "1")]
+    number: u32,
+    #[prost(string, optional, tag = "2")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    name: Option<&'a str>,
-    protocol: &'a str,
-    #[serde(skip_serializing_if = "Labels::is_empty")]
-    labels: Labels<'a>,
+    name: Option<String>,
+    #[prost(string, required, tag = "3")]
+    protocol: String,
+    #[prost(message, optional, tag = "5")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    labels: Option<Labels>,
 }
 
-#[derive(Debug, Clone, Serialize)]
-pub(super) struct Labels<'a> {
-    pub(super) labels: Vec<Label<&'a str>>,
-}
-
-impl Labels<'_> {
-    pub(super) fn is_empty(&self) -> bool {
-        self.labels.is_empty()
-    }
+/// Labels in a message; `None` if there are none.
+pub(super) fn wire_labels(labels: Vec<Label<&str>>) -> Option<Labels> {
+    let label = |Label { key, value }: Label<&str>| wire::Label { key: key.to_owned(), value: value.map(str::to_owned) };
+    (!labels.is_empty()).then(|| Labels { labels: labels.into_iter().map(label).collect() })
 }
 
 impl<'a> Task<'a> {
@@ -135,7 +152,7 @@ impl<'a> Task<'a> {
             framework_id: task.spec.workload.framework(),
             executor_id: task.executor_id().map_or("", |executor| executor.as_str()),
             slave_id: &task.agent,
-            state: task.visible_state().as_str(),
+            state: wire_state(task.visible_state()),
             resources: Resources::of_task(&task.allocation),
             role: Role::new(task.role()),
             statuses: statuses(task),
@@ -173,27 +190,31 @@ fn labels<'a>(labels: impl IntoIterator<Item = (&'a String, &'a String)>) -> Vec
     labels.into_iter().map(|(key, value)| Label { key: key.as_str(), value: Some(value.as_str()) }).collect()
 }
 
-impl<'a> Discovery<'a> {
-    fn new(app: &AppId, definition: Option<&'a App>, task: &task::Task) -> Self {
+impl Discovery {
+    fn new(app: &AppId, definition: Option<&App>, task: &task::Task) -> Self {
         let definitions = definition.map(|app| app.ports.as_slice()).unwrap_or_default();
         let ports = definitions.iter().zip(&task.allocation.ports).flat_map(|(port, number)| {
             // A port for `udp,tcp` appears once for each.
             port.protocol.split(',').map(move |protocol| DiscoveryPort {
-                number: *number,
-                name: port.name.as_deref(),
-                protocol,
-                labels: Labels { labels: labels(&port.labels) },
+                number: (*number).into(),
+                name: port.name.clone(),
+                protocol: protocol.to_owned(),
+                labels: wire_labels(labels(&port.labels)),
             })
         });
-        Self { visibility: "FRAMEWORK", name: name_of_app(app), ports: DiscoveryPorts { ports: ports.collect() } }
+        Self {
+            visibility: Visibility::Framework.into(),
+            name: name_of_app(app),
+            ports: DiscoveryPorts { ports: ports.collect() },
+        }
     }
 }
 
-impl<'a> Status<'a> {
+impl Status {
     /// The status update with which a task reached a state.
-    pub(super) fn new(task: &'a task::Task, state: TaskState, at: Timestamp) -> Self {
+    pub(super) fn new(task: &task::Task, state: TaskState, at: Timestamp) -> Self {
         Self {
-            state: state.as_str(),
+            state: wire_state(state),
             timestamp: seconds(at),
             healthy: is_healthy(task).filter(|_| state == TaskState::Running),
             container_status: container_status(task),
@@ -202,7 +223,7 @@ impl<'a> Status<'a> {
 }
 
 /// The status updates that follow from the state of a task: when it started to run, and when it reached its current state.
-fn statuses(task: &task::Task) -> Vec<Status<'_>> {
+fn statuses(task: &task::Task) -> Vec<Status> {
     let state = task.visible_state();
     let latest = match state {
         // No agent has reported a staging task yet. The update of a running one is `running`.
@@ -216,14 +237,14 @@ fn statuses(task: &task::Task) -> Vec<Status<'_>> {
 }
 
 /// The address is that of the node, because tasks use the host network.
-fn container_status(task: &task::Task) -> ContainerStatus<'_> {
+fn container_status(task: &task::Task) -> ContainerStatus {
     let address = task.address.or_else(|| task.host.parse().ok());
     let network_info = |ip_address: IpAddr| {
-        let protocol = if ip_address.is_ipv4() { "IPv4" } else { "IPv6" };
-        NetworkInfo { ip_addresses: [IpAddress { protocol, ip_address }] }
+        let protocol = if ip_address.is_ipv4() { IpProtocol::IPv4 } else { IpProtocol::IPv6 };
+        NetworkInfo { ip_addresses: vec![IpAddress { protocol: protocol.into(), ip_address: ip_address.to_string() }] }
     };
     ContainerStatus {
-        container_id: task.invocation.as_deref().map(|value| ContainerId { value }),
+        container_id: task.invocation.as_deref().map(Id::from),
         network_infos: address.map(network_info).into_iter().collect(),
     }
 }

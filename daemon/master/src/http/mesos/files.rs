@@ -20,10 +20,11 @@ use crate::http::response::ApiResponse;
 use crate::http::token_shares::TokenShare;
 use download::Page;
 use drover_api::agent::{FileEntry, FileError, FileList, FileQuery, NodeReply, PAGE_BYTES_MAX, names_in};
+use drover_api::mesos::Encoding;
 use drover_api::mesos::operator::files;
-use drover_api::mesos::operator::v1::FileCall;
+use drover_api::mesos::operator::v1::{self, Encode, FileCall};
 use drover_pki::client::Body;
-use hyper::header::{CACHE_CONTROL, HeaderValue};
+use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
 use locate::{Location, Rejected, locate};
@@ -60,7 +61,9 @@ pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, head: &Parts) -> Opt
         let location = api.read(|state| locate(state, &caller.grant, &path))?;
         let share = take_share(api, caller)?;
         Ok(match request {
-            FileRequest::Browse { after } => listed(&list(api, &location, after).await?, |list| files::browse(&path, list)),
+            FileRequest::Browse { after } => listed(&list(api, &location, after).await?, |list| {
+                ApiResponse::json(StatusCode::OK, &files::browse(&path, list))
+            }),
             FileRequest::Read { offset: None, .. } => ok(&files::read(read(api, &location, 0, Some(0)).await?.size, &[])),
             FileRequest::Read { offset: Some(offset), length } => {
                 ok(&files::read(offset, &read(api, &location, offset, length).await?.bytes))
@@ -72,16 +75,20 @@ pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, head: &Parts) -> Opt
 }
 
 /// Handles a call of the operator API.
-pub(super) async fn handle_call(api: &Arc<Api>, caller: &Caller, call: FileCall) -> Response<Body> {
+pub(super) async fn handle_call(api: &Arc<Api>, caller: &Caller, call: FileCall, encoding: Encoding) -> Response<Body> {
+    let encoded =
+        |body| ApiResponse { body, ..ApiResponse::empty(StatusCode::OK) }.with_header(CONTENT_TYPE, encoding.media_type());
     let response = async {
         let (FileCall::List { path } | FileCall::Read { path, .. }) = &call;
         let location = api.read(|state| locate(state, &caller.grant, path))?;
         let _share = take_share(api, caller)?;
         Ok(match call {
-            FileCall::List { .. } => listed(&list(api, &location, None).await?, |list| files::list_files(path, list)),
+            FileCall::List { .. } => {
+                listed(&list(api, &location, None).await?, |list| encoded(v1::list_files(path, list).to_bytes(encoding)))
+            }
             FileCall::Read { offset, length, .. } => {
                 let page = read(api, &location, offset, length).await?;
-                ok(&files::read_file(page.size, &page.bytes))
+                encoded(v1::read_file(page.size, page.bytes).to_bytes(encoding)).into()
             }
         })
     };
@@ -183,9 +190,9 @@ fn ok(body: &Value) -> Response<Body> {
 }
 
 /// The formats of Mesos have no place to say that a list is incomplete, so a header does.
-fn listed(list: &FileList, format: impl FnOnce(&[FileEntry]) -> Value) -> Response<Body> {
+fn listed(list: &FileList, format: impl FnOnce(&[FileEntry]) -> ApiResponse) -> Response<Body> {
     let warning = "the directory has more entries: /files/browse returns them with after=NAME of the last one";
-    ApiResponse::json(StatusCode::OK, &format(&list.entries)).with_warnings(list.more.then_some(warning)).into()
+    format(&list.entries).with_warnings(list.more.then_some(warning)).into()
 }
 
 /// Files may contain secrets, so no cache may keep them.

@@ -5,7 +5,7 @@ use drover_api::mesos::Encoding;
 use drover_api::mesos::operator::MESOS_VERSION;
 use drover_api::mesos::operator::v1::{Call, read_call};
 use drover_pki::client::Body;
-use hyper::header::{ACCEPT, HeaderMap, HeaderName};
+use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderMap, HeaderName};
 use hyper::{Response, StatusCode};
 
 /// The header with the id of a subscription. The response that opens a stream has it, and all later calls of the framework.
@@ -46,14 +46,28 @@ pub(in crate::http) fn opens_stream(path: &str, headers: &HeaderMap, body: &[u8]
     match path_in_api(path) {
         // Of the calls of a framework, only the one that subscribes names no stream.
         Some("/scheduler") => !headers.contains_key(STREAM_ID),
-        Some(_) => read_call(body) == Ok(Call::Subscribe),
+        Some(_) => content_encoding(headers).is_ok_and(|encoding| read_call(encoding, body) == Ok(Call::Subscribe)),
         None => false,
     }
 }
 
-/// Whether the client accepts responses with this encoding.
-pub(super) fn accepts(headers: &HeaderMap, encoding: Encoding) -> bool {
-    encoding.is_accepted(headers.get_all(ACCEPT).iter().filter_map(|list| list.to_str().ok()))
+/// The media types of both encodings, for errors.
+pub(super) const ENCODINGS: &str = "application/json or application/x-protobuf";
+
+/// The encoding of a call.
+///
+/// # Errors
+/// The status and the message of the response, if the call names none of them.
+pub(super) fn content_encoding(headers: &HeaderMap) -> Result<Encoding, (StatusCode, String)> {
+    let missing = || (StatusCode::BAD_REQUEST, "the header Content-Type is missing".to_owned());
+    let encoding = headers.get(CONTENT_TYPE).ok_or_else(missing)?.to_str().ok().and_then(Encoding::from_media_type);
+    encoding.ok_or_else(|| (StatusCode::UNSUPPORTED_MEDIA_TYPE, format!("the Content-Type must be {ENCODINGS}")))
+}
+
+/// The encoding that the client accepts; JSON, if it accepts both.
+pub(super) fn accepted_encoding(headers: &HeaderMap) -> Option<Encoding> {
+    let lists = || headers.get_all(ACCEPT).iter().filter_map(|list| list.to_str().ok());
+    [Encoding::Json, Encoding::Protobuf].into_iter().find(|encoding| encoding.is_accepted(lists()))
 }
 
 /// `GET /version`. Needs no authentication, because clients send none.
@@ -84,16 +98,20 @@ mod tests {
 
     #[test]
     fn only_subscriptions_open_a_stream() {
-        let (mut with_stream, none) = (HeaderMap::new(), HeaderMap::new());
+        let content_type = |encoding: Encoding| HeaderMap::from_iter([(CONTENT_TYPE, encoding.media_type().parse().unwrap())]);
+        let (mut with_stream, json, protobuf) =
+            (HeaderMap::new(), content_type(Encoding::Json), content_type(Encoding::Protobuf));
         with_stream.insert(STREAM_ID, "1".parse().unwrap());
         let (subscribe, read) = (br#"{"type":"SUBSCRIBE"}"#.as_slice(), br#"{"type":"GET_STATE"}"#.as_slice());
         for (path, headers, body, expected) in [
-            ("/api/v1/scheduler", &none, read, true),
+            ("/api/v1/scheduler", &json, read, true),
             ("/api/v1/scheduler", &with_stream, subscribe, false),
-            ("/api/v1/operator", &none, subscribe, true),
-            ("/api/v1", &none, read, false),
-            ("/api/v1", &none, b"{".as_slice(), false),
-            ("/v2/apps", &none, subscribe, false),
+            ("/api/v1/operator", &json, subscribe, true),
+            ("/api/v1", &json, read, false),
+            ("/api/v1", &json, b"{".as_slice(), false),
+            ("/api/v1", &protobuf, b"\x08\x12".as_slice(), true),
+            ("/api/v1", &protobuf, b"\x08\x09".as_slice(), false),
+            ("/v2/apps", &json, subscribe, false),
         ] {
             assert_eq!(opens_stream(path, headers, body), expected, "{path}");
         }

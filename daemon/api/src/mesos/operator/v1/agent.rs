@@ -1,51 +1,71 @@
 //! Agents in responses and events.
 
-use super::message::{Id, Kind, time};
+use super::message::time;
 use crate::mesos::convert::{self, AGENT_PORT};
-use crate::mesos::messages::{Attribute, DomainInfo, Nanoseconds, Resource};
-use crate::mesos::operator::agent::{AgentRow, CAPABILITIES, DrainInfo};
+use crate::mesos::json::Name;
+use crate::mesos::messages::{Attribute, DomainInfo, Id, Nanoseconds, Resource};
+use crate::mesos::operator::agent::{AgentRow, CAPABILITIES, Capability, DrainInfo};
 use crate::mesos::operator::cluster::MESOS_VERSION;
 use crate::mesos::operator::resources::list;
 use drover_core::agent;
-use drover_core::ids::AgentId;
 use serde::Serialize;
 
 /// An agent.
-#[derive(Debug, Clone, Serialize)]
-pub(super) struct Agent<'a> {
-    agent_info: AgentInfo<'a>,
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
+pub(super) struct Agent {
+    #[prost(message, required, tag = "1")]
+    agent_info: AgentInfo,
+    #[prost(bool, required, tag = "2")]
     active: bool,
+    #[prost(bool, required, tag = "12")]
     deactivated: bool,
-    version: &'static str,
+    #[prost(string, required, tag = "3")]
+    version: String,
+    #[prost(string, required, tag = "4")]
     pid: String,
+    #[prost(message, required, tag = "5")]
     registered_time: Nanoseconds,
+    #[prost(message, repeated, tag = "7")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     total_resources: Vec<Resource>,
+    #[prost(message, repeated, tag = "8")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     allocated_resources: Vec<Resource>,
+    #[prost(message, repeated, tag = "9")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     offered_resources: Vec<Resource>,
-    capabilities: [Kind<&'static str>; CAPABILITIES.len()],
+    #[prost(message, repeated, tag = "10")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    capabilities: Vec<AgentCapability>,
+    #[prost(message, optional, tag = "13")]
     #[serde(skip_serializing_if = "Option::is_none")]
     drain_info: Option<DrainInfo>,
+    #[prost(message, optional, tag = "14")]
     #[serde(skip_serializing_if = "Option::is_none")]
     estimated_drain_start_time: Option<Nanoseconds>,
 }
 
-impl<'a> From<AgentRow<'a>> for Agent<'a> {
-    fn from(row: AgentRow<'a>) -> Self {
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
+struct AgentCapability {
+    #[prost(enumeration = "Capability", required, tag = "1")]
+    #[serde(with = "Name::<Capability>")]
+    r#type: i32,
+}
+
+impl From<AgentRow<'_>> for Agent {
+    fn from(row: AgentRow<'_>) -> Self {
         let (drain_info, drained_since) = row.drain().unzip();
         Self {
             agent_info: AgentInfo::from(row.agent),
             active: row.agent.is_schedulable(),
             deactivated: row.agent.cordon.is_some(),
-            version: MESOS_VERSION,
+            version: MESOS_VERSION.to_owned(),
             pid: row.pid(),
             registered_time: time(row.agent.admitted_at),
             total_resources: list(&row.agent.pools(), row.agent, None),
             allocated_resources: list(&row.used, row.agent, None),
             offered_resources: list(&row.offered, row.agent, None),
-            capabilities: CAPABILITIES.map(|r#type| Kind { r#type }),
+            capabilities: CAPABILITIES.map(|kind| AgentCapability { r#type: kind.into() }).into(),
             drain_info,
             estimated_drain_start_time: drained_since.map(time),
         }
@@ -53,26 +73,32 @@ impl<'a> From<AgentRow<'a>> for Agent<'a> {
 }
 
 /// What an agent has reported about itself. Its resources are those in its configuration.
-#[derive(Debug, Clone, Serialize)]
-struct AgentInfo<'a> {
-    hostname: &'a str,
-    port: u16,
-    id: Id<&'a AgentId>,
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
+struct AgentInfo {
+    #[prost(string, required, tag = "1")]
+    hostname: String,
+    #[prost(int32, required, tag = "8")]
+    port: i32,
+    #[prost(message, required, tag = "6")]
+    id: Id,
+    #[prost(message, repeated, tag = "3")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     resources: Vec<Resource>,
+    #[prost(message, repeated, tag = "5")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     attributes: Vec<Attribute>,
+    #[prost(message, optional, tag = "10")]
     #[serde(skip_serializing_if = "Option::is_none")]
     domain: Option<DomainInfo>,
 }
 
-impl<'a> From<&'a agent::Agent> for AgentInfo<'a> {
-    fn from(agent: &'a agent::Agent) -> Self {
+impl From<&agent::Agent> for AgentInfo {
+    fn from(agent: &agent::Agent) -> Self {
         let info = &agent.info;
         Self {
-            hostname: &info.host,
-            port: AGENT_PORT,
-            id: Id { value: &info.id },
+            hostname: info.host.clone(),
+            port: AGENT_PORT.into(),
+            id: info.id.as_str().into(),
             resources: list(&info.resources, agent, None),
             attributes: convert::attributes(agent),
             domain: convert::domain(agent),

@@ -1,11 +1,11 @@
 //! Reads the calls of operators.
 
-use crate::mesos::json;
+use super::call_fields::{AgentResources, AgentVolumes, CallType, DrainAgent, Duration, Fields, Quotas, ReadFile};
 use crate::mesos::messages::{Id, Resource};
 use crate::mesos::operator::quota::{QuotaConfig, QuotaRequest, WeightInfo};
+use crate::mesos::{Encoding, decode, json};
 use drover_core::ids::{AgentId, FrameworkId};
 use drover_core::time::Millis;
-use serde::Deserialize;
 
 /// A call.
 #[derive(Debug, Clone, PartialEq)]
@@ -63,50 +63,38 @@ pub enum Read {
 }
 
 /// The types of calls that read something.
-const READS: [(&str, Read); 17] = [
-    ("GET_HEALTH", Read::Health),
-    ("GET_FLAGS", Read::Flags),
-    ("GET_VERSION", Read::Version),
-    ("GET_METRICS", Read::Metrics),
-    ("GET_LOGGING_LEVEL", Read::LoggingLevel),
-    ("GET_MASTER", Read::Master),
-    ("GET_STATE", Read::State),
-    ("GET_AGENTS", Read::Agents),
-    ("GET_FRAMEWORKS", Read::Frameworks),
-    ("GET_EXECUTORS", Read::Executors),
-    ("GET_OPERATIONS", Read::Operations),
-    ("GET_TASKS", Read::Tasks),
-    ("GET_ROLES", Read::Roles),
-    ("GET_WEIGHTS", Read::Weights),
-    ("GET_QUOTA", Read::Quota),
-    ("GET_MAINTENANCE_STATUS", Read::MaintenanceStatus),
-    ("GET_MAINTENANCE_SCHEDULE", Read::MaintenanceSchedule),
+const READS: [(CallType, Read); 17] = [
+    (CallType::GetHealth, Read::Health),
+    (CallType::GetFlags, Read::Flags),
+    (CallType::GetVersion, Read::Version),
+    (CallType::GetMetrics, Read::Metrics),
+    (CallType::GetLoggingLevel, Read::LoggingLevel),
+    (CallType::GetMaster, Read::Master),
+    (CallType::GetState, Read::State),
+    (CallType::GetAgents, Read::Agents),
+    (CallType::GetFrameworks, Read::Frameworks),
+    (CallType::GetExecutors, Read::Executors),
+    (CallType::GetOperations, Read::Operations),
+    (CallType::GetTasks, Read::Tasks),
+    (CallType::GetRoles, Read::Roles),
+    (CallType::GetWeights, Read::Weights),
+    (CallType::GetQuota, Read::Quota),
+    (CallType::GetMaintenanceStatus, Read::MaintenanceStatus),
+    (CallType::GetMaintenanceSchedule, Read::MaintenanceSchedule),
 ];
 
-impl Read {
-    /// The type of the call and of its response.
-    pub fn as_str(self) -> &'static str {
-        READS.iter().find(|(_, read)| *read == self).map_or("UNKNOWN", |(name, _)| name)
-    }
-}
-
-/// The types of calls that drover does not support, each with what the operator can do instead.
-const UNSUPPORTED: [(&str, &str); 7] = [
-    ("UNKNOWN", "it is not the type of a call"),
-    ("SET_LOGGING_LEVEL", "DROVER_LOG in the environment of droverd sets the log level"),
-    ("GROW_VOLUME", "create another volume"),
-    ("SHRINK_VOLUME", "create another volume"),
-    ("UPDATE_MAINTENANCE_SCHEDULE", MAINTENANCE),
-    ("START_MAINTENANCE", MAINTENANCE),
-    ("STOP_MAINTENANCE", MAINTENANCE),
-];
-
-const MAINTENANCE: &str = "there is no maintenance schedule; DRAIN_AGENT prepares an agent, and REACTIVATE_AGENT ends that";
-
-/// Why calls of this type are rejected; `None` if they are supported, or do not exist.
-pub fn why_unsupported(kind: &str) -> Option<String> {
-    let (_, instead) = UNSUPPORTED.iter().find(|(name, _)| *name == kind)?;
-    Some(format!("{kind} is not supported: {instead}"))
+/// Why calls of this type are rejected, with what the operator can do instead; `None` if they are supported.
+pub fn why_unsupported(kind: CallType) -> Option<String> {
+    let instead = match kind {
+        CallType::Unknown => "it is not the type of a call",
+        CallType::SetLoggingLevel => "DROVER_LOG in the environment of droverd sets the log level",
+        CallType::GrowVolume | CallType::ShrinkVolume => "create another volume",
+        CallType::UpdateMaintenanceSchedule | CallType::StartMaintenance | CallType::StopMaintenance => {
+            "there is no maintenance schedule; DRAIN_AGENT prepares an agent, and REACTIVATE_AGENT ends that"
+        }
+        _ => return None,
+    };
+    Some(format!("{} is not supported: {instead}", serde_json::json!(kind).as_str()?))
 }
 
 /// What a call changes.
@@ -169,169 +157,80 @@ impl From<String> for CallError {
     }
 }
 
-/// The fields of calls.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Fields {
-    r#type: Option<String>,
-    update_weights: Option<UpdateWeights>,
-    update_quota: Option<UpdateQuota>,
-    set_quota: Option<SetQuota>,
-    remove_quota: Option<RemoveQuota>,
-    reserve_resources: Option<AgentResources>,
-    unreserve_resources: Option<AgentResources>,
-    create_volumes: Option<AgentVolumes>,
-    destroy_volumes: Option<AgentVolumes>,
-    drain_agent: Option<DrainAgent>,
-    deactivate_agent: Option<OneAgent>,
-    reactivate_agent: Option<OneAgent>,
-    mark_agent_gone: Option<OneAgent>,
-    teardown: Option<Teardown>,
-    list_files: Option<ListFiles>,
-    read_file: Option<ReadFile>,
-}
-
-#[derive(Deserialize)]
-struct ListFiles {
-    path: String,
-}
-
-#[derive(Deserialize)]
-struct ReadFile {
-    path: String,
-    offset: u64,
-    length: Option<u64>,
-}
-
-#[derive(Deserialize)]
-struct UpdateWeights {
-    #[serde(default)]
-    weight_infos: Vec<WeightInfo>,
-}
-
 /// New quotas.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct UpdateQuota {
     /// Whether limits may be below the current use, and guarantees may exceed the resources of the cluster.
-    #[serde(default)]
     pub force: bool,
     /// The quotas.
-    #[serde(default)]
     pub quota_configs: Vec<QuotaConfig>,
 }
 
-#[derive(Deserialize)]
-struct SetQuota {
-    quota_request: QuotaRequest,
-}
-
-#[derive(Deserialize)]
-struct RemoveQuota {
-    role: String,
-}
-
-#[derive(Deserialize)]
-struct AgentResources {
-    agent_id: Id,
-    #[serde(default)]
-    source: Vec<Resource>,
-    #[serde(default)]
-    resources: Vec<Resource>,
-}
-
-#[derive(Deserialize)]
-struct AgentVolumes {
-    agent_id: Id,
-    #[serde(default)]
-    volumes: Vec<Resource>,
-}
-
-#[derive(Deserialize)]
-struct OneAgent {
-    agent_id: Id,
-}
-
-#[derive(Deserialize)]
-struct DrainAgent {
-    agent_id: Id,
-    max_grace_period: Option<Duration>,
-    #[serde(default)]
-    mark_gone: bool,
-}
-
-/// `google.protobuf.Duration`, or `DurationInfo` of older versions of Mesos.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Duration {
-    seconds: i64,
-    nanos: i64,
-    nanoseconds: i64,
-}
-
-impl Duration {
-    fn read(&self) -> Result<Millis, CallError> {
-        let nanoseconds =
-            self.seconds.saturating_mul(1_000_000_000).saturating_add(self.nanos).saturating_add(self.nanoseconds);
-        let nanoseconds = u64::try_from(nanoseconds).map_err(|_| "'max_grace_period' must not be negative".to_owned())?;
-        Ok(Millis(nanoseconds / 1_000_000))
-    }
-}
-
-#[derive(Deserialize)]
-struct Teardown {
-    framework_id: Id,
+fn read_duration(duration: &Duration) -> Result<Millis, CallError> {
+    let seconds = duration.seconds().saturating_mul(1_000_000_000);
+    let nanoseconds = seconds.saturating_add(duration.nanos().into()).saturating_add(duration.nanoseconds());
+    let nanoseconds = u64::try_from(nanoseconds).map_err(|_| "'max_grace_period' must not be negative".to_owned())?;
+    Ok(Millis(nanoseconds / 1_000_000))
 }
 
 /// Reads a call.
 ///
 /// # Errors
-/// The first field that is missing or has the wrong type, or why calls of this type are not supported.
-pub fn read_call(body: &[u8]) -> Result<Call, CallError> {
-    let fields: Fields = json::read(body).map_err(|error| format!("invalid call: {error}"))?;
-    let kind = fields.r#type.as_deref().unwrap_or_default();
-    if let Some((_, read)) = READS.iter().find(|(name, _)| *name == kind) {
+/// The first field that is missing or has the wrong type, or why calls of this type are not supported. Or there are too many
+/// values.
+pub fn read_call(encoding: Encoding, body: &[u8]) -> Result<Call, CallError> {
+    let fields: Fields = decode::call(encoding, body)?;
+    let no_type = || CallError::Invalid("'type' must be a type of calls to a master".to_owned());
+    let kind = fields.r#type.and_then(|number| CallType::try_from(number).ok()).ok_or_else(no_type)?;
+    if let Some((_, read)) = READS.iter().find(|(known, _)| *known == kind) {
         return Ok(Call::Read(*read));
     }
     if let Some(why) = why_unsupported(kind) {
         return Err(CallError::Unsupported(why));
     }
     let change = match kind {
-        "SUBSCRIBE" => return Ok(Call::Subscribe),
-        "LIST_FILES" => return Ok(Call::Files(FileCall::List { path: required(fields.list_files, "list_files")?.path })),
-        "READ_FILE" => {
+        CallType::Subscribe => return Ok(Call::Subscribe),
+        CallType::ListFiles => {
+            return Ok(Call::Files(FileCall::List { path: required(fields.list_files, "list_files")?.path }));
+        }
+        CallType::ReadFile => {
             let ReadFile { path, offset, length } = required(fields.read_file, "read_file")?;
             return Ok(Call::Files(FileCall::Read { path, offset, length }));
         }
-        "UPDATE_WEIGHTS" => Change::UpdateWeights(required(fields.update_weights, "update_weights")?.weight_infos),
-        "UPDATE_QUOTA" => Change::UpdateQuota(required(fields.update_quota, "update_quota")?),
-        "SET_QUOTA" => Change::SetQuota(required(fields.set_quota, "set_quota")?.quota_request),
-        "REMOVE_QUOTA" => Change::RemoveQuota(required(fields.remove_quota, "remove_quota")?.role),
-        "RESERVE_RESOURCES" => {
+        CallType::UpdateWeights => Change::UpdateWeights(required(fields.update_weights, "update_weights")?.weight_infos),
+        CallType::UpdateQuota => {
+            let Quotas { force, quota_configs } = required(fields.update_quota, "update_quota")?;
+            let quota_configs = quota_configs.into_iter().map(Into::into).collect();
+            Change::UpdateQuota(UpdateQuota { force: force.unwrap_or_default(), quota_configs })
+        }
+        CallType::SetQuota => Change::SetQuota(required(fields.set_quota, "set_quota")?.quota_request),
+        CallType::RemoveQuota => Change::RemoveQuota(required(fields.remove_quota, "remove_quota")?.role),
+        CallType::ReserveResources => {
             let AgentResources { agent_id, source, resources } = required(fields.reserve_resources, "reserve_resources")?;
             Change::Reserve { agent: agent(agent_id), source, resources }
         }
-        "UNRESERVE_RESOURCES" => {
+        CallType::UnreserveResources => {
             let AgentResources { agent_id, resources, .. } = required(fields.unreserve_resources, "unreserve_resources")?;
             Change::Unreserve(agent(agent_id), resources)
         }
-        "CREATE_VOLUMES" => {
+        CallType::CreateVolumes => {
             let AgentVolumes { agent_id, volumes } = required(fields.create_volumes, "create_volumes")?;
             Change::CreateVolumes(agent(agent_id), volumes)
         }
-        "DESTROY_VOLUMES" => {
+        CallType::DestroyVolumes => {
             let AgentVolumes { agent_id, volumes } = required(fields.destroy_volumes, "destroy_volumes")?;
             Change::DestroyVolumes(agent(agent_id), volumes)
         }
-        "DRAIN_AGENT" => {
+        CallType::DrainAgent => {
             let DrainAgent { agent_id, max_grace_period, mark_gone } = required(fields.drain_agent, "drain_agent")?;
-            let max_grace_period = max_grace_period.map(|duration| duration.read()).transpose()?;
-            Change::Drain { agent: agent(agent_id), max_grace_period, mark_gone }
+            let max_grace_period = max_grace_period.as_ref().map(read_duration).transpose()?;
+            Change::Drain { agent: agent(agent_id), max_grace_period, mark_gone: mark_gone.unwrap_or_default() }
         }
-        "DEACTIVATE_AGENT" => Change::Deactivate(agent(required(fields.deactivate_agent, "deactivate_agent")?.agent_id)),
-        "REACTIVATE_AGENT" => Change::Reactivate(agent(required(fields.reactivate_agent, "reactivate_agent")?.agent_id)),
-        "MARK_AGENT_GONE" => Change::MarkGone(agent(required(fields.mark_agent_gone, "mark_agent_gone")?.agent_id)),
-        "TEARDOWN" => Change::Teardown(FrameworkId::new(required(fields.teardown, "teardown")?.framework_id.value)),
-        _ => return Err(CallError::Invalid("'type' must be a type of calls to a master".to_owned())),
+        CallType::DeactivateAgent => Change::Deactivate(agent(required(fields.deactivate_agent, "deactivate_agent")?.agent_id)),
+        CallType::ReactivateAgent => Change::Reactivate(agent(required(fields.reactivate_agent, "reactivate_agent")?.agent_id)),
+        CallType::MarkAgentGone => Change::MarkGone(agent(required(fields.mark_agent_gone, "mark_agent_gone")?.agent_id)),
+        CallType::Teardown => Change::Teardown(FrameworkId::new(required(fields.teardown, "teardown")?.framework_id.value)),
+        _ => return Err(no_type()),
     };
     Ok(Call::Change(change))
 }

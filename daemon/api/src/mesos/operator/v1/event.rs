@@ -5,12 +5,14 @@
 //! ```
 
 use super::agent::Agent;
-use super::framework::{Framework, FrameworkInfo};
-use super::message::{Id, Message};
+use super::framework::{Framework, framework_info};
+use super::message::{Encode, Kind, Message, One};
 use super::task::{Task, TaskUpdated};
+use crate::mesos::messages::Id;
 use crate::mesos::operator::agent::AgentRow;
 use crate::mesos::operator::cluster::Cluster;
 use crate::mesos::operator::framework::FrameworkRow;
+use crate::mesos::{Encoding, record};
 use drover_core::agent::Reachability;
 use drover_core::event::{Event, EventKind};
 use drover_core::ids::{AgentId, FrameworkId};
@@ -20,8 +22,6 @@ use drover_core::table::Table;
 use drover_core::task::TaskState;
 use drover_core::time::Timestamp;
 use drover_core::{framework, task};
-use serde::Serialize;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The agents and frameworks that a subscriber knows at its position in the log.
@@ -104,19 +104,19 @@ fn is_launch(task: &task::Task, at: Timestamp) -> bool {
 impl News<'_> {
     /// The record of the event. `cluster`: a state that is at least as new. `None`: the agent or the framework does not exist
     /// any more; the event about that follows.
-    pub fn to_record(&self, cluster: Cluster<'_>) -> Option<String> {
+    pub fn to_record(&self, cluster: Cluster<'_>, encoding: Encoding) -> Option<Vec<u8>> {
         Some(match self {
-            Self::TaskAdded(task) => record("TASK_ADDED", BTreeMap::from([("task", Task::new(cluster.state, task))])),
-            Self::TaskUpdated(task, at) => record("TASK_UPDATED", TaskUpdated::new(task, *at)),
+            Self::TaskAdded(task) => record(encoding, ("TASK_ADDED", 2), One("task", Task::new(cluster.state, task))),
+            Self::TaskUpdated(task, at) => record(encoding, ("TASK_UPDATED", 3), TaskUpdated::new(task, *at)),
             Self::FrameworkChanged(id, at) => {
                 let framework = cluster.state.frameworks.get(*id)?;
-                let kind = if framework.registered_at == *at { "FRAMEWORK_ADDED" } else { "FRAMEWORK_UPDATED" };
+                let kind = if framework.registered_at == *at { ("FRAMEWORK_ADDED", 6) } else { ("FRAMEWORK_UPDATED", 7) };
                 let framework = Framework::from(FrameworkRow::new(cluster, framework.clone()));
-                record(kind, BTreeMap::from([("framework", framework)]))
+                record(encoding, kind, One("framework", framework))
             }
             Self::FrameworkRemoved(id, known) => {
                 let info = known.as_ref().map(|framework| framework.info.clone()).unwrap_or_default();
-                record("FRAMEWORK_REMOVED", BTreeMap::from([("framework_info", FrameworkInfo::new((*id).clone(), info))]))
+                record(encoding, ("FRAMEWORK_REMOVED", 8), One("framework_info", framework_info(id, info)))
             }
             Self::AgentAdded(id) => {
                 let agent = cluster.state.agents.get(*id)?;
@@ -124,14 +124,21 @@ impl News<'_> {
                 let offers = cluster.offers.iter().filter(|offer| offer.agent == **id);
                 offers.for_each(|offer| offered.add(&offer.resources));
                 let agent = Agent::from(AgentRow::new(cluster.state, agent, offered));
-                record("AGENT_ADDED", BTreeMap::from([("agent", agent)]))
+                record(encoding, ("AGENT_ADDED", 4), One("agent", agent))
             }
-            Self::AgentRemoved(id) => record("AGENT_REMOVED", BTreeMap::from([("agent_id", Id { value: *id })])),
+            Self::AgentRemoved(id) => record(encoding, ("AGENT_REMOVED", 5), One("agent_id", Id::from(id.as_str()))),
         })
     }
 }
 
-fn record(kind: &'static str, content: impl Serialize) -> String {
-    let message = serde_json::to_string(&Message { kind, content }).expect("plain data can be encoded");
-    format!("{}\n{message}", message.len())
+fn record(encoding: Encoding, kind: Kind, content: impl Encode) -> Vec<u8> {
+    record::encode(&Message(kind, content).to_bytes(encoding))
+}
+
+/// The record of a heartbeat. It only has a type, whose number is 9.
+pub fn heartbeat(encoding: Encoding) -> Vec<u8> {
+    record::encode(match encoding {
+        Encoding::Json => br#"{"type":"HEARTBEAT"}"#,
+        Encoding::Protobuf => &[0x08, 9],
+    })
 }

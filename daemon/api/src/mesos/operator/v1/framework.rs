@@ -1,31 +1,40 @@
 //! Frameworks in responses and events.
 
-use super::message::{Id, Kind, time};
+use super::message::time;
 use crate::mesos::convert;
-use crate::mesos::messages::{Nanoseconds, Offer, Resource};
+use crate::mesos::messages::{FrameworkInfo, Label, Labels, Nanoseconds, Offer, Resource};
 use crate::mesos::operator::framework::FrameworkRow;
 use crate::mesos::operator::resources::list_total;
-use crate::mesos::operator::task::Label;
 use drover_core::framework::{self, Capability};
 use drover_core::ids::{FrameworkId, Role};
 use serde::Serialize;
 
 /// A framework.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
 pub(super) struct Framework {
+    #[prost(message, required, tag = "1")]
     framework_info: FrameworkInfo,
+    #[prost(bool, required, tag = "2")]
     active: bool,
+    #[prost(bool, required, tag = "3")]
     connected: bool,
+    #[prost(bool, required, tag = "11")]
     recovered: bool,
+    #[prost(message, required, tag = "4")]
     registered_time: Nanoseconds,
+    #[prost(message, required, tag = "5")]
     reregistered_time: Nanoseconds,
     /// Since when it is disconnected.
+    #[prost(message, optional, tag = "6")]
     #[serde(skip_serializing_if = "Option::is_none")]
     unregistered_time: Option<Nanoseconds>,
+    #[prost(message, repeated, tag = "7")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     offers: Vec<Offer>,
+    #[prost(message, repeated, tag = "9")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     allocated_resources: Vec<Resource>,
+    #[prost(message, repeated, tag = "10")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     offered_resources: Vec<Resource>,
 }
@@ -46,60 +55,29 @@ impl From<FrameworkRow<'_>> for Framework {
             offers: offers.collect(),
             allocated_resources,
             offered_resources,
-            framework_info: FrameworkInfo::new(framework.id, framework.info),
+            framework_info: framework_info(&framework.id, framework.info),
         }
     }
 }
 
 /// What a framework has sent about itself.
-#[derive(Debug, Clone, Serialize)]
-pub(super) struct FrameworkInfo {
-    user: String,
-    name: String,
-    id: Id<FrameworkId>,
-    failover_timeout: f64,
-    checkpoint: bool,
-    /// Only without the capability `MULTI_ROLE`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    role: Option<Role>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    hostname: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    principal: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    webui_url: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    capabilities: Vec<Kind<Capability>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    labels: Option<Labels>,
-    /// Only with this capability.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    roles: Vec<Role>,
-}
-
-#[derive(Debug, Clone, Serialize)]
-struct Labels {
-    labels: Vec<Label<String>>,
-}
-
-impl FrameworkInfo {
-    pub(super) fn new(id: FrameworkId, info: framework::FrameworkInfo) -> Self {
-        let is_multi_role = info.capabilities.contains(&Capability::MultiRole);
-        let (role, roles) = if is_multi_role { (None, info.roles) } else { (info.roles.first().cloned(), Default::default()) };
-        let labels: Vec<Label<String>> = info.labels.into_iter().map(|(key, value)| Label { key, value }).collect();
-        Self {
-            user: info.user,
-            name: info.name,
-            id: Id { value: id },
-            failover_timeout: info.failover_timeout.0 as f64 / 1000.0,
-            checkpoint: info.checkpoint,
-            role,
-            hostname: info.hostname,
-            principal: info.principal,
-            webui_url: info.webui_url,
-            capabilities: info.capabilities.into_iter().map(|r#type| Kind { r#type }).collect(),
-            labels: (!labels.is_empty()).then_some(Labels { labels }),
-            roles: roles.into_iter().collect(),
-        }
+pub(super) fn framework_info(id: &FrameworkId, info: framework::FrameworkInfo) -> FrameworkInfo {
+    let mut roles = info.roles.iter().map(Role::to_string);
+    let is_multi_role = info.capabilities.contains(&Capability::MultiRole);
+    let (role, roles) = if is_multi_role { (None, roles.collect()) } else { (roles.next(), Vec::new()) };
+    let labels: Vec<Label> = info.labels.into_iter().map(|(key, value)| Label { key, value }).collect();
+    FrameworkInfo {
+        user: info.user,
+        name: info.name,
+        id: Some(id.as_str().into()),
+        failover_timeout: Some(info.failover_timeout.0 as f64 / 1000.0),
+        checkpoint: Some(info.checkpoint),
+        role,
+        hostname: info.hostname,
+        principal: info.principal,
+        webui_url: info.webui_url,
+        capabilities: convert::capabilities(&info.capabilities),
+        labels: (!labels.is_empty()).then_some(Labels { labels }),
+        roles,
     }
 }

@@ -1,22 +1,24 @@
 //! Roles in responses.
 
-use super::message::Id;
-use crate::mesos::messages::Resource;
+use crate::mesos::messages::{Id, Resource};
 use crate::mesos::operator::resources::list_total;
 use crate::mesos::operator::role;
-use drover_core::ids::{self, FrameworkId};
 use drover_core::role_change::weight_milli;
 use drover_core::state::ClusterState;
 use serde::Serialize;
 
 /// A role.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
 pub(super) struct Role {
-    name: ids::Role,
+    #[prost(string, required, tag = "1")]
+    name: String,
+    #[prost(double, required, tag = "2")]
     weight: f64,
+    #[prost(message, repeated, tag = "3")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    frameworks: Vec<Id<FrameworkId>>,
+    frameworks: Vec<Id>,
     /// What is allocated and offered to them.
+    #[prost(message, repeated, tag = "4")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     resources: Vec<Resource>,
 }
@@ -25,9 +27,9 @@ impl Role {
     pub(super) fn new(state: &ClusterState, role::Role { name, frameworks, used, .. }: role::Role) -> Self {
         Self {
             weight: weight_milli(state, name.as_str()) as f64 / 1000.0,
-            frameworks: frameworks.into_iter().map(|value| Id { value }).collect(),
+            frameworks: frameworks.iter().map(|id| id.as_str().into()).collect(),
             resources: list_total(used),
-            name,
+            name: name.to_string(),
         }
     }
 }

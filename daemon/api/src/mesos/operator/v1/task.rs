@@ -1,31 +1,55 @@
 //! Tasks in responses and events.
 
-use super::message::Id;
-use crate::mesos::convert::origin;
-use crate::mesos::messages::{Reason, Resource, Source};
+use super::message::{Encode, write_field};
+use crate::mesos::convert::{origin, wire_state};
+use crate::mesos::json::{Name, OptionalName};
+use crate::mesos::messages::{ExecutorType, Id, Labels, Reason, Resource, Source, TaskState};
 use crate::mesos::operator::resources::list_allocation;
-use crate::mesos::operator::task::{Discovery, Labels, Status, Task as OlderTask, task_id};
-use drover_core::ids::{AgentId, FrameworkId};
+use crate::mesos::operator::task::{ContainerStatus, Discovery, Status, Task as OlderTask, task_id, wire_labels};
 use drover_core::state::ClusterState;
-use drover_core::task::{self, TaskState};
+use drover_core::task;
 use drover_core::time::Timestamp;
 use serde::{Serialize, Serializer};
+
+/// The tasks that have not terminated.
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct Tasks<'a> {
+    #[serde(skip_serializing_if = "TaskList::is_empty")]
+    tasks: TaskList<'a>,
+    #[serde(skip_serializing_if = "TaskList::is_empty")]
+    unreachable_tasks: TaskList<'a>,
+}
+
+impl<'a> Tasks<'a> {
+    pub(super) fn new(state: &'a ClusterState) -> Self {
+        let list = |is_unreachable| TaskList { state, is_unreachable };
+        Self { tasks: list(false), unreachable_tasks: list(true) }
+    }
+}
+
+impl Encode for Tasks<'_> {
+    fn write_fields(&self, to: &mut Vec<u8>) {
+        for (number, list) in [(2, self.tasks), (5, self.unreachable_tasks)] {
+            list.tasks().for_each(|task| write_field(number, &Task::new(list.state, task), to));
+        }
+    }
+}
 
 /// The tasks of the cluster whose agents are reachable, or the others. Each is converted only when it is written, because there
 /// can be a hundred thousand.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct TaskList<'a> {
-    pub(super) state: &'a ClusterState,
-    pub(super) is_unreachable: bool,
+struct TaskList<'a> {
+    state: &'a ClusterState,
+    is_unreachable: bool,
 }
 
 impl<'a> TaskList<'a> {
     fn tasks(self) -> impl Iterator<Item = &'a task::Task> {
         let tasks = self.state.tasks.values().filter(|task| !task.spec.is_executor());
-        tasks.filter(move |task| (task.state == TaskState::Unreachable) == self.is_unreachable)
+        tasks.filter(move |task| (task.state == task::TaskState::Unreachable) == self.is_unreachable)
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    fn is_empty(&self) -> bool {
         self.tasks().next().is_none()
     }
 }
@@ -37,120 +61,153 @@ impl Serialize for TaskList<'_> {
 }
 
 /// A task.
-#[derive(Debug, Clone, Serialize)]
-pub(super) struct Task<'a> {
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
+pub(super) struct Task {
+    #[prost(string, required, tag = "1")]
     name: String,
-    task_id: Id<&'a str>,
-    framework_id: Id<FrameworkId>,
+    #[prost(message, required, tag = "2")]
+    task_id: Id,
+    #[prost(message, required, tag = "3")]
+    framework_id: Id,
+    #[prost(message, optional, tag = "4")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    executor_id: Option<Id<&'a str>>,
-    agent_id: Id<&'a AgentId>,
-    state: &'static str,
+    executor_id: Option<Id>,
+    #[prost(message, required, tag = "5")]
+    agent_id: Id,
+    #[prost(enumeration = "TaskState", required, tag = "6")]
+    #[serde(with = "Name::<TaskState>")]
+    state: i32,
+    #[prost(message, repeated, tag = "7")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     resources: Vec<Resource>,
+    #[prost(message, repeated, tag = "8")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    statuses: Vec<TaskStatus<'a>>,
+    statuses: Vec<TaskStatus>,
     /// The state in the last update that the framework was sent. drover only shows the latest state.
-    status_update_state: &'static str,
-    #[serde(skip_serializing_if = "Labels::is_empty")]
-    labels: Labels<'a>,
+    #[prost(enumeration = "TaskState", required, tag = "9")]
+    #[serde(with = "Name::<TaskState>")]
+    status_update_state: i32,
+    #[prost(message, optional, tag = "11")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    discovery: Option<Discovery<'a>>,
+    labels: Option<Labels>,
+    #[prost(message, optional, tag = "12")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    user: Option<&'a str>,
+    discovery: Option<Discovery>,
+    #[prost(string, optional, tag = "14")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    user: Option<String>,
 }
 
-impl<'a> Task<'a> {
-    pub(super) fn new(state: &'a ClusterState, task: &'a task::Task) -> Self {
+impl Task {
+    pub(super) fn new(state: &ClusterState, task: &task::Task) -> Self {
         let agent = state.agents.get(&task.agent);
         let older = OlderTask::new(state, task);
         let OlderTask { id, name, framework_id, executor_id, state, role, statuses, user, labels, discovery, .. } = older;
         Self {
             name,
-            task_id: Id { value: id },
-            framework_id: Id { value: framework_id },
-            executor_id: Some(Id { value: executor_id }).filter(|id| !id.value.is_empty()),
-            agent_id: Id { value: &task.agent },
-            state,
+            task_id: id.into(),
+            framework_id: framework_id.as_str().into(),
+            executor_id: (!executor_id.is_empty()).then(|| executor_id.into()),
+            agent_id: task.agent.as_str().into(),
+            state: state.into(),
             resources: agent.map(|agent| list_allocation(&task.allocation, agent, &role)).unwrap_or_default(),
-            statuses: statuses.into_iter().map(|status| TaskStatus::new(task, status, None)).collect(),
-            status_update_state: state,
-            labels: Labels { labels },
+            statuses: statuses.into_iter().map(|status| TaskStatus::new(task, status)).collect(),
+            status_update_state: state.into(),
+            labels: wire_labels(labels),
             discovery,
-            user,
+            user: user.map(str::to_owned),
         }
     }
 }
 
 /// An executor of a framework, with its agent.
-#[derive(Debug, Clone, Serialize)]
-pub(super) struct Executor<'a> {
-    agent_id: Id<&'a AgentId>,
-    executor_info: ExecutorInfo<'a>,
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
+pub(super) struct Executor {
+    #[prost(message, required, tag = "2")]
+    agent_id: Id,
+    #[prost(message, required, tag = "1")]
+    executor_info: ExecutorInfo,
 }
 
 /// An executor. The rest of what its framework has sent about it is left out, because it may contain secrets.
-#[derive(Debug, Clone, Serialize)]
-struct ExecutorInfo<'a> {
-    r#type: &'static str,
-    executor_id: Id<&'a str>,
-    framework_id: Id<FrameworkId>,
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
+struct ExecutorInfo {
+    #[prost(enumeration = "ExecutorType", required, tag = "15")]
+    #[serde(with = "Name::<ExecutorType>")]
+    r#type: i32,
+    #[prost(message, required, tag = "1")]
+    executor_id: Id,
+    #[prost(message, required, tag = "8")]
+    framework_id: Id,
+    #[prost(message, repeated, tag = "5")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     resources: Vec<Resource>,
 }
 
-impl<'a> Executor<'a> {
-    pub(super) fn new(state: &'a ClusterState, executor: &'a task::Task) -> Self {
+impl Executor {
+    pub(super) fn new(state: &ClusterState, executor: &task::Task) -> Self {
         let Task { task_id, framework_id, agent_id, resources, .. } = Task::new(state, executor);
-        let executor_info = ExecutorInfo { r#type: "CUSTOM", executor_id: task_id, framework_id, resources };
+        let executor_info = ExecutorInfo { r#type: ExecutorType::Custom.into(), executor_id: task_id, framework_id, resources };
         Self { agent_id, executor_info }
     }
 }
 
-/// A status update of a task.
-#[derive(Debug, Clone, Serialize)]
-struct TaskStatus<'a> {
-    task_id: Id<&'a str>,
-    agent_id: Id<&'a AgentId>,
-    #[serde(flatten)]
-    status: Status<'a>,
-    /// Only in events.
-    #[serde(flatten)]
-    cause: Option<Cause<'a>>,
-}
-
-/// Why a task has reached its state.
-#[derive(Debug, Clone, Serialize)]
-struct Cause<'a> {
-    source: Source,
+/// A status update of a task. Only events have its source, its reason and its message.
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
+struct TaskStatus {
+    #[prost(message, required, tag = "1")]
+    task_id: Id,
+    #[prost(message, required, tag = "5")]
+    agent_id: Id,
+    #[prost(enumeration = "TaskState", required, tag = "2")]
+    #[serde(with = "Name::<TaskState>")]
+    state: i32,
+    #[prost(double, required, tag = "6")]
+    timestamp: f64,
+    #[prost(bool, optional, tag = "8")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    reason: Option<Reason>,
-    #[serde(skip_serializing_if = "str::is_empty")]
-    message: &'a str,
+    healthy: Option<bool>,
+    #[prost(message, required, tag = "13")]
+    container_status: ContainerStatus,
+    #[prost(enumeration = "Source", optional, tag = "9")]
+    #[serde(with = "OptionalName::<Source>", skip_serializing_if = "Option::is_none")]
+    source: Option<i32>,
+    #[prost(enumeration = "Reason", optional, tag = "10")]
+    #[serde(with = "OptionalName::<Reason>", skip_serializing_if = "Option::is_none")]
+    reason: Option<i32>,
+    #[prost(string, optional, tag = "4")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<String>,
 }
 
-impl<'a> TaskStatus<'a> {
-    fn new(task: &'a task::Task, status: Status<'a>, cause: Option<Cause<'a>>) -> Self {
-        Self { task_id: Id { value: task_id(task) }, agent_id: Id { value: &task.agent }, status, cause }
+impl TaskStatus {
+    fn new(task: &task::Task, Status { state, timestamp, healthy, container_status }: Status) -> Self {
+        let (task_id, agent_id) = (task_id(task).into(), task.agent.as_str().into());
+        Self { task_id, agent_id, state: state.into(), timestamp, healthy, container_status, ..Self::default() }
     }
 }
 
 /// The event about a new state of a task, or of its health.
-#[derive(Debug, Clone, Serialize)]
-pub(super) struct TaskUpdated<'a> {
-    framework_id: Id<FrameworkId>,
-    status: TaskStatus<'a>,
-    state: &'static str,
+#[derive(Clone, PartialEq, prost::Message, Serialize)]
+pub(super) struct TaskUpdated {
+    #[prost(message, required, tag = "1")]
+    framework_id: Id,
+    #[prost(message, required, tag = "2")]
+    status: TaskStatus,
+    #[prost(enumeration = "TaskState", required, tag = "3")]
+    #[serde(with = "Name::<TaskState>")]
+    state: i32,
 }
 
-impl<'a> TaskUpdated<'a> {
-    pub(super) fn new(task: &'a task::Task, at: Timestamp) -> Self {
+impl TaskUpdated {
+    pub(super) fn new(task: &task::Task, at: Timestamp) -> Self {
         let (state, (source, reason)) = (task.visible_state(), origin(task.reason));
-        let cause = Cause { source, reason, message: &task.message };
-        Self {
-            framework_id: Id { value: task.spec.workload.framework() },
-            status: TaskStatus::new(task, Status::new(task, state, at), Some(cause)),
-            state: state.as_str(),
-        }
+        let status = TaskStatus {
+            source: Some(source.into()),
+            reason: reason.map(Into::into),
+            message: (!task.message.is_empty()).then(|| task.message.clone()),
+            ..TaskStatus::new(task, Status::new(task, state, at))
+        };
+        Self { framework_id: task.spec.workload.framework().as_str().into(), status, state: wire_state(state).into() }
     }
 }

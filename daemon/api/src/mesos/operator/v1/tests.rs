@@ -1,6 +1,7 @@
 //! The calls, and the responses and events for the same cluster as in the tests of the older endpoints.
 
 use super::*;
+use crate::mesos::Encoding;
 use crate::mesos::operator::tests::{NOW, apply, check, cluster, cluster_with_executor, offer, server};
 use drover_core::ids::{AgentId, FrameworkId};
 use drover_core::state::Command;
@@ -31,10 +32,7 @@ fn responses_about_the_master() {
         ],
     );
     check(&operations(), &[r#"{"type":"GET_OPERATIONS","get_operations":{}}"#]);
-    check(
-        &maintenance(Read::MaintenanceSchedule),
-        &[r#"{"type":"GET_MAINTENANCE_SCHEDULE","get_maintenance_schedule":{"schedule":{}}}"#],
-    );
+    check(&maintenance_schedule(), &[r#"{"type":"GET_MAINTENANCE_SCHEDULE","get_maintenance_schedule":{"schedule":{}}}"#]);
 }
 
 fn amount(name: &str, value: f64, role: &str) -> String {
@@ -178,11 +176,12 @@ fn events_follow_from_the_log() {
         assert_eq!(applied.result, Ok(()), "{command:?}");
         let cluster = Cluster { state: &state, offers: &[], server: &server };
         let news = applied.events.iter().filter_map(|event| known.follow(event, || state.frameworks.clone()));
-        let records = news.filter_map(|news| news.to_record(cluster)).map(|record| {
-            let (length, message) = record.split_once('\n').unwrap();
-            assert_eq!(length, message.len().to_string());
-            serde_json::from_str(message).unwrap()
-        });
+        let records =
+            news.filter_map(|news| news.to_record(cluster, Encoding::Json)).flat_map(String::from_utf8).map(|record| {
+                let (length, message) = record.split_once('\n').unwrap();
+                assert_eq!(length, message.len().to_string());
+                serde_json::from_str(message).unwrap()
+            });
         records.collect()
     };
     let kinds =
@@ -257,7 +256,8 @@ fn a_subscriber_that_is_behind_gets_the_name_of_a_removed_framework() {
     // At the first event, the state does not have the removed framework any more.
     let cluster = Cluster { state: &state, offers: &[], server: &server };
     let news = events.iter().filter_map(|event| known.follow(event, || state.frameworks.clone()));
-    let records: Vec<String> = news.filter_map(|news| news.to_record(cluster)).collect();
+    let records: Vec<String> =
+        news.filter_map(|news| news.to_record(cluster, Encoding::Json)).flat_map(String::from_utf8).collect();
     let removed = records.iter().find(|record| record.contains("FRAMEWORK_REMOVED")).unwrap();
     assert!(removed.contains(r#""name":"Spark""#), "{removed}");
 }
@@ -294,7 +294,7 @@ fn calls() {
             Call::Files(FileCall::Read { path: "x".into(), offset: 7, length: None }),
         ),
     ] {
-        assert_eq!(read_call(body.as_bytes()), Ok(expected), "{body}");
+        assert_eq!(read_call(Encoding::Json, body.as_bytes()), Ok(expected), "{body}");
     }
     for (body, is_supported, expected) in [
         ("{".to_owned(), true, "invalid call"),
@@ -306,7 +306,7 @@ fn calls() {
         (r#"{"type":"GROW_VOLUME"}"#.to_owned(), false, "GROW_VOLUME is not supported"),
         (r#"{"type":"READ_FILE","read_file":{"path":"x","offset":-1}}"#.to_owned(), true, "read_file: offset"),
     ] {
-        let (why, was_supported) = match read_call(body.as_bytes()) {
+        let (why, was_supported) = match read_call(Encoding::Json, body.as_bytes()) {
             Err(CallError::Invalid(why)) => (why, true),
             Err(CallError::Unsupported(why)) => (why, false),
             Ok(call) => panic!("{body}: {call:?}"),

@@ -8,7 +8,7 @@ use crate::http::dialect::Dialect;
 use crate::http::mesos::protocol::endpoint_of;
 use crate::http::request::{decode_pairs, segments};
 use crate::http::response::json;
-use drover_api::mesos::operator::v1::{read_form, why_unsupported};
+use drover_api::mesos::operator::v1::{CallType, read_form, why_unsupported};
 use drover_pki::client::Body;
 use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
@@ -30,10 +30,10 @@ pub(in crate::http::mesos) async fn handle(api: &Api, caller: &Caller, head: &Pa
         (&Method::GET, ["maintenance", "schedule" | "status"]) => {
             return Some(json(StatusCode::OK, &BTreeMap::<&str, &str>::new()));
         }
-        (&Method::POST, ["maintenance", "schedule"]) => "UPDATE_MAINTENANCE_SCHEDULE",
-        (&Method::POST, ["machine", "down"]) => "START_MAINTENANCE",
-        (&Method::POST, ["machine", "up"]) => "STOP_MAINTENANCE",
-        (&Method::POST, ["logging", "toggle"]) => "SET_LOGGING_LEVEL",
+        (&Method::POST, ["maintenance", "schedule"]) => CallType::UpdateMaintenanceSchedule,
+        (&Method::POST, ["machine", "down"]) => CallType::StartMaintenance,
+        (&Method::POST, ["machine", "up"]) => CallType::StopMaintenance,
+        (&Method::POST, ["logging", "toggle"]) => CallType::SetLoggingLevel,
         _ => return None,
     };
     let why = why_unsupported(unsupported).unwrap_or_default();

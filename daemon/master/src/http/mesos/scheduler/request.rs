@@ -3,7 +3,7 @@
 use crate::frameworks::{Frameworks, Subscription};
 use crate::http::dialect::Dialect;
 use crate::http::mesos::STREAM_ID;
-use crate::http::mesos::protocol::accepts;
+use crate::http::mesos::protocol::{ENCODINGS, accepted_encoding, content_encoding};
 use drover_api::mesos::Encoding;
 use drover_api::mesos::messages::call::{Call, Type};
 use drover_api::mesos::scheduler::{decode_call, validate};
@@ -11,7 +11,7 @@ use drover_core::framework::Framework;
 use drover_core::ids::FrameworkId;
 use drover_core::state::ClusterState;
 use drover_pki::client::Body;
-use hyper::header::{CONTENT_TYPE, HeaderMap};
+use hyper::header::HeaderMap;
 use hyper::{Response, StatusCode};
 use std::sync::Arc;
 
@@ -46,11 +46,7 @@ impl From<CallError> for Response<Body> {
 /// Reads a call, and checks everything that does not depend on the state. `principal`: the name of the caller, if it has a token. Returns also
 /// the encoding of the response, if that is a stream.
 pub(super) fn read_call(headers: &HeaderMap, body: &[u8], principal: Option<&str>) -> Result<(Call, Encoding), CallError> {
-    let content_type = headers.get(CONTENT_TYPE).ok_or_else(|| CallError::bad_request("the header Content-Type is missing"))?;
-    let encoding = content_type.to_str().ok().and_then(Encoding::from_media_type).ok_or_else(|| {
-        let message = "the Content-Type must be application/json or application/x-protobuf";
-        CallError::new(StatusCode::UNSUPPORTED_MEDIA_TYPE, message)
-    })?;
+    let encoding = content_encoding(headers).map_err(|(status, message)| CallError::new(status, message))?;
     let call = decode_call(encoding, body).map_err(CallError::bad_request)?;
     validate(&call).map_err(CallError::bad_request)?;
     let registered = match call.r#type() {
@@ -70,17 +66,12 @@ pub(super) fn read_call(headers: &HeaderMap, body: &[u8], principal: Option<&str
         Type::Subscribe | Type::ReconcileOperations => accepted_encoding(headers),
         _ => Some(encoding),
     };
-    let message = "the client must accept application/json or application/x-protobuf";
-    let accepted = accepted.ok_or_else(|| CallError::new(StatusCode::NOT_ACCEPTABLE, message))?;
+    let accepted =
+        accepted.ok_or_else(|| CallError::new(StatusCode::NOT_ACCEPTABLE, format!("the client must accept {ENCODINGS}")))?;
     if call.r#type() == Type::Subscribe && headers.contains_key(STREAM_ID) {
         return Err(CallError::bad_request("a call that subscribes must not have the header Mesos-Stream-Id"));
     }
     Ok((call, accepted))
-}
-
-/// The encoding that the client accepts; JSON, if it accepts both.
-fn accepted_encoding(headers: &HeaderMap) -> Option<Encoding> {
-    [Encoding::Json, Encoding::Protobuf].into_iter().find(|encoding| accepts(headers, *encoding))
 }
 
 /// Finds the framework that sends a call, and its subscription.
@@ -113,6 +104,7 @@ mod tests {
     use super::*;
     use drover_core::state::Command;
     use drover_core::time::Timestamp;
+    use hyper::header::CONTENT_TYPE;
     use hyper::header::{HeaderName, HeaderValue};
     use serde_json::{Value, json};
     use std::collections::BTreeSet;

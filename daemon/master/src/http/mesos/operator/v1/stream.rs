@@ -12,8 +12,7 @@ use crate::http::mesos::operator::server_info::server_info;
 use crate::http::mesos::record_stream::{leadership_lost, response};
 use crate::metrics;
 use drover_api::mesos::Encoding;
-use drover_api::mesos::messages::Event;
-use drover_api::mesos::operator::v1::{Known, News, subscribed};
+use drover_api::mesos::operator::v1::{Encode, Known, News, heartbeat, subscribed};
 use drover_api::mesos::operator::{Cluster, ServerInfo};
 use drover_api::mesos::scheduler::HEARTBEAT_INTERVAL;
 use drover_consensus::EntryEvents;
@@ -31,34 +30,35 @@ const PIECE_BYTES: usize = 64 << 10;
 const STATE_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Opens a stream.
-pub(super) async fn open(api: &Arc<Api>, caller: &Caller) -> Response<Body> {
+pub(super) async fn open(api: &Arc<Api>, caller: &Caller, encoding: Encoding) -> Response<Body> {
     let server = server_info(api).await;
     let encode = {
         let (api, server) = (Arc::clone(api), server.clone());
         move || {
             let (offers, (index, state)) = (api.frameworks.offers(), api.consensus.copy());
             let event = subscribed(Cluster { state: &state, offers: &offers, server: &server });
-            let mut json = serde_json::to_vec(&event).expect("plain data encodes");
-            json.shrink_to_fit();
-            (index, Known::new(&state), json)
+            let mut bytes = event.to_bytes(encoding);
+            bytes.shrink_to_fit();
+            (index, Known::new(&state), bytes)
         }
     };
     let events = api.consensus.events();
     let has_events_after = |index| events.subscribe_after(index).try_next().is_ok();
-    let Some(reader) = api.subscribers.first_event(&caller.name, has_events_after, encode).await else {
+    let Some(reader) = api.subscribers.first_event(&caller.name, encoding, has_events_after, encode).await else {
         let message = "other subscribers have not read the state yet";
         return Dialect::Mesos.error(StatusCode::SERVICE_UNAVAILABLE, message, "try again in a moment");
     };
     let (client, records) = FrameSender::new(api.config.limits);
     // The first heartbeat follows the first event immediately.
-    tokio::spawn(Stream { api: Arc::clone(api), server, client, heartbeat_at: Instant::now() }.run(reader));
+    tokio::spawn(Stream { api: Arc::clone(api), server, encoding, client, heartbeat_at: Instant::now() }.run(reader));
     // Mesos has no id for this stream. Here it shows other masters and the router that the response is one.
-    response(Encoding::Json, &clock::new_id(), records)
+    response(encoding, &clock::new_id(), records)
 }
 
 struct Stream {
     api: Arc<Api>,
     server: ServerInfo,
+    encoding: Encoding,
     client: FrameSender<Vec<u8>>,
     heartbeat_at: Instant,
 }
@@ -81,7 +81,7 @@ impl Stream {
     /// Sends events until the stream is over. Returns the reason.
     async fn send_events(&mut self, reader: Arc<Reader>) -> &'static str {
         let first = &reader.first;
-        let mut sent = timeout(STATE_TIMEOUT, self.send_first(&first.json)).await.unwrap_or(Err("stalled"));
+        let mut sent = timeout(STATE_TIMEOUT, self.send_first(&first.bytes)).await.unwrap_or(Err("stalled"));
         let (mut events, mut known) = (self.api.consensus.events().subscribe_after(first.index), first.known.clone());
         drop(reader);
         loop {
@@ -105,9 +105,9 @@ impl Stream {
         self.client.send(record, bytes).await
     }
 
-    async fn send_first(&self, json: &[u8]) -> Result<(), &'static str> {
-        self.send(format!("{}\n", json.len()).into_bytes()).await?;
-        for piece in json.chunks(PIECE_BYTES) {
+    async fn send_first(&self, event: &[u8]) -> Result<(), &'static str> {
+        self.send(format!("{}\n", event.len()).into_bytes()).await?;
+        for piece in event.chunks(PIECE_BYTES) {
             self.send(piece.to_vec()).await?;
         }
         Ok(())
@@ -115,16 +115,17 @@ impl Stream {
 
     async fn send_heartbeat(&mut self) -> Result<(), &'static str> {
         self.heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
-        self.send(Event::heartbeat().to_record(Encoding::Json)).await
+        self.send(heartbeat(self.encoding)).await
     }
 
     /// Sends what an entry of the log contains for this subscriber.
     async fn send_entry(&self, entry: &EntryEvents, known: &mut Known) -> Result<(), &'static str> {
         for (at, event) in entry.events.iter().enumerate() {
             let Some(news) = known.follow(event, || self.api.read(|state| state.frameworks.clone())) else { continue };
-            let (_, record) = self.api.subscribers.events.get((entry.index, at), || ("", self.encode(&news).into()));
+            let (_, record) =
+                self.api.subscribers.events(self.encoding).get((entry.index, at), || ("", self.encode(&news).into()));
             if !record.is_empty() {
-                self.send(record.as_bytes().to_vec()).await?;
+                self.send(record.to_vec()).await?;
             }
         }
         Ok(())
@@ -132,9 +133,10 @@ impl Stream {
 
     /// The record of an event; empty if there is none. Reads a state that is at least as new. The copy must not exist while the
     /// master waits for the client: the memory of everything that changes meanwhile would not be free.
-    fn encode(&self, news: &News<'_>) -> String {
+    fn encode(&self, news: &News<'_>) -> Vec<u8> {
         let offers = self.api.frameworks.offers();
-        let record = self.api.read(|state| news.to_record(Cluster { state, offers: &offers, server: &self.server }));
+        let record =
+            self.api.read(|state| news.to_record(Cluster { state, offers: &offers, server: &self.server }, self.encoding));
         record.unwrap_or_default()
     }
 }

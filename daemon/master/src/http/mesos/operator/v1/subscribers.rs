@@ -1,6 +1,7 @@
 //! The subscribers of the operator API, and what they share: the state that new ones get first, and the encoded events.
 
 use crate::http::encoded_events::EncodedEvents;
+use drover_api::mesos::Encoding;
 use drover_api::mesos::operator::v1::Known;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
@@ -30,8 +31,8 @@ pub(in crate::http) struct Subscribers {
     readers: tokio::sync::Mutex<Vec<Weak<Reader>>>,
     states: Arc<Semaphore>,
     shared_for: Duration,
-    /// The latest events. Each is encoded once for all subscribers.
-    pub(super) events: EncodedEvents,
+    json_events: EncodedEvents<[u8]>,
+    protobuf_events: EncodedEvents<[u8]>,
 }
 
 #[derive(Default)]
@@ -48,7 +49,8 @@ pub(super) struct FirstEvent {
     pub(super) index: u64,
     /// What a subscriber knows that has read the event.
     pub(super) known: Known,
-    pub(super) json: Vec<u8>,
+    pub(super) bytes: Vec<u8>,
+    encoding: Encoding,
     encoded_at: Instant,
     _permit: OwnedSemaphorePermit,
 }
@@ -67,7 +69,8 @@ impl Default for Subscribers {
             readers: tokio::sync::Mutex::default(),
             states: Arc::new(Semaphore::new(STATES_MAX)),
             shared_for: SHARED_FOR,
-            events: EncodedEvents::default(),
+            json_events: EncodedEvents::default(),
+            protobuf_events: EncodedEvents::default(),
         }
     }
 }
@@ -75,6 +78,14 @@ impl Default for Subscribers {
 impl Subscribers {
     fn open(&self) -> MutexGuard<'_, Open> {
         self.open.lock().expect("nothing panics while it holds the subscriptions")
+    }
+
+    /// The latest events. Each is encoded once for all subscribers with this encoding.
+    pub(super) fn events(&self, encoding: Encoding) -> &EncodedEvents<[u8]> {
+        match encoding {
+            Encoding::Json => &self.json_events,
+            Encoding::Protobuf => &self.protobuf_events,
+        }
     }
 
     /// Registers a subscription, until the result is dropped. Ends the oldest one if there are too many.
@@ -97,20 +108,22 @@ impl Subscribers {
     pub(super) async fn first_event(
         &self,
         caller: &str,
+        encoding: Encoding,
         has_events_after: impl Fn(u64) -> bool,
         encode: impl FnOnce() -> (u64, Known, Vec<u8>) + Send + 'static,
     ) -> Option<Arc<Reader>> {
         let mut readers = self.readers.lock().await;
         readers.retain(|reader| reader.strong_count() > 0);
-        let (current, may_read_another) = newest_for(caller, &readers, has_events_after);
+        let is_usable = |first: &FirstEvent| first.encoding == encoding && has_events_after(first.index);
+        let (current, may_read_another) = newest_for(caller, &readers, is_usable);
         let is_new = current.as_ref().is_some_and(|first| first.encoded_at.elapsed() < self.shared_for);
         let permit = if is_new || !may_read_another { None } else { Arc::clone(&self.states).try_acquire_owned().ok() };
         let first = match permit {
             None => current?,
             Some(permit) => {
                 drop(current);
-                let (index, known, json) = tokio::task::spawn_blocking(encode).await.expect("encoding does not panic");
-                Arc::new(FirstEvent { index, known, json, encoded_at: Instant::now(), _permit: permit })
+                let (index, known, bytes) = tokio::task::spawn_blocking(encode).await.expect("encoding does not panic");
+                Arc::new(FirstEvent { index, known, bytes, encoding, encoded_at: Instant::now(), _permit: permit })
             }
         };
         let reader = Arc::new(Reader { caller: caller.to_owned(), first });
@@ -123,14 +136,14 @@ impl Subscribers {
 fn newest_for(
     caller: &str,
     readers: &[Weak<Reader>],
-    has_events_after: impl Fn(u64) -> bool,
+    is_usable: impl Fn(&FirstEvent) -> bool,
 ) -> (Option<Arc<FirstEvent>>, bool) {
     let readers: Vec<Arc<Reader>> = readers.iter().filter_map(Weak::upgrade).collect();
     let own = readers.iter().filter(|reader| reader.caller == caller);
     let own: BTreeSet<Instant> = own.map(|reader| reader.first.encoded_at).collect();
     let may_read_another = own.len() < STATES_PER_CALLER_MAX;
     let may_read = |first: &&Arc<FirstEvent>| may_read_another || own.contains(&first.encoded_at);
-    let states = readers.iter().map(|reader| &reader.first).filter(may_read).filter(|first| has_events_after(first.index));
+    let states = readers.iter().map(|reader| &reader.first).filter(may_read).filter(|first| is_usable(first));
     (states.max_by_key(|first| first.encoded_at).cloned(), may_read_another)
 }
 
@@ -176,11 +189,19 @@ mod tests {
     /// The state at `index`, if the events after `oldest` are kept.
     async fn subscribe_as(caller: &str, subscribers: &Subscribers, index: u64, oldest: u64) -> Option<Arc<Reader>> {
         let encode = move || (index, Known::default(), Vec::new());
-        subscribers.first_event(caller, |after| after >= oldest, encode).await
+        subscribers.first_event(caller, Encoding::Json, |after| after >= oldest, encode).await
     }
 
     fn index(reader: &Option<Arc<Reader>>) -> Option<u64> {
         reader.as_ref().map(|reader| reader.first.index)
+    }
+
+    #[tokio::test]
+    async fn only_subscribers_with_the_same_encoding_share_the_state() {
+        let subscribers = Subscribers::default();
+        let json = subscribe_as("ann", &subscribers, 1, 0).await;
+        let protobuf = subscribers.first_event("ann", Encoding::Protobuf, |_| true, || (2, Known::default(), Vec::new())).await;
+        assert_eq!([&json, &protobuf, &subscribe_as("bob", &subscribers, 3, 0).await].map(index), [Some(1), Some(2), Some(1)]);
     }
 
     #[tokio::test]

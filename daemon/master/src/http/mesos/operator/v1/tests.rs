@@ -25,10 +25,13 @@ fn a_call_is_checked_in_the_order_of_mesos() {
     for (content_type, accept, body, expected) in [
         (JSON, "*/*", get_state, None),
         (JSON, "application/json;q=0.5", get_state, None),
-        (JSON, "application/x-protobuf", get_state, Some((406, "application/json"))),
+        (JSON, "application/x-protobuf", get_state, None),
+        (JSON, "text/html", get_state, Some((406, "application/json or application/x-protobuf"))),
         (None, "*/*", get_state, Some((400, "Content-Type"))),
         (Some("text/plain"), "*/*", no_type, Some((415, "application/json"))),
-        (Some("application/x-protobuf"), "*/*", get_state, Some((415, "send JSON"))),
+        (Some("application/x-protobuf"), "*/*", get_state, Some((400, "invalid call"))),
+        (Some("application/x-protobuf"), "*/*", "\x08\x09", None),
+        (Some("application/x-protobuf"), "*/*", "\x08\x22", Some((501, "GROW_VOLUME"))),
         (JSON, "text/html", no_type, Some((400, "'type'"))),
         (JSON, "*/*", unsupported, Some((501, "GROW_VOLUME"))),
     ] {
@@ -83,7 +86,7 @@ fn changes_of_operators() {
     ] {
         fields["agent_id"] = json!({ "value": agent });
         let call = json!({ "type": kind, (kind.to_lowercase()): fields }).to_string();
-        let Ok(Call::Change(change)) = read_call(call.as_bytes()) else { panic!("{call}") };
+        let Ok(Call::Change(change)) = read_call(Encoding::Json, call.as_bytes()) else { panic!("{call}") };
         let planned = changes::plan(&state, &change, NOW);
         let result = planned.as_ref().map(Vec::len).map_err(|(status, _)| status.as_u16());
         assert_eq!(result, expected, "{call}: {planned:?}");
