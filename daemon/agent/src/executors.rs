@@ -185,21 +185,27 @@ impl Executors {
     /// Sends an executor what the agent's state has decided.
     pub(crate) fn execute(&mut self, executor: &TaskId, effect: ExecutorEffect, ledger: &Ledger) {
         let Some(subscription) = self.subscriptions.get_mut(executor) else { return };
+        let spec = |id: &TaskId| ledger.tasks.get(id).map(|task| &*task.spec);
         let event = match effect {
             ExecutorEffect::Launch { task } => {
-                let Some((task, process)) = ledger.tasks.get(&task).zip(ledger.tasks.get(executor)) else { return };
-                match Event::launch(&task.spec, &process.spec) {
-                    Ok(event) => event,
-                    Err(error) => {
-                        return warn!(task_id = %executor, "the description of a task of {executor} is damaged: {error}");
-                    }
-                }
+                let Some((task, process)) = spec(&task).zip(spec(executor)) else { return };
+                Event::launch(task, process)
             }
-            ExecutorEffect::Kill { task } => Event::kill(&task),
-            ExecutorEffect::Acknowledge { task, id } => Event::acknowledged(&task, &id),
-            ExecutorEffect::ShutDown => Event::shutdown(),
+            ExecutorEffect::LaunchGroup { tasks } => {
+                let Some((tasks, process)) = tasks.iter().map(spec).collect::<Option<Vec<_>>>().zip(spec(executor)) else {
+                    return;
+                };
+                Event::launch_group(&tasks, process)
+            }
+            ExecutorEffect::Kill { task } => Ok(Event::kill(&task)),
+            ExecutorEffect::Acknowledge { task, id } => Ok(Event::acknowledged(&task, &id)),
+            ExecutorEffect::ShutDown => Ok(Event::shutdown()),
             // Not for the executor itself.
             ExecutorEffect::Limit { .. } => return,
+        };
+        let event = match event {
+            Ok(event) => event,
+            Err(error) => return warn!(task_id = %executor, "the description of a task of {executor} is damaged: {error}"),
         };
         if !subscription.send(&event) {
             // It subscribes again, and gets this then.

@@ -166,6 +166,7 @@ pub async fn run(
         runs_framework_tasks: true,
         supports_volumes: true,
         runs_executors: executor_api.is_some(),
+        runs_executor_groups: executor_api.is_some(),
     };
     // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
     let span = info_span!("agent", agent_id = %info.id);

@@ -198,13 +198,24 @@ pub struct TaskInfo {
     pub executor: Option<Box<ExecutorInfo>>,
 }
 
-/// Tasks that a framework wants to launch together (Mesos `TaskGroupInfo` with an executor of the type `DEFAULT`).
+/// Tasks that a framework wants to launch together (Mesos `TaskGroupInfo`).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupInfo {
-    /// The framework's own id of the executor. systemd runs the tasks, so the executor needs no resources.
+    /// The framework's own id of the executor.
     pub executor: FrameworkTaskId,
     /// The tasks. Their ids are different, and none has an executor of its own.
     pub tasks: Vec<TaskInfo>,
+    /// Set if the executor has the type `CUSTOM`. Otherwise systemd runs the tasks, so the executor needs no resources.
+    pub custom: Option<Box<CustomGroup>>,
+}
+
+/// What a group needs that an executor of its framework runs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CustomGroup {
+    /// The executor. Its `task_info` is empty.
+    pub executor: ExecutorInfo,
+    /// That of each task, in their order.
+    pub task_infos: Vec<String>,
 }
 
 /// The executor that a framework has chosen for a task (Mesos `ExecutorInfo`).

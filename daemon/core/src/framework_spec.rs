@@ -83,6 +83,7 @@ pub fn spec_in_executor(
         process: process.clone(),
         executor: executor.process.task.clone(),
         info: executor.task_info.clone(),
+        group: None,
     };
     TaskSpec {
         workload: Workload::Framework { framework: framework.clone(), task: info.task.clone(), role: role.clone() },

@@ -325,7 +325,21 @@ pub enum ExecutorPart {
         executor: FrameworkTaskId,
         /// Mesos' `TaskInfo`, as the framework has sent it: protobuf in base64.
         info: String,
+        /// Set if the executor gets it together with other tasks. Since cluster version 10.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        group: Option<GroupMember>,
     },
+}
+
+/// The place of a task in a group that an executor gets in one event.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupMember {
+    /// The first task of the group, which identifies it. This task may have terminated.
+    pub first: TaskId,
+    /// The number of tasks before this one.
+    pub position: usize,
+    /// The number of tasks with which the group was launched.
+    pub size: usize,
 }
 
 impl TaskSpec {
@@ -339,6 +353,14 @@ impl TaskSpec {
         match self.executor.as_deref()? {
             ExecutorPart::Process { .. } => None,
             ExecutorPart::Task { process, executor, .. } => Some((process, executor)),
+        }
+    }
+
+    /// Its place in a group that an executor runs.
+    pub fn group_member(&self) -> Option<&GroupMember> {
+        match self.executor.as_deref()? {
+            ExecutorPart::Process { .. } => None,
+            ExecutorPart::Task { group, .. } => group.as_ref(),
         }
     }
 }
@@ -423,7 +445,7 @@ pub struct Task {
     /// The role of its app when it was launched, if the app has a role of its own. Since cluster version 8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_role: Option<Role>,
-    /// The group in which it was launched. Since cluster version 9.
+    /// The group in which it was launched, unless an executor runs that. Since cluster version 9.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Box<TaskGroup>>,
     /// The results of its checks at the last change of a verdict. Since cluster version 4.

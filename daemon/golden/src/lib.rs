@@ -27,6 +27,14 @@ pub fn check<T: Serialize + DeserializeOwned>(file: &str) {
     assert!(missing.is_empty(), "{file} has no example of {}", missing.join(", "));
 }
 
+/// Checks that `file` contains this text, which is not that of one type.
+///
+/// # Panics
+/// If it does not.
+pub fn check_text(file: &str, written: &str) {
+    compare(file, &std::fs::read_to_string(file).unwrap_or_else(|error| panic!("{file}: {error}")), written);
+}
+
 fn compare(file: &str, kept: &str, written: &str) {
     if std::env::var("DROVER_GOLDEN").is_ok_and(|mode| mode == "write") {
         std::fs::write(file, written).unwrap_or_else(|error| panic!("{file}: {error}"));

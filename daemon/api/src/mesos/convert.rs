@@ -11,7 +11,7 @@ mod task;
 #[cfg(test)]
 mod tests;
 
-pub use group::group_info;
+pub use group::{ReadTask, group_info};
 pub use offer::offer;
 pub(in crate::mesos) use offer::{AGENT_PORT, attributes, domain};
 pub use operation::{operation, operation_status, unknown_operation};

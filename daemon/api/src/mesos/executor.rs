@@ -2,9 +2,9 @@
 
 use super::convert::core_state;
 use super::messages::executor::{
-    Acknowledged, AgentInfo, Call, CallType, Event, EventType, Kill, Launch, MessageToExecutor, Subscribed, Update,
+    Acknowledged, AgentInfo, Call, CallType, Event, EventType, Kill, Launch, LaunchGroup, MessageToExecutor, Subscribed, Update,
 };
-use super::messages::{ExecutorInfo, FrameworkInfo, Id, Source, TaskInfo, TaskState};
+use super::messages::{ExecutorInfo, FrameworkInfo, Id, Source, TaskGroupInfo, TaskInfo, TaskState};
 use super::{Encoding, UUID_BYTES, decode, json, record};
 use data_encoding::BASE64;
 use drover_core::framework::EXECUTOR_DATA_BYTES_MAX;
@@ -138,12 +138,19 @@ impl Event {
     /// # Errors
     /// The description of the task or of the executor is damaged.
     pub fn launch(task: &TaskSpec, executor: &TaskSpec) -> Result<Self, DecodeError> {
-        let task = match task.executor.as_deref() {
-            Some(ExecutorPart::Task { info, .. }) => TaskInfo::decode(decode_data(info).as_slice())?,
-            _ => TaskInfo::default(),
-        };
-        let task = TaskInfo { executor: Some(Box::new(read_executor(executor)?.0)), ..task };
+        let task = read_task(task, &read_executor(executor)?.0)?;
         Ok(Self { launch: Some(Launch { task }), ..Self::of(EventType::Launch) })
+    }
+
+    /// The executor is to run the tasks of a group.
+    ///
+    /// # Errors
+    /// The description of a task or of the executor is damaged.
+    pub fn launch_group(tasks: &[&TaskSpec], executor: &TaskSpec) -> Result<Self, DecodeError> {
+        let (executor, _) = read_executor(executor)?;
+        let tasks = tasks.iter().map(|task| read_task(task, &executor)).collect::<Result<_, _>>()?;
+        let launch_group = LaunchGroup { task_group: TaskGroupInfo { tasks } };
+        Ok(Self { launch_group: Some(launch_group), ..Self::of(EventType::LaunchGroup) })
     }
 
     /// The executor is to kill a task.
@@ -170,6 +177,15 @@ impl Event {
     fn of(kind: EventType) -> Self {
         Self { r#type: Some(kind.into()), ..Self::default() }
     }
+}
+
+/// Reads what a framework has sent about a task. As in Mesos, it names its executor.
+fn read_task(task: &TaskSpec, executor: &ExecutorInfo) -> Result<TaskInfo, DecodeError> {
+    let task = match task.executor.as_deref() {
+        Some(ExecutorPart::Task { info, .. }) => TaskInfo::decode(decode_data(info).as_slice())?,
+        _ => TaskInfo::default(),
+    };
+    Ok(TaskInfo { executor: Some(Box::new(executor.clone())), ..task })
 }
 
 /// Reads what a framework has sent about an executor, and what is known about the framework.

@@ -10,7 +10,7 @@ use super::offers::Offer;
 use super::{COMMANDS_MAX, LAUNCHES_MAX, Scheduler};
 use crate::agent::Agent;
 use crate::exec;
-use crate::framework::{Launch, Operation, ReservationRequest, TaskInfo};
+use crate::framework::{ExecutorInfo, Launch, Operation, ReservationRequest, TaskInfo};
 use crate::framework_spec;
 use crate::health::Verdict;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
@@ -396,7 +396,7 @@ impl Scheduler {
         info: &TaskInfo,
         launches: &mut Launches<'_>,
     ) -> Result<(), LaunchError> {
-        let new = plan_launches(state, accepted, info, launches)?;
+        let new = plan_launches(state, accepted, info, info.executor.as_deref(), launches)?;
         let bytes: u64 = new.iter().map(|launch| json_bytes(launch) + COMMAND_BYTES).sum();
         let at = launches.at;
         launches.add(new.iter().map(|launch| Command::LaunchTask { launch: Box::new(launch.clone()), at }), bytes)?;
@@ -493,6 +493,7 @@ fn plan_launches(
     state: &ClusterState,
     accepted: &Accepted,
     info: &TaskInfo,
+    executor: Option<&ExecutorInfo>,
     launches: &mut Launches<'_>,
 ) -> Result<Vec<Launch>, LaunchError> {
     let invalid = |why: String| Err(LaunchError::Invalid(why));
@@ -505,7 +506,7 @@ fn plan_launches(
     if state.framework_task(&offer.framework, &info.task).is_some() {
         return invalid(format!("the framework has a task with the id {} already", info.task));
     }
-    let Some(executor) = &info.executor else {
+    let Some(executor) = executor else {
         let spec = framework_spec::task_spec(info, &offer.framework, &offer.role, &framework.info.user, &agent.info);
         return Ok(vec![launch(accepted, info, spec, launches.new_id)?]);
     };

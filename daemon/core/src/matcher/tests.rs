@@ -29,6 +29,7 @@ fn agent(host: &str, rack: Option<&str>) -> Agent {
             runs_framework_tasks: false,
             supports_volumes: false,
             runs_executors: false,
+            runs_executor_groups: false,
             address: None,
         }),
         reachability: Reachability::Up,

@@ -94,6 +94,11 @@ pub enum ExecutorEffect {
         /// The task.
         task: TaskId,
     },
+    /// Send it the tasks of a group that it is to run, in one event.
+    LaunchGroup {
+        /// The tasks, in their order.
+        tasks: Vec<TaskId>,
+    },
     /// Request that it kills a task.
     Kill {
         /// The framework's own id of the task.

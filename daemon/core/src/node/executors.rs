@@ -9,6 +9,8 @@
 //! ```
 //! The phase `Starting` is recorded before `LAUNCH` is sent. After the agent was restarted, or has lost the connection, the
 //! executor subscribes again and names the tasks of which no status was acknowledged. So each task is launched once.
+//!
+//! The executor gets all tasks of a group with one `LAUNCH_GROUP`, or none: if one is killed before that, all are.
 
 use super::effect::ExecutorEffect;
 use super::input::{ExecutorEvent, ExecutorStatus};
@@ -79,6 +81,16 @@ impl Connection {
             is_adjusting: false,
             has_room: false,
         }
+    }
+
+    /// Whether the executor can get new tasks now.
+    fn is_ready(&self, executor: &LedgerTask) -> bool {
+        self.subscription.is_some() && self.has_room && executor.kill_reason().is_none()
+    }
+
+    /// Whether nothing shows that the executor has received a task.
+    fn lacks(&self, id: &TaskId, task: &LedgerTask) -> bool {
+        task.phase == Phase::NotStarted && task.acknowledged_seq == 0 || self.undelivered.contains(id)
     }
 
     /// Why the executor is stopped, if it is useless.
@@ -179,8 +191,9 @@ impl Executors {
             self.connections.entry(id.clone()).or_insert_with(|| Connection::new(task, now.monotonic));
         }
         self.adjust_limits(ledger, units);
+        let decided = self.reconcile_groups(ledger, now, &mut decision);
         // Before their executors, which may be requested to exit.
-        for (id, task) in &ledger.tasks {
+        for (id, task) in ledger.tasks.iter().filter(|(id, _)| !decided.contains(id)) {
             let Some((executor, _)) = task.spec.runs_in() else { continue };
             match ledger.tasks.get(executor).filter(|executor| !executor.is_terminal() && !task.is_terminal()) {
                 Some(process) => self.reconcile_task(id, task, (executor, process), ledger, now, &mut decision),
@@ -221,6 +234,51 @@ impl Executors {
         }
     }
 
+    /// Decides about the tasks of groups that their executors may not have received. Returns these tasks.
+    fn reconcile_groups<'a>(&mut self, ledger: &'a Ledger, now: Now, decision: &mut Decision) -> BTreeSet<&'a TaskId> {
+        let mut groups: BTreeMap<_, Vec<(&TaskId, &LedgerTask)>> = BTreeMap::new();
+        for (id, task) in ledger.tasks.iter().filter(|(_, task)| !task.is_terminal()) {
+            if let Some(((executor, _), member)) = task.spec.runs_in().zip(task.spec.group_member()) {
+                groups.entry((executor, &member.first, member.size)).or_default().push((id, task));
+            }
+        }
+        let mut decided = BTreeSet::new();
+        for ((executor, _, size), members) in groups {
+            let Some((connection, process)) = self.connections.get_mut(executor).zip(ledger.tasks.get(executor)) else {
+                continue;
+            };
+            let (mut lacking, received): (Vec<_>, Vec<_>) =
+                members.into_iter().partition(|(id, task)| connection.lacks(id, task));
+            decided.extend(lacking.iter().map(|(id, _)| *id));
+            let is_whole = lacking.len() == size;
+            let was_sent = lacking.iter().any(|(_, task)| task.phase != Phase::NotStarted);
+            // With one task, the executor has received all. One that was sent and has terminated since shows that, too.
+            let is_received = !received.is_empty() || was_sent && !is_whole;
+            let is_killed = !is_whole || lacking.iter().any(|(_, task)| task.kill_reason().is_some());
+            connection.was_used |= was_sent || !is_killed;
+            if !is_received {
+                if is_killed {
+                    decision.actions.extend(lacking.iter().map(|(id, task)| {
+                        let why = task.kill_reason().unwrap_or("another task of its group was killed");
+                        kill_undelivered(id, task, why, ledger, now)
+                    }));
+                    continue;
+                }
+                if !connection.is_ready(process) {
+                    continue;
+                }
+                lacking.sort_by_key(|(_, task)| task.spec.group_member().map(|member| member.position));
+                let tasks = lacking.iter().map(|(id, _)| (*id).clone()).collect();
+                self.effects.push((executor.clone(), ExecutorEffect::LaunchGroup { tasks }));
+            }
+            for (id, task) in lacking {
+                connection.undelivered.remove(id);
+                decision.started.extend((task.phase == Phase::NotStarted).then(|| id.clone()));
+            }
+        }
+        decided
+    }
+
     /// Decides about a task whose executor has not terminated. `process`: the executor.
     fn reconcile_task(
         &mut self,
@@ -241,12 +299,7 @@ impl Executors {
         }
         let is_undelivered = is_new || connection.undelivered.contains(id);
         match task.kill_reason() {
-            Some(_) if is_new && !task.is_assigned => decision.actions.push(UnitAction::RemoveTask { task: id.clone() }),
-            Some(why) if is_undelivered => {
-                let message = format!("{why}; its executor had not received it");
-                let killed = (TaskState::Killed, Reason::KillRequested, message);
-                decision.actions.push(report(id, task, killed, None, ledger, now));
-            }
+            Some(why) if is_undelivered => decision.actions.push(kill_undelivered(id, task, why, ledger, now)),
             Some(_) => {
                 if let Workload::Framework { task: name, .. } = &task.spec.workload
                     && connection.subscription.is_some()
@@ -255,11 +308,7 @@ impl Executors {
                     self.effects.push((executor.clone(), ExecutorEffect::Kill { task: name.clone() }));
                 }
             }
-            None if is_undelivered
-                && connection.subscription.is_some()
-                && connection.has_room
-                && process.kill_reason().is_none() =>
-            {
+            None if is_undelivered && connection.is_ready(process) => {
                 connection.undelivered.remove(id);
                 self.effects.push((executor.clone(), ExecutorEffect::Launch { task: id.clone() }));
                 decision.started.extend(is_new.then(|| id.clone()));
@@ -267,6 +316,15 @@ impl Executors {
             None => {}
         }
     }
+}
+
+/// Ends a task that its executor has not received.
+fn kill_undelivered(id: &TaskId, task: &LedgerTask, why: &str, ledger: &Ledger, now: Now) -> UnitAction {
+    if task.phase == Phase::NotStarted && !task.is_assigned {
+        return UnitAction::RemoveTask { task: id.clone() };
+    }
+    let message = format!("{why}; its executor had not received it");
+    report(id, task, (TaskState::Killed, Reason::KillRequested, message), None, ledger, now)
 }
 
 /// An executor that runs, and its unit.

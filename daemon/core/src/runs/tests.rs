@@ -98,6 +98,7 @@ impl TestCluster {
             runs_framework_tasks: false,
             supports_volumes: false,
             runs_executors: false,
+            runs_executor_groups: false,
             address: None,
         };
         cluster.apply(Command::AdmitAgent { info: Box::new(info), at: cluster.now });

@@ -67,7 +67,7 @@ pub enum Command {
     ResetFailures { app: AppId, at: Timestamp },
     /// Launches a task on an agent.
     LaunchTask { launch: Box<Launch>, at: Timestamp },
-    /// Launches the tasks of a group on one agent, all or none.
+    /// Launches the tasks of a group on one agent, all or none. Before them their executor, if it is new.
     LaunchGroup { group: Box<TaskGroup>, launches: Vec<Launch>, at: Timestamp },
     /// Kills a task.
     KillTask { task: TaskId, why: String, at: Timestamp },
@@ -268,6 +268,8 @@ impl Command {
             |info: &AgentInfo| info.permissions.as_ref().is_some_and(|granted| !granted.credentials.is_empty());
         let needs_version_2 = |job: &Job| has_calendar(job) || job.lease.is_some();
         match self {
+            Self::LaunchGroup { launches, .. } if launches.iter().any(|launch| launch.spec.executor.is_some()) => 10,
+            Self::AdmitAgent { info, .. } if info.runs_executor_groups => 10,
             Self::LaunchGroup { .. } => 9,
             Self::SetQuotas { .. } | Self::CordonAgent { .. } | Self::KillDrained { .. } | Self::ChangeReservation { .. } => 8,
             Self::SubscribeFramework { .. }

@@ -2,6 +2,9 @@
 //!
 //! The command that records this terminal state also records the kill requests, as the removal of a framework does. So no state
 //! has a group that continues after a failure, and a new leader need not know about the terminated task.
+//!
+//! If an executor of the framework runs the group, that decides what follows from a failure, as in Mesos. Its tasks only have a
+//! [`GroupMember`](crate::task::GroupMember), for their agent.
 
 use super::{ClusterState, EventSink, Rejection};
 use crate::framework::Launch;
@@ -19,7 +22,8 @@ impl ClusterState {
     ) -> Result<(), Rejection> {
         // Each task must fit into what the earlier ones have left, so they are launched in a copy.
         let mut launched = self.clone();
-        let result = launches.iter().try_for_each(|launch| launched.launch_task(launch, Some(group), at, events));
+        let group_of = |launch: &Launch| launch.spec.executor.is_none().then_some(group);
+        let result = launches.iter().try_for_each(|launch| launched.launch_task(launch, group_of(launch), at, events));
         match result {
             Ok(()) => *self = launched,
             Err(_) => events.events.clear(),

@@ -124,7 +124,7 @@ fn process() -> ExecutorPart {
 /// `process`: the task that is the executor `e`.
 fn in_executor(process: &str) -> ExecutorPart {
     let executor = FrameworkTaskId::parse("e").unwrap();
-    ExecutorPart::Task { process: TaskId::new(process), executor, info: String::new() }
+    ExecutorPart::Task { process: TaskId::new(process), executor, info: String::new(), group: None }
 }
 
 fn status(task: &str, seq: u64, state: TaskState) -> Command {

@@ -108,7 +108,7 @@ fn handle(call: &Call) {
         let tasks = operation.launch.iter().flat_map(|launch| &launch.task_infos);
         let tasks = tasks.map(|task| convert::task_info(task).map(|task| Operation::Launch(Box::new(task))));
         let groups = operation.launch_group.iter().filter(|group| !group.task_group.tasks.is_empty()).map(|group| {
-            convert::group_info(group, convert::task_info).map(Operation::LaunchGroup).map_err(|messages| {
+            convert::group_info(group, |task, read| read(task)).map(Operation::LaunchGroup).map_err(|messages| {
                 assert_eq!(messages.len(), group.task_group.tasks.len(), "each task needs a status");
                 messages.into_iter().min_by_key(String::len).unwrap_or_default()
             })
@@ -124,7 +124,10 @@ fn handle(call: &Call) {
     for operation in &operations {
         match operation {
             Operation::Launch(task) => check_task(task),
-            Operation::LaunchGroup(group) => group.tasks.iter().for_each(check_task),
+            Operation::LaunchGroup(group) => match &group.custom {
+                Some(custom) => check_task(&custom.executor.process),
+                None => group.tasks.iter().for_each(check_task),
+            },
             Operation::Change(_) => {}
         }
     }

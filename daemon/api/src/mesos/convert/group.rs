@@ -1,37 +1,57 @@
-//! Reads a task group. Its executor must have the type `DEFAULT`: systemd runs the tasks, so only the executor's id is used.
+//! Reads a task group. If its executor has the type `DEFAULT`, systemd runs the tasks, so only the executor's id is used.
 
 use super::resource::read_resources;
+use super::task::{self, task_in_custom_group, task_info};
 use super::{Errors, NOT_SUPPORTED, wire};
-use drover_core::framework::{GROUP_TASKS_MAX, GroupInfo, TaskInfo};
+use drover_core::framework::{CustomGroup, ExecutorInfo, GROUP_TASKS_MAX, GroupInfo, TaskInfo};
 use drover_core::health::cut;
 use drover_core::ids::FrameworkTaskId;
+use prost::Message as _;
 use std::collections::BTreeSet;
 
 /// Maximum length of the text about a group that is repeated for each of its tasks, in bytes.
 const SHARED_ERROR_BYTES_MAX: usize = 512;
 
-/// Reads a task group. `read_task` reads each task, as [`task_info`](super::task_info) does.
+/// Maximum size of a group as an executor gets it, in bytes of protobuf. There, each task contains the executor.
+const EVENT_BYTES_MAX: usize = 1 << 20;
+
+/// Reads the description of a task, as [`task_info`] does.
+pub type ReadTask = fn(&wire::TaskInfo) -> Result<TaskInfo, String>;
+
+/// Reads a task group. `read_task` reads each task with the given function, and can add checks of its own.
 ///
 /// # Errors
 /// The message of the `TASK_ERROR` status for each task, in their order. It has the errors of the group and those of this task.
 /// If there are none, it names an invalid task.
 pub fn group_info(
     group: &wire::LaunchGroup,
-    mut read_task: impl FnMut(&wire::TaskInfo) -> Result<TaskInfo, String>,
+    mut read_task: impl FnMut(&wire::TaskInfo, ReadTask) -> Result<TaskInfo, String>,
 ) -> Result<GroupInfo, Vec<String>> {
     let (tasks, mut errors) = (&group.task_group.tasks, Errors::default());
     if tasks.len() > GROUP_TASKS_MAX {
         errors.add("task_group", format_args!("must have at most {GROUP_TASKS_MAX} tasks"));
     }
     let executor = errors.check("executor", group.executor.as_deref().ok_or("is missing"));
-    let executor = executor.and_then(|executor| read_executor(executor, &mut errors));
-    let mut ids = BTreeSet::new();
+    let is_custom = executor.is_some_and(|executor| executor.r#type() == wire::ExecutorType::Custom);
+    let executor = executor.and_then(|executor| {
+        if is_custom {
+            read_custom_executor(executor, tasks, &mut errors)
+        } else {
+            read_default_executor(executor, &mut errors)
+        }
+    });
+    // The executor is only kept once, but the caller must see it.
+    let mut for_first = group.executor.as_ref().filter(|_| is_custom && errors.0.is_empty()).cloned();
+    let (mut ids, mut task_infos) = (BTreeSet::new(), Vec::new());
     let read = |task: &wire::TaskInfo| {
         let mut errors = Errors::default();
         errors.add_if(!ids.insert(task.task_id.value.clone()), "task_id", "must not be used twice in a group");
         let has_other_executor = task.executor.is_some() && task.executor != group.executor;
         errors.add_if(has_other_executor, "executor", "of a task must be that of its group");
-        match read_task(&wire::TaskInfo { executor: None, ..task.clone() }) {
+        let task = wire::TaskInfo { executor: None, ..task.clone() };
+        task_infos.extend(is_custom.then(|| task::encode("the task", &task, &mut errors)));
+        let read: ReadTask = if is_custom { task_in_custom_group } else { task_info };
+        match read_task(&wire::TaskInfo { executor: for_first.take(), ..task }, read) {
             Ok(task) => errors.into_result().map(|()| task),
             Err(why) => Err([errors.0, vec![why]].concat().join("; ")),
         }
@@ -40,7 +60,11 @@ pub fn group_info(
     let invalid = tasks.iter().zip(&results).find(|(_, result)| result.is_err());
     let shared = match (executor, invalid) {
         (Some(executor), None) if errors.0.is_empty() => {
-            return Ok(GroupInfo { executor, tasks: results.into_iter().flatten().collect() });
+            let mut tasks: Vec<TaskInfo> = results.into_iter().flatten().collect();
+            let custom = tasks.first_mut().and_then(|first| first.executor.take()).map(|executor| {
+                Box::new(CustomGroup { executor: ExecutorInfo { task_info: String::new(), ..*executor }, task_infos })
+            });
+            return Ok(GroupInfo { executor, tasks, custom });
         }
         (_, Some((task, _))) if errors.0.is_empty() => format!("task {} of the group is invalid", task.task_id.value),
         _ => errors.0.join("; "),
@@ -54,10 +78,25 @@ pub fn group_info(
     Err(results.into_iter().map(message).collect())
 }
 
-/// Checks the executor, and returns its id. Returns `None` only after an error.
-fn read_executor(executor: &wire::ExecutorInfo, errors: &mut Errors) -> Option<FrameworkTaskId> {
+/// Checks an executor of the type `CUSTOM`, and returns its id. Returns `None` only after an error.
+fn read_custom_executor(
+    executor: &wire::ExecutorInfo,
+    tasks: &[wire::TaskInfo],
+    errors: &mut Errors,
+) -> Option<FrameworkTaskId> {
+    let executor_bytes = executor.encoded_len();
+    let bytes: usize =
+        tasks.iter().map(|task| task.encoded_len() + if task.executor.is_some() { 0 } else { executor_bytes }).sum();
+    if bytes > EVENT_BYTES_MAX {
+        errors.add("task_group", format_args!("must have at most {EVENT_BYTES_MAX} bytes, with the executor in each task"));
+    }
+    task::read_executor(executor, &wire::TaskInfo::default(), errors).map(|executor| executor.process.task)
+}
+
+/// The same for any other executor.
+fn read_default_executor(executor: &wire::ExecutorInfo, errors: &mut Errors) -> Option<FrameworkTaskId> {
     let is_default = executor.r#type() == wire::ExecutorType::Default;
-    errors.add_if(!is_default, "executor.type", "must be DEFAULT in a task group");
+    errors.add_if(!is_default, "executor.type", "must be DEFAULT or CUSTOM");
     errors.add_if(is_default && executor.command.is_some(), "executor.command", "must not be set with the type DEFAULT");
     errors.add_if(executor.container.is_some(), "executor.container", NOT_SUPPORTED);
     if !executor.resources.is_empty() {
@@ -74,7 +113,6 @@ fn read_executor(executor: &wire::ExecutorInfo, errors: &mut Errors) -> Option<F
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mesos::convert::task_info;
     use crate::mesos::json;
     use prost::Message as _;
     use serde_json::{Value, json};
@@ -105,9 +143,9 @@ mod tests {
     fn read(executor: &Value, tasks: &[Value]) -> Result<GroupInfo, Vec<String>> {
         let document = json!({ "executor": executor, "task_group": { "tasks": tasks } });
         let group: wire::LaunchGroup = json::read(document.to_string().as_bytes()).unwrap();
-        let result = group_info(&group, task_info);
+        let result = group_info(&group, |task, read| read(task));
         let decoded = wire::LaunchGroup::decode(group.encode_to_vec().as_slice()).unwrap();
-        assert_eq!(group_info(&decoded, task_info), result);
+        assert_eq!(group_info(&decoded, |task, read| read(task)), result);
         result
     }
 
@@ -120,10 +158,34 @@ mod tests {
     }
 
     #[test]
+    fn a_custom_executor_is_kept_once_and_gets_the_tasks_as_they_were_sent() {
+        let custom = |fields: &Value| executor(&with(json!({ "type": "CUSTOM", "command": { "value": "run" } }), fields));
+        let none = json!({});
+        let tasks = [task("x", &none), task("y", &json!({ "command": null, "data": "AQ==" }))];
+        let group = read(&custom(&none), &tasks).unwrap();
+        assert!(group.tasks.iter().all(|task| task.executor.is_none() && task.resources.mem_bytes == 0), "{group:?}");
+        let CustomGroup { executor, task_infos } = *group.custom.unwrap();
+        assert_eq!((executor.process.task.as_str(), executor.process.agent.as_str()), ("e", "a1"));
+        let sent = tasks.each_ref().map(|task| json::read::<wire::TaskInfo>(task.to_string().as_bytes()).unwrap());
+        assert_eq!(task_infos, sent.map(|task| data_encoding::BASE64.encode(&task.encode_to_vec())));
+
+        assert_eq!(read(&custom(&json!({ "command": null })), &tasks).unwrap_err(), ["executor.command is missing"; 2]);
+        let with_uris = task("z", &json!({ "command": { "uris": [{}] } }));
+        assert_eq!(read(&custom(&none), &[with_uris]).unwrap_err(), ["command.uris is not supported"]);
+        let large = custom(&json!({ "name": "x".repeat(EVENT_BYTES_MAX / 5) }));
+        let tasks = ["1", "2", "3", "4", "5"].map(|id| task(id, &none));
+        assert!(read(&large, &tasks[1..]).is_ok());
+        assert_eq!(
+            read(&large, &tasks).unwrap_err()[4],
+            "task_group must have at most 1048576 bytes, with the executor in each task"
+        );
+    }
+
+    #[test]
     fn the_fields_have_the_numbers_of_mesos() {
         // Field 1 is the executor with its id (1) and its type (15). Field 2 is the group.
         let bytes = b"\x0a\x07\x0a\x03\x0a\x01e\x78\x01\x12\x00";
-        let group = group_info(&wire::LaunchGroup::decode(&bytes[..]).unwrap(), task_info).unwrap();
+        let group = group_info(&wire::LaunchGroup::decode(&bytes[..]).unwrap(), |task, read| read(task)).unwrap();
         assert_eq!(group.executor.as_str(), "e");
     }
 
@@ -134,11 +196,7 @@ mod tests {
         let for_tasks = "executor.resources must not have ports, GPUs or volumes: give them to a task";
         for (executor, error) in [
             (Value::Null, "executor is missing"),
-            (executor(&json!({ "type": null })), "executor.type must be DEFAULT in a task group"),
-            (
-                executor(&json!({ "type": "CUSTOM", "command": { "value": "run" } })),
-                "executor.type must be DEFAULT in a task group",
-            ),
+            (executor(&json!({ "type": null })), "executor.type must be DEFAULT or CUSTOM"),
             (
                 executor(&json!({ "command": {}, "container": {}, "executor_id": { "value": "a/b" } })),
                 "executor.command must not be set with the type DEFAULT; executor.container is not supported; \

@@ -37,13 +37,21 @@ const MEM_BYTES_DEFAULT: u64 = 32 * MEGABYTE;
 /// The message of the `TASK_ERROR` status.
 pub fn task_info(info: &wire::TaskInfo) -> Result<TaskInfo, String> {
     let mut errors = Errors::default();
-    let task = read_task(info, "task_id", &mut errors);
+    let task = read_task(info, "task_id", info.executor.is_some(), &mut errors);
     task.filter(|_| errors.0.is_empty()).ok_or_else(|| errors.0.join("; "))
 }
 
-/// `id`: the field that contains the id. Returns `None` only after an error.
-fn read_task(info: &wire::TaskInfo, id: &str, errors: &mut Errors) -> Option<TaskInfo> {
-    let has_executor = info.executor.is_some();
+/// [`task_info`] for a task of a group that an executor of its framework runs. It may have a command, which is only passed on.
+pub(super) fn task_in_custom_group(info: &wire::TaskInfo) -> Result<TaskInfo, String> {
+    let mut errors = Errors::default();
+    let task = read_task(&wire::TaskInfo { command: None, ..info.clone() }, "task_id", true, &mut errors);
+    // It would get lost on the way to the executor.
+    errors.add_if(info.command.as_ref().is_some_and(|command| !command.uris.is_empty()), "command.uris", NOT_SUPPORTED);
+    task.filter(|_| errors.0.is_empty()).ok_or_else(|| errors.0.join("; "))
+}
+
+/// `id`: the field that contains the id. `has_executor`: whether an executor runs it. Returns `None` only after an error.
+fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut Errors) -> Option<TaskInfo> {
     errors.add_if(info.container.is_some(), "container", NOT_SUPPORTED);
     errors.add_if(info.check.is_some(), "check", NOT_SUPPORTED);
     errors.add_if(!info.limits.is_empty(), "limits", NOT_SUPPORTED);
@@ -96,7 +104,7 @@ fn read_task(info: &wire::TaskInfo, id: &str, errors: &mut Errors) -> Option<Tas
 }
 
 /// Reads the executor of a task. Both are passed to the executor as the framework has sent them.
-fn read_executor(executor: &wire::ExecutorInfo, task: &wire::TaskInfo, errors: &mut Errors) -> Option<ExecutorInfo> {
+pub(super) fn read_executor(executor: &wire::ExecutorInfo, task: &wire::TaskInfo, errors: &mut Errors) -> Option<ExecutorInfo> {
     errors.add_if(executor.r#type() == wire::ExecutorType::Default, "executor.type", "must be CUSTOM");
     let grace_period = executor.shutdown_grace_period.as_ref();
     let kill_grace = read_nanoseconds("executor.shutdown_grace_period", grace_period, errors).unwrap_or(SHUTDOWN_GRACE);
@@ -113,7 +121,7 @@ fn read_executor(executor: &wire::ExecutorInfo, task: &wire::TaskInfo, errors: &
         process.resources.push(none);
     }
     let mut own_errors = Errors::default();
-    let process = read_task(&process, "executor_id", &mut own_errors);
+    let process = read_task(&process, "executor_id", false, &mut own_errors);
     errors.0.extend(own_errors.0.into_iter().map(|error| format!("executor.{error}")));
     // The leader fills these in, so they do not distinguish executors.
     let mut info = wire::ExecutorInfo { framework_id: None, ..executor.clone() };
@@ -124,7 +132,8 @@ fn read_executor(executor: &wire::ExecutorInfo, task: &wire::TaskInfo, errors: &
     Some(ExecutorInfo { process: TaskInfo { agent, kill_grace, ..process? }, info, task_info })
 }
 
-fn encode(field: &str, message: &impl Message, errors: &mut Errors) -> String {
+/// A message in protobuf and base64.
+pub(super) fn encode(field: &str, message: &impl Message, errors: &mut Errors) -> String {
     if message.encoded_len() > EXECUTOR_DATA_BYTES_MAX {
         errors.add(field, format_args!("must have at most {EXECUTOR_DATA_BYTES_MAX} bytes"));
         return String::new();

@@ -1,6 +1,6 @@
 //! Calls of an executor, and the events for it.
 
-use super::{ExecutorInfo, FrameworkInfo, Id, TaskInfo, TaskStatus};
+use super::{ExecutorInfo, FrameworkInfo, Id, TaskGroupInfo, TaskInfo, TaskStatus};
 use crate::mesos::json::{Base64, OptionalName};
 use serde::{Deserialize, Serialize};
 
@@ -83,6 +83,8 @@ pub struct Event {
     pub kill: Option<Kill>,
     #[prost(message, optional, tag = "6")]
     pub message: Option<MessageToExecutor>,
+    #[prost(message, optional, tag = "8")]
+    pub launch_group: Option<LaunchGroup>,
 }
 
 /// The type of an event.
@@ -97,6 +99,7 @@ pub enum EventType {
     Acknowledged = 4,
     Message = 5,
     Shutdown = 7,
+    LaunchGroup = 8,
 }
 
 /// The executor is connected.
@@ -134,6 +137,13 @@ pub struct Acknowledged {
 pub struct Launch {
     #[prost(message, required, tag = "1")]
     pub task: TaskInfo,
+}
+
+/// Tasks that the executor is to run together.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct LaunchGroup {
+    #[prost(message, required, tag = "1")]
+    pub task_group: TaskGroupInfo,
 }
 
 /// A task that the executor is to kill.

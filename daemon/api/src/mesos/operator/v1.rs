@@ -16,6 +16,8 @@ mod task;
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod tests_protobuf;
 
 pub use call::{Call, CallError, Change, FileCall, Read, UpdateQuota, read_call, read_form, why_unsupported};
 pub use call_fields::CallType;

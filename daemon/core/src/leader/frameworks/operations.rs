@@ -5,7 +5,7 @@ use crate::agent::Agent;
 use crate::framework::{FrameworkInfo, ReservationRequest, TaskInfo};
 use crate::ids::{AgentId, FrameworkId};
 use crate::leader::offers::Offer;
-use crate::reservation::{NamedVolume, ReservationAction, ReservationChange, Transfer, pool_of};
+use crate::reservation::{NamedResources, NamedVolume, ReservationAction, ReservationChange, Transfer, pool_of};
 use crate::resources::{Allocation, Pool, Pools};
 use crate::task::VolumeMount;
 use crate::time::Timestamp;
@@ -79,11 +79,34 @@ impl Accepted {
                     reservation.map(|reservation| &reservation.principal)
                 }
                 ReservationAction::CreateVolumes => volume.map(|volume| &volume.principal),
-                ReservationAction::Unreserve | ReservationAction::DestroyVolumes => None,
+                ReservationAction::DestroyVolumes => {
+                    self.check_destroy(framework, resources)?;
+                    None
+                }
+                ReservationAction::Unreserve => None,
             };
             if principal.is_some_and(is_other) {
                 return Err("the principal must be that of the framework".to_owned());
             }
+        }
+        Ok(())
+    }
+
+    /// A subrole is offered the volumes of the roles that contain it. Unlike in Mesos, it may only destroy those that it has
+    /// created.
+    fn check_destroy(&self, framework: &FrameworkInfo, resources: &NamedResources) -> Result<(), String> {
+        // What does not exist is reported later.
+        let Some((pool, named)) = pool_of(&self.agent, &resources.reservations).zip(resources.volume.as_ref()) else {
+            return Ok(());
+        };
+        let known = pool.reservation().and_then(|number| self.agent.reservations.get(&number)?.volumes.get(&named.id));
+        let is_of_other = known.is_some_and(|known| known.principal.is_none() || known.principal != framework.principal);
+        if is_of_other && !framework.roles.iter().any(|role| pool.role().is_within(role)) {
+            return Err(format!(
+                "only a framework with the role {}, or the principal of the volume {}, may destroy it",
+                pool.role(),
+                named.id
+            ));
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use super::*;
 use crate::ids::{AgentId, FrameworkId, Role};
 use crate::node::{AgentState, Completion, Effect, Input};
-use crate::task::{ExecutorPart, Program, TaskSpec};
+use crate::task::{ExecutorPart, GroupMember, Program, TaskSpec};
 use crate::time::{Millis, Timestamp};
 use crate::unit::{Assignment, NodeFacts, Record, TaskAssignment};
 use crate::variables::Variables;
@@ -19,7 +19,7 @@ fn name(text: &str) -> FrameworkTaskId {
 fn assignment(id: &str, kill: bool) -> TaskAssignment {
     let executor = match id {
         "e" => ExecutorPart::Process { info: String::new(), framework: "f".into(), user: String::new() },
-        _ => ExecutorPart::Task { process: TaskId::new("e.1"), executor: name("e"), info: String::new() },
+        _ => ExecutorPart::Task { process: TaskId::new("e.1"), executor: name("e"), info: String::new(), group: None },
     };
     let spec = TaskSpec {
         workload: Workload::Framework { framework: FrameworkId::new("f"), task: name(id), role: Role::any() },
@@ -77,7 +77,11 @@ impl Node {
         let now = |millis: u64| Now { time: Timestamp(millis as i64), monotonic: Duration::from_millis(millis) };
         let started = self.agent.ledger().tasks.iter().filter(|(_, task)| task.phase != Phase::NotStarted);
         let started: BTreeSet<TaskId> = started.map(|(id, _)| id.clone()).collect();
-        let is_new = |(_, effect): &(TaskId, ExecutorEffect)| matches!(effect, ExecutorEffect::Launch { task } if !started.contains(task));
+        let is_new = |(_, effect): &(TaskId, ExecutorEffect)| match effect {
+            ExecutorEffect::Launch { task } => !started.contains(task),
+            ExecutorEffect::LaunchGroup { tasks } => !tasks.iter().all(|task| started.contains(task)),
+            _ => false,
+        };
         let (mut stops, mut sent, mut next) = (Vec::new(), Vec::new(), Some(input));
         while let Some(input) = next.take() {
             self.agent.handle(input, now(self.now)).unwrap();
@@ -98,6 +102,9 @@ impl Node {
             assert_eq!(executor.as_str(), "e.1");
             match effect {
                 ExecutorEffect::Launch { task } => format!("launch {task}"),
+                ExecutorEffect::LaunchGroup { tasks } => {
+                    format!("group {}", tasks.iter().map(TaskId::as_str).collect::<Vec<_>>().join(" "))
+                }
                 ExecutorEffect::Kill { task } => format!("kill {task}"),
                 ExecutorEffect::Acknowledge { task, id } => format!("acknowledge {task} {id}"),
                 ExecutorEffect::ShutDown => "shut down".to_owned(),
@@ -262,4 +269,54 @@ fn an_executor_is_not_stopped_because_the_ledger_was_lost() {
     assert_eq!(node.subscribe(1, &[]), ["limit 200"]);
     node.after(61 * SECOND, Input::Tick);
     assert_eq!(node.after(SECOND, Input::Tick), [""; 0]);
+}
+
+/// The tasks `b` and `a` of a group, in this order. `kill`: whether `b` is to be killed.
+fn group(kill: bool) -> Vec<TaskAssignment> {
+    let member = |(position, mut task): (usize, TaskAssignment)| {
+        if let Some(ExecutorPart::Task { group, .. }) = std::sync::Arc::make_mut(&mut task.spec).executor.as_deref_mut() {
+            *group = Some(GroupMember { first: TaskId::new("b.1"), position, size: 2 });
+        }
+        task
+    };
+    [assignment("b", kill), assignment("a", false)].into_iter().enumerate().map(member).collect()
+}
+
+#[test]
+fn a_group_is_sent_whole_and_only_again_if_none_of_its_tasks_was_received() {
+    let rows: [(Option<TaskState>, &[&str], &[&str]); 5] = [
+        (None, &[], &["group b.1 a.1"]),
+        (None, &["a", "b"], &[]),
+        (None, &["a"], &[]),
+        (Some(TaskState::Running), &[], &[]),
+        (Some(TaskState::Finished), &[], &[]),
+    ];
+    for (reported, received, launched) in rows {
+        let mut node = Node::new();
+        assert_eq!(node.assign(2, group(false)), ["limit 300"]);
+        assert_eq!(node.subscribe(1, &[]), ["group b.1 a.1"]);
+        assert_eq!(node.after(SECOND, Input::Tick), [""; 0]);
+        if let Some(state) = reported {
+            node.update("a", state, "u1");
+        }
+        let mut node = node.restart(ActiveState::Active);
+        assert_eq!(node.subscribe(1, received), launched, "{reported:?} {received:?}");
+        assert_eq!(node.assign(3, group(true)), ["kill b"], "the executor has it, and decides about the other");
+    }
+}
+
+#[test]
+fn a_group_is_killed_whole_if_its_executor_has_not_received_it() {
+    let killed = |task: &str, why: &str| format!("{task} Killed KillRequested {why}; its executor had not received it");
+    let (a, b) = (killed("a.1", "another task of its group was killed"), killed("b.1", "why"));
+    let without_limits = |sent: Vec<String>| sent.into_iter().filter(|line| !line.starts_with("limit")).collect::<Vec<_>>();
+    let mut node = Node::new();
+    node.assign(2, group(false));
+    assert_eq!(without_limits(node.assign(3, group(true))), [a.as_str(), &b]);
+    assert_eq!(without_limits(node.subscribe(1, &[])), [""; 0]);
+
+    // The masters have expunged `b` before the agent got to know it.
+    let mut node = Node::new();
+    node.subscribe(1, &[]);
+    assert_eq!(without_limits(node.assign(2, group(false).split_off(1))), [a]);
 }

@@ -70,7 +70,7 @@ pub(super) fn read(state: &ClusterState, headers: &HeaderMap, body: &[u8]) {
     for operation in operations {
         let _request = convert::operation(operation).is_ok();
         tasks_of(operation).iter().for_each(|task| _ = convert::task_info(task).is_ok());
-        operation.launch_group.iter().for_each(|group| _ = convert::group_info(group, convert::task_info).is_ok());
+        operation.launch_group.iter().for_each(|group| _ = convert::group_info(group, |task, read| read(task)).is_ok());
     }
 }
 
@@ -256,7 +256,9 @@ impl Handler<'_> {
                 OperationType::LaunchGroup => {
                     let Some(group) = &operation.launch_group else { continue };
                     let kill_grace_max = self.api.config.limits.kill_grace;
-                    match convert::group_info(group, |task| read_task(operation, task, kill_grace_max, &mut ports_left)) {
+                    match convert::group_info(group, |task, read| {
+                        read_task(operation, task, read, kill_grace_max, &mut ports_left)
+                    }) {
                         Ok(group) => operations.push(framework::Operation::LaunchGroup(group)),
                         Err(messages) => {
                             let tasks = group.task_group.tasks.iter().zip(messages);
@@ -267,7 +269,8 @@ impl Handler<'_> {
                 }
                 OperationType::Launch => {
                     for task in tasks_of(operation) {
-                        match read_task(operation, task, self.api.config.limits.kill_grace, &mut ports_left) {
+                        match read_task(operation, task, convert::task_info, self.api.config.limits.kill_grace, &mut ports_left)
+                        {
                             Ok(task) => operations.push(framework::Operation::Launch(Box::new(task))),
                             Err(why) => errors.push(self.invalid_task(task, Reason::ReasonTaskInvalid, &why)),
                         }
@@ -334,6 +337,7 @@ fn tasks_of(operation: &Operation) -> &[TaskInfo] {
 fn read_task(
     operation: &Operation,
     task: &TaskInfo,
+    read: convert::ReadTask,
     kill_grace_max: Millis,
     ports_left: &mut usize,
 ) -> Result<framework::TaskInfo, String> {
@@ -344,7 +348,7 @@ fn read_task(
     if *ports_left == 0 {
         return too_many_ports();
     }
-    let task = convert::task_info(task)?;
+    let task = read(task)?;
     let executor = task.executor.as_ref().map(|executor| &executor.process);
     *ports_left = ports_left.saturating_sub(task.ports.len() + executor.map_or(0, |executor| executor.ports.len()));
     if *ports_left == 0 {

@@ -1,7 +1,7 @@
 //! Task groups.
 
 use super::*;
-use crate::framework::GroupInfo;
+use crate::framework::{CustomGroup, GroupInfo};
 use crate::leader::frameworks::LaunchError;
 use crate::state::ClusterVersion;
 
@@ -11,7 +11,7 @@ fn member(name: &str, cpus: u64) -> TaskInfo {
 }
 
 fn group(tasks: Vec<TaskInfo>) -> Operation {
-    Operation::LaunchGroup(GroupInfo { executor: FrameworkTaskId::parse("e").unwrap(), tasks })
+    Operation::LaunchGroup(GroupInfo { executor: FrameworkTaskId::parse("e").unwrap(), tasks, custom: None })
 }
 
 fn single(name: &str, cpus: u64) -> Operation {
@@ -92,4 +92,42 @@ fn a_group_is_killed_with_one_of_its_tasks_also_after_a_change_of_the_leader() {
     cluster.new_leader();
     cluster.settle();
     assert_eq!(running(&cluster), "");
+}
+
+/// A group in the executor `e`, which needs one CPU. The description of each task is its name.
+fn custom_group(tasks: Vec<TaskInfo>) -> Operation {
+    let executor = ExecutorInfo { process: member("e", 1), info: "x".into(), task_info: String::new() };
+    let custom = CustomGroup { executor, task_infos: tasks.iter().map(|task| task.task.to_string()).collect() };
+    Operation::LaunchGroup(GroupInfo { executor: FrameworkTaskId::parse("e").unwrap(), tasks, custom: Some(Box::new(custom)) })
+}
+
+#[test]
+fn an_executor_is_launched_once_with_its_first_valid_group_and_decides_what_follows_from_a_failure() {
+    let mut cluster = Cluster::new(&[]);
+    cluster.admit(AgentInfo { runs_executors: true, runs_executor_groups: true, ..agent("a", 4000, 8) });
+    cluster.subscribe(info("f", "*"));
+    cluster.settle();
+    let offer = cluster.offers_of("f").remove(0);
+    let groups = [vec![member("v", 1), member("w", 3)], vec![member("y", 1), member("x", 1)], vec![member("z", 1)]];
+    cluster.operate(&offer, groups.map(custom_group).into(), HOUR);
+    cluster.settle();
+    assert_eq!(running(&cluster), "e x y z");
+    let ids: Vec<_> = cluster.state.tasks.keys().cloned().collect();
+    let places = cluster.state.tasks.values().filter_map(|task| match task.spec.executor.as_deref()? {
+        crate::task::ExecutorPart::Task { process, info, group: Some(member), .. } if *process == ids[0] => {
+            Some((info.as_str(), &member.first, member.position, member.size))
+        }
+        _ => None,
+    });
+    assert_eq!(places.collect::<Vec<_>>(), [("x", &ids[2], 1, 2), ("y", &ids[2], 0, 2), ("z", &ids[3], 0, 1)]);
+    cluster.kill("f", "x", None);
+    cluster.settle();
+    assert_eq!(running(&cluster), "e y z");
+}
+
+#[test]
+fn agents_of_earlier_releases_pass_no_groups_to_executors() {
+    let why = "node a does not pass groups to executors: it has an earlier release or no port for them, or the cluster version is \
+               below 10 (drover cluster raise-version)";
+    check(|_| {}, vec![custom_group(vec![member("x", 1)])], "", "x", &LaunchError::InvalidGroup(why.into()));
 }

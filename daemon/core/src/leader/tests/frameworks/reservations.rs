@@ -186,3 +186,37 @@ fn reserved_resources_are_only_for_their_role() {
     assert!(!offered(&cluster, "g").contains_key("eng 1"));
     assert_eq!(offered(&cluster, "h")["eng 1"], (3000, 10));
 }
+
+#[test]
+fn a_subrole_only_destroys_its_own_volumes_in_the_reservation_of_its_parent() {
+    let (ann, bob) = (Some("ann".to_owned()), Some("bob".to_owned()));
+    for (creator, roles, principal, is_destroyed) in [
+        (&None, "eng", &None, true),
+        (&None, "eng/web", &None, false),
+        (&ann, "eng/web", &bob, false),
+        (&ann, "eng/web", &ann, true),
+    ] {
+        let mut cluster = cluster();
+        let volume = |principal: &Option<String>| {
+            let mut resources = reserved("eng", 0, 4, "db");
+            resources.volume.iter_mut().for_each(|volume| volume.principal.clone_from(principal));
+            resources
+        };
+        let offer = cluster.offers_of("f").remove(0);
+        let operations = vec![
+            operation("reserve", ReservationAction::Reserve, reserved("eng", 1000, 10, "")),
+            operation("create", ReservationAction::CreateVolumes, volume(creator)),
+        ];
+        cluster.operate(&offer, operations, HOUR);
+        cluster.pass(Millis(200));
+        cluster.subscribe(FrameworkInfo { principal: principal.clone(), ..info("f", roles) });
+        cluster.pass(Millis(200));
+        let offer = cluster.offers_of("f").remove(0);
+        // It claims to be the creator.
+        cluster.operate(&offer, vec![operation("destroy", ReservationAction::DestroyVolumes, volume(principal))], HOUR);
+        cluster.pass(Millis(200));
+        let sent = cluster.take_sent("f").join(", ");
+        let expected = if is_destroyed { "destroy: done" } else { "destroy: only a framework with the role eng," };
+        assert!(sent.contains(expected), "{roles} {principal:?}: {sent}");
+    }
+}
