@@ -263,7 +263,7 @@ impl World {
         note!(self, "framework {number} launches {} tasks with {} offers", tasks.len(), used.len());
         let operations = if tasks.len() > 1 && then % 2 == 0 {
             let executor = FrameworkTaskId::parse("default").expect("the id is valid");
-            vec![Operation::LaunchGroup(GroupInfo { executor, tasks })]
+            vec![Operation::LaunchGroup(GroupInfo { executor, tasks, custom: None })]
         } else {
             tasks.into_iter().map(|task| Operation::Launch(Box::new(task))).collect()
         };

@@ -104,7 +104,6 @@ mod tests {
     use super::*;
     use drover_core::state::Command;
     use drover_core::time::Timestamp;
-    use hyper::header::CONTENT_TYPE;
     use hyper::header::{HeaderName, HeaderValue};
     use serde_json::{Value, json};
     use std::collections::BTreeSet;

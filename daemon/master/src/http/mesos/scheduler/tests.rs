@@ -123,7 +123,7 @@ fn the_ports_and_the_grace_periods_of_tasks_are_limited() {
             "resources": [ports], "kill_policy": { "grace_period": { "nanoseconds": grace_seconds * 1_000_000_000 } },
         });
         let task = serde_json::from_value(task).unwrap();
-        let result = read_task(&Operation::default(), &task, Millis::from_secs(60), &mut ports_left);
+        let result = read_task(&Operation::default(), &task, convert::task_info, Millis::from_secs(60), &mut ports_left);
         result.map(|task| task.ports.len())
     };
     assert_eq!(read(60_000, 60), Ok(60_000));
@@ -140,7 +140,7 @@ fn the_ports_and_the_grace_periods_of_tasks_are_limited() {
         },
     });
     let task = serde_json::from_value(task).unwrap();
-    let error = read_task(&Operation::default(), &task, Millis::from_secs(60), &mut 1).unwrap_err();
+    let error = read_task(&Operation::default(), &task, convert::task_info, Millis::from_secs(60), &mut 1).unwrap_err();
     assert!(error.starts_with("executor.shutdown_grace_period must be at most 60 seconds"), "{error}");
 }
 
