@@ -285,6 +285,10 @@ fn page(node: &Node, style: Style, now: Timestamp) -> String {
         ),
     );
     list.line("Ports", total.ports.join(", "));
+    for (name, amount) in &total.custom {
+        let used = used.custom.get(name).map(|used| format!(" (allocated: {used})")).unwrap_or_default();
+        list.line("Resource", format!("{name} {amount}{used}"));
+    }
     for (role, part) in &node.reserved {
         list.line("Reserved", format!("for {role}: {}", amounts(part)));
     }
@@ -315,6 +319,7 @@ fn amounts(part: &Resources) -> String {
     if part.disk_bytes > 0 {
         parts.push(format!("disk {}", text::size(part.disk_bytes)));
     }
+    parts.extend(part.custom.iter().map(|(name, amount)| format!("{name} {amount}")));
     if !part.ports.is_empty() {
         parts.push(format!("ports {}", part.ports.join(" ")));
     }

@@ -5,7 +5,7 @@ use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Format, KeyValueList, Listing, StatusDot, Style, Table};
 use crate::{names, text};
-use drover_api::drover::{QuotaAmounts, QuotaChanges, Resources, Role, RoleRequest, Roles, RolesRequest};
+use drover_api::drover::{CustomAmount, QuotaAmounts, QuotaChanges, Resources, Role, RoleRequest, Roles, RolesRequest};
 use hyper::Method;
 
 const PATH: &str = "/drover/v1/roles";
@@ -26,7 +26,7 @@ pub(crate) enum RolesCommand {
     #[command(
         visible_alias = "ls",
         after_help = "\
-SHARE is the largest of the shares of CPUs, memory, disk and GPUs. Free resources go to the role with the smallest share, divided by its
+SHARE is the largest of the shares of CPUs, memory, disk, GPUs and custom resources. Free resources go to the role with the smallest share, divided by its
 weight. A role includes its subroles: eng/web is part of eng.
 
 Examples:
@@ -89,12 +89,22 @@ pub(crate) async fn run(context: &CommandContext, args: RolesArgs) -> Result<Exi
         None | Some(RolesCommand::List) => list(context).await,
         Some(RolesCommand::Show { role }) => show(context, &role).await,
         Some(RolesCommand::Set { role, weight, guarantee, limit, force }) => {
-            let (guarantee, limit) = (guarantee.unwrap_or_default(), limit.unwrap_or_default());
+            let (mut guarantee, mut limit) = (guarantee.unwrap_or_default(), limit.unwrap_or_default());
+            if guarantee == no_amounts() || limit == no_amounts() {
+                // A role that does not exist yet has nothing to remove.
+                let current = names::exact_role(&context.client, &role).await.unwrap_or_default();
+                for (changes, amounts) in [(&mut guarantee, &current.guarantee), (&mut limit, &current.limit)] {
+                    if *changes == no_amounts() {
+                        *changes = removal_of(amounts);
+                    }
+                }
+            }
             set(context, RoleRequest { role, weight, guarantee, limit }, force).await
         }
         Some(RolesCommand::RemoveQuota { role }) => {
-            let role = names::exact_role(&context.client, &role).await?.name;
-            set(context, RoleRequest { role, weight: None, guarantee: no_amounts(), limit: no_amounts() }, false).await
+            let role = names::exact_role(&context.client, &role).await?;
+            let (guarantee, limit) = (removal_of(&role.guarantee), removal_of(&role.limit));
+            set(context, RoleRequest { role: role.name, weight: None, guarantee, limit }, false).await
         }
     }
 }
@@ -155,7 +165,8 @@ fn amounts(amounts: &QuotaAmounts) -> String {
         amounts.disk_bytes.map(|bytes| format!("disk {}", text::size(bytes))),
         amounts.gpus.map(|gpus| format!("gpus {gpus}")),
     ];
-    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+    let custom = amounts.custom.iter().map(|(name, amount)| format!("{name} {}", text::number(*amount)));
+    parts.into_iter().flatten().chain(custom).collect::<Vec<_>>().join(", ")
 }
 
 /// The same without amounts of zero.
@@ -165,6 +176,7 @@ fn resources(resources: &Resources) -> String {
         mem_bytes: Some(resources.mem_bytes).filter(|bytes| *bytes > 0),
         disk_bytes: Some(resources.disk_bytes).filter(|bytes| *bytes > 0),
         gpus: Some(resources.gpus).filter(|gpus| *gpus > 0),
+        custom: resources.custom.iter().filter_map(|(name, amount)| Some((name.clone(), amount.number()?))).collect(),
     })
 }
 
@@ -176,6 +188,7 @@ fn is_at_limit(role: &Role) -> bool {
         || limit.mem_bytes.is_some_and(|limit| consumed.mem_bytes >= limit)
         || limit.disk_bytes.is_some_and(|limit| limit > 0 && consumed.disk_bytes >= limit)
         || limit.gpus.is_some_and(|limit| limit > 0 && consumed.gpus >= limit)
+        || limit.custom.iter().any(|(name, limit)| consumed.custom.get(name).and_then(CustomAmount::number) >= Some(*limit))
 }
 
 fn share(role: &Role) -> String {
@@ -245,6 +258,11 @@ fn no_amounts() -> QuotaChanges {
     RESOURCES.iter().map(|(_, key)| ((*key).to_owned(), None)).collect()
 }
 
+/// The changes that remove all amounts, also those of custom resources.
+fn removal_of(amounts: &QuotaAmounts) -> QuotaChanges {
+    no_amounts().into_iter().chain(amounts.custom.keys().map(|name| (name.clone(), None))).collect()
+}
+
 /// Reads `cpus=10,mem=20G`; `none` removes an amount, or all.
 fn read_amounts(text: &str) -> Result<QuotaChanges, String> {
     if text == "none" {
@@ -254,14 +272,15 @@ fn read_amounts(text: &str) -> Result<QuotaChanges, String> {
     for part in text.split(',') {
         let (name, value) = part.split_once('=').ok_or("write RESOURCE=AMOUNT, such as cpus=10,mem=20G")?;
         let known = RESOURCES.iter().find(|(names, _)| names.contains(&name.trim()));
-        let (_, key) = known.ok_or_else(|| format!("there is no resource {name:?}: use cpus, mem, disk or gpus"))?;
+        // The leader knows which custom resources there are.
+        let key = known.map_or(name.trim(), |(_, key)| key);
         let value = value.trim();
         let amount = match (value, key.ends_with("Bytes")) {
             ("none", _) => None,
             (_, true) => Some(size(value).ok_or_else(|| format!("{value:?} is not a size: write 512M, 20G or 1T"))?),
             (_, false) => Some(read_number(value)?),
         };
-        if changes.insert((*key).to_owned(), amount).is_some() {
+        if changes.insert(key.to_owned(), amount).is_some() {
             return Err(format!("{name} is there twice"));
         }
     }

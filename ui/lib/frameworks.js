@@ -34,6 +34,7 @@ const RESOURCES = [["cpus", "CPUs"], ["memBytes", "memory"], ["diskBytes", "disk
 export function shareOf(used) {
   const total = status.value?.capacity.total ?? {};
   const shares = RESOURCES.map(([key, of]) => ({ of, share: total[key] ? used[key] / total[key] : 0 }));
+  for (const [of, amount] of Object.entries(used.custom ?? {})) shares.push({ of, share: total.custom?.[of] ? amount / total.custom[of] : 0 });
   return shares.reduce((most, one) => (one.share > most.share ? one : most));
 }
 

@@ -81,7 +81,7 @@ function Table({ frameworks, query }) {
         ${!rows.length && html`<tr><td colspan="7">No framework matches. <a href=${withQuery({ search: null, state: null })}>Show all</a></td></tr>`}</tbody>
     </table>
     <${More} shown=${ROWS_MAX} total=${rows.length} noun="frameworks" />
-    <p class="more dim">Share: of CPUs, memory, disk or GPUs, whichever is largest. Updates: the status updates of tasks that the framework has not acknowledged.</p>
+    <p class="more dim">Share: of CPUs, memory, disk, GPUs or a custom resource, whichever is largest. Updates: the status updates of tasks that the framework has not acknowledged.</p>
   <//>`;
 }
 

@@ -91,6 +91,7 @@ function ResourcesTable({ node: { resources, used, use, reserved } }) {
     <thead><tr><th scope="col">Resource</th><th scope="col" class="n">Total</th><th scope="col" class="n">Allocated</th><th scope="col" class="n m">In use</th><th scope="col" class="scope m"><span class="vh">Share</span></th></tr></thead>
     <tbody>${amounts.map(([name, key, text]) => html`<tr><th scope="row">${name}</th><td class="n">${text(resources[key])}</td><td class="n">${text(used[key])}</td><td class="n m">${use?.[key] === undefined ? "–" : text(use[key])}</td>
       <td class="m"><${Allocated} total=${resources[key]} taken=${used[key]} used=${use?.[key]} label=${`${text(used[key])} of ${text(resources[key])} allocated`} /></td></tr>`)}
+      ${Object.entries(resources.custom ?? {}).map(([name, all]) => html`<tr><th scope="row">${name}</th><td class="n">${[all].flat().join(", ")}</td><td class="n">${[used.custom?.[name] ?? 0].flat().join(", ")}</td><td class="n m">–</td><td class="m"></td></tr>`)}
       ${roles.map(([role, kept]) => html`<tr><th scope="row">Reserved for ${role}</th><td colspan="4">${amounts.filter(([, key]) => kept[key] > 0).map(([name, key, text]) => `${text(kept[key])} ${name === "Memory" || name === "Disk" ? `of ${name.toLowerCase()}` : name}`).join(", ")}</td></tr>`)}</tbody>
   </table>
   ${resources.ports?.length > 0 && html`<p class="more dim">Ports for tasks: ${resources.ports.join(", ")}. In use: ${used.ports?.length ? used.ports.join(", ") : "none"}.</p>`}`;

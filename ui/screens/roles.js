@@ -18,10 +18,14 @@ const RESOURCES = [
 ];
 
 /** `4 CPUs and 8 GiB of memory`. A limit may be zero. @param {any} amounts @param {boolean} [isLimit] */
-const textOf = (amounts, isLimit) => list(RESOURCES.filter(([, key]) => amounts?.[key] > 0 || (isLimit && amounts?.[key] === 0)).map(([, key, , text]) => text(amounts[key])));
+const textOf = (amounts, isLimit) => list([
+  ...RESOURCES.filter(([, key]) => amounts?.[key] > 0 || (isLimit && amounts?.[key] === 0)).map(([, key, , text]) => text(amounts[key])),
+  ...Object.entries(amounts?.custom ?? {}).map(([name, amount]) => `${amount} ${name}`),
+]);
 
 /** Whether a role has reached the limit of a resource. It gets no more of it. @param {any} role */
-const isAtLimit = ({ consumed, limit }) => RESOURCES.some(([, key]) => limit?.[key] > 0 && consumed?.[key] >= limit[key]);
+const isAtLimit = ({ consumed, limit }) => RESOURCES.some(([, key]) => limit?.[key] > 0 && consumed?.[key] >= limit[key])
+  || Object.entries(limit?.custom ?? {}).some(([name, most]) => consumed?.custom?.[name] >= most);
 
 /** The roles in the order of the table: subroles follow their parent. @param {any[]} roles @param {(siblings: any[]) => any[]} sort */
 function treeOf(roles, sort) {
@@ -66,7 +70,7 @@ function Row({ role, level, total }) {
 /** The largest share of a role, with marks at its guarantee and limit of the same resource. @param {{ role: any, total: any }} props */
 function Share({ role, total }) {
   const { share, shareOf, guarantee, limit } = role;
-  const [, key, of] = RESOURCES.find(([name]) => name === shareOf) ?? RESOURCES[0];
+  const [, key, of] = RESOURCES.find(([name]) => name === (shareOf ?? "cpus")) ?? [shareOf, "", shareOf];
   const marks = [guarantee?.[key], limit?.[key]].filter((amount) => amount > 0 && amount <= total[key]).map((amount) => amount / total[key]);
   const text = `${percent(share)} of all ${of}`;
   return html`<span class="amount" title=${text}>${percent(share)}<svg class="bar" role="img" aria-label=${text}>

@@ -101,7 +101,7 @@ fn identity(data_dir: &Path, number: usize, authority: &Authority, peers: &[Stri
 
 /// An agent with typical resources.
 pub(crate) fn node(id: AgentId, host: String) -> AgentInfo {
-    let scalars = Scalars { cpus_milli: 64_000, mem_bytes: 256 << 30, disk_bytes: 1 << 40, gpus: 0 };
+    let scalars = Scalars { cpus_milli: 64_000, mem_bytes: 256 << 30, disk_bytes: 1 << 40, ..Scalars::default() };
     AgentInfo {
         id,
         host,

@@ -84,7 +84,7 @@ fn cluster(agents: usize) -> anyhow::Result<ClusterState> {
         let (framework, role) = &frameworks[(n + n / agents.len()) % frameworks.len()];
         let info = task_info(n, &agent.id)?;
         let task = TaskId::of_framework(&info.task, &format!("{n:036}"));
-        let scalars = [(Pool::unreserved(), info.resources)].into_iter().collect();
+        let scalars = [(Pool::unreserved(), info.resources.clone())].into_iter().collect();
         let allocation = Allocation { scalars, ports: Vec::new() };
         let spec = task_spec(&info, framework, role, "", agent).into();
         let launch = Box::new(Launch { task: task.clone(), agent: agent.id.clone(), allocation, spec });

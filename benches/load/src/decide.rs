@@ -32,6 +32,8 @@ const SENT: usize = 500;
 const SETTLED: Millis = Millis::from_secs(600);
 /// Time from then until [`MANY`] jobs are due.
 const DUE: Millis = Millis::from_secs(3000);
+/// Number of measurements of each value.
+const ROUNDS: usize = 3;
 /// A measurement that would probably take longer is estimated instead.
 const SECONDS_MAX: f64 = 20.0;
 
@@ -108,7 +110,7 @@ pub(crate) fn run(sizes: &[usize]) -> anyhow::Result<Value> {
         for base in &bases {
             figures.push(match extrapolate(&figures).filter(|next| row.unit == "ms" && *next > SECONDS_MAX * 1000.0) {
                 Some(value) => Figure { value, is_estimate: true },
-                None => (row.measure)(base)?,
+                None => median(row, base)?,
             });
         }
         let exponent = match (figures.as_slice(), sizes) {
@@ -128,6 +130,13 @@ pub(crate) fn run(sizes: &[usize]) -> anyhow::Result<Value> {
         }));
     }
     Ok(json!({ "sizes": sizes, "rows": rows }))
+}
+
+/// The median of [`ROUNDS`] measurements. The speed of a virtual machine varies from one second to the next.
+fn median(row: &Row, base: &Base) -> anyhow::Result<Figure> {
+    let mut figures = (0..ROUNDS).map(|_| (row.measure)(base)).collect::<anyhow::Result<Vec<Figure>>>()?;
+    figures.sort_by(|a, b| a.value.total_cmp(&b.value));
+    Ok(figures[ROUNDS / 2])
 }
 
 /// Estimates the next value: it grows as before, but at least in proportion to the cluster.
@@ -229,7 +238,7 @@ fn fill(state: &mut ClusterState) -> anyhow::Result<Duration> {
         let agent = &agents[n % agents.len()];
         let first = 31_000 + u16::try_from(state.tasks_of_agent(agent).count())?;
         let port = next_port.entry(agent.clone()).or_insert(first);
-        let scalars = [(Pool::unreserved(), app.resources)].into_iter().collect();
+        let scalars = [(Pool::unreserved(), app.resources.clone())].into_iter().collect();
         let allocation = Allocation { scalars, ports: vec![*port] };
         *port += 1;
         let task = TaskId::of_app(id, &format!("filled-{n:030}"));

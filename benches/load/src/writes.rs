@@ -1,8 +1,8 @@
 //! Clients that each send a small write, wait for its acknowledgement, and send the next one. Only the requests differ between
 //! drover (HTTP/1.1) and etcd (gRPC over HTTP/2).
 //!
-//! A write changes the definition of a job through the API of Chronos, or the value of a key in etcd. Each client has its own
-//! job or key. Both writes have about 256 bytes.
+//! A write changes the definition of a job through the API of Chronos, that of an app through the API of Marathon, or the
+//! value of a key in etcd. Each client has its own job, app or key. All writes have about 256 bytes.
 
 use anyhow::{Context, bail, ensure};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -26,6 +26,8 @@ const WARM_UP: Duration = Duration::from_millis(500);
 enum Peer {
     /// Writes jobs through the API of Chronos.
     Drover,
+    /// Writes apps through the API of Marathon.
+    DroverApps,
     /// Writes keys through gRPC.
     Etcd,
 }
@@ -114,7 +116,7 @@ async fn write(
 }
 
 enum Connection {
-    Drover(http1::SendRequest<Full<Bytes>>),
+    Drover(http1::SendRequest<Full<Bytes>>, Peer),
     Etcd(http2::SendRequest<Full<Bytes>>),
 }
 
@@ -125,10 +127,10 @@ impl Connection {
         let io = TokioIo::new(tcp);
         // The drivers exit with their connections. The requests report the errors.
         Ok(match to {
-            Peer::Drover => {
+            Peer::Drover | Peer::DroverApps => {
                 let (sender, driver) = http1::handshake(io).await.context("no HTTP/1.1")?;
                 tokio::spawn(driver);
-                Self::Drover(sender)
+                Self::Drover(sender, to)
             }
             Peer::Etcd => {
                 let (sender, driver) = http2::handshake(TokioExecutor::new(), io).await.context("no HTTP/2")?;
@@ -140,7 +142,7 @@ impl Connection {
 
     fn share(&self) -> anyhow::Result<Self> {
         match self {
-            Self::Drover(_) => bail!("HTTP/1.1 connections cannot be shared by writers"),
+            Self::Drover(..) => bail!("HTTP/1.1 connections cannot be shared by writers"),
             Self::Etcd(sender) => Ok(Self::Etcd(sender.clone())),
         }
     }
@@ -148,16 +150,19 @@ impl Connection {
     /// Sends a write and waits for its acknowledgement. Everything else is an error.
     async fn write(&mut self, address: &str, client: usize, number: u64) -> anyhow::Result<()> {
         match self {
-            Self::Drover(sender) => {
-                let request = Request::post("/v1/scheduler/iso8601")
-                    .header("host", address)
-                    .header("content-type", "application/json")
-                    .body(Full::new(job(client, number)))?;
+            Self::Drover(sender, to) => {
+                let (request, body) = match to {
+                    // The deployment of the previous write may not be complete yet.
+                    Peer::DroverApps => (Request::put(format!("/v2/apps/bench-{client:04}?force=true")), app(number)),
+                    _ => (Request::post("/v1/scheduler/iso8601"), job(client, number)),
+                };
+                let request =
+                    request.header("host", address).header("content-type", "application/json").body(Full::new(body))?;
                 sender.ready().await?;
                 let response = sender.send_request(request).await?;
                 let status = response.status();
                 let body = response.into_body().collect().await?.to_bytes();
-                ensure!(status == StatusCode::NO_CONTENT, "drover responded with {status}: {}", String::from_utf8_lossy(&body));
+                ensure!(status.is_success(), "drover responded with {status}: {}", String::from_utf8_lossy(&body));
             }
             Self::Etcd(sender) => {
                 let request = Request::post(format!("http://{address}/etcdserverpb.KV/Put"))
@@ -192,6 +197,17 @@ fn job(client: usize, number: u64) -> Bytes {
     let definition = |pad: usize| {
         format!(
             "{{\"name\":\"bench-{client:04}\",\"schedule\":\"R/2099-01-01T00:00:00Z/P1D\",\"command\":\"exec /usr/bin/report --number {number:010} {}\",\"cpus\":0.1,\"mem\":16,\"disabled\":true}}",
+            "x".repeat(pad)
+        )
+    };
+    definition(WRITE_BYTES.saturating_sub(definition(0).len())).into()
+}
+
+/// The definition of an app without instances.
+fn app(number: u64) -> Bytes {
+    let definition = |pad: usize| {
+        format!(
+            "{{\"cmd\":\"exec /usr/bin/serve --number {number:010} {}\",\"cpus\":0.1,\"mem\":16,\"instances\":0}}",
             "x".repeat(pad)
         )
     };
@@ -237,7 +253,7 @@ mod tests {
 
     #[test]
     fn writes_have_the_expected_size_and_format() {
-        assert_eq!(job(7, 123).len(), WRITE_BYTES);
+        assert_eq!([job(7, 123).len(), app(123).len()], [WRITE_BYTES; 2]);
         serde_json::from_slice::<serde_json::Value>(&job(255, u64::MAX)).expect("a job is JSON");
         let message = put(7, 123);
         // Field 1 with the key, field 2 with the value and a length of two bytes.

@@ -3,7 +3,7 @@
 use drover_core::agent::TASKS_MAX;
 use drover_core::ids::Role;
 use drover_core::permissions::Permissions;
-use drover_core::resources::Ports;
+use drover_core::resources::{CustomResources, Ports};
 use drover_core::sandbox::Manager;
 use drover_core::time::Millis;
 use std::collections::BTreeMap;
@@ -97,6 +97,8 @@ pub struct ResourceOverrides {
     pub disk_bytes: Option<u64>,
     /// Whole GPUs.
     pub gpus: Option<u64>,
+    /// Custom resources.
+    pub custom: CustomResources,
     /// Host ports.
     pub ports: Option<Ports>,
 }

@@ -68,8 +68,8 @@ pub(crate) fn resources(config: &AgentConfig) -> Pools {
     let mut pools = Pools::default();
     for (role, amounts) in &config.reserved {
         let (wanted, wanted_ports) = resolve(amounts, Scalars::default(), Ports::default());
-        let part = wanted.min(rest);
-        rest = rest.minus(part);
+        let part = wanted.min(&rest);
+        rest = rest.minus(&part);
         let kept = Ports::from_ranges(wanted_ports.iter().filter(|port| rest_ports.contains(*port)).map(|port| (port, port)));
         kept.iter().for_each(|port| rest_ports.remove(port));
         let pool = Pool::of_role(role.clone());
@@ -89,6 +89,7 @@ fn resolve(configured: &ResourceOverrides, available: Scalars, ports: Ports) -> 
         mem_bytes: configured.mem_bytes.unwrap_or(available.mem_bytes),
         disk_bytes: configured.disk_bytes.unwrap_or(available.disk_bytes),
         gpus: configured.gpus.unwrap_or(available.gpus),
+        custom: configured.custom.clone(),
     };
     (scalars, configured.ports.clone().unwrap_or(ports))
 }
@@ -104,7 +105,7 @@ fn machine(data_dir: &Path) -> Scalars {
         cpus_milli: cpus * 1000,
         mem_bytes: less_kept(mem, MEM_KEPT_BYTES),
         disk_bytes: less_kept(disk, DISK_KEPT_BYTES),
-        gpus: 0,
+        ..Scalars::ZERO
     }
 }
 
@@ -131,6 +132,7 @@ mod tests {
             mem_bytes: Some(1000),
             disk_bytes: Some(0),
             gpus: None,
+            custom: Default::default(),
             ports: Some(Ports::from_ranges([(100, 109)])),
         };
         let db = Role::new("db");

@@ -97,9 +97,9 @@ pub use app::{
 };
 pub use apply::{APPLY_BYTES_DEFAULT, Applied, ApplyRequest, Change, OwnerChange};
 pub use cluster::{
-    AgentCounts, AppCounts, AppProgress, Capacity, Cell, HeldState, InstanceCounts, JobCounts, Leader, LogEnd, Master,
-    MasterRole, Masters, MostFree, NextRun, Node, NodeRemoval, NodeRole, NodeState, Nodes, RaiseRequest, Resources, Room,
-    Status, TaskCounts, Token, TokenRequest, Tokens, UnusedToken,
+    AgentCounts, AppCounts, AppProgress, Capacity, Cell, CustomAmount, HeldState, InstanceCounts, JobCounts, Leader, LogEnd,
+    Master, MasterRole, Masters, MostFree, NextRun, Node, NodeRemoval, NodeRole, NodeState, Nodes, RaiseRequest, Resources,
+    Room, Status, TaskCounts, Token, TokenRequest, Tokens, UnusedToken,
 };
 pub use drain::{CordonState, DrainPreview, DrainRequest, DrainedApp, NodeCordon};
 pub use event::{Event, EventType};

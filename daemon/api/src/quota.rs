@@ -5,8 +5,11 @@ use drover_core::quota::QuotaResource;
 /// Maximum weight of a role.
 const WEIGHT_MAX: f64 = 1_000_000.0;
 
-/// Maximum amount, in thousandths of a CPU, bytes or GPUs: an exbibyte.
+/// Maximum amount, in thousandths of a CPU or of a custom resource, bytes or GPUs: an exbibyte.
 const AMOUNT_MAX: f64 = (1u64 << 60) as f64;
+
+/// The same for custom resources: the guarantees of all roles must have an exact sum.
+const CUSTOM_AMOUNT_MAX: f64 = (1u64 << 50) as f64;
 
 /// Converts a weight to thousandths.
 pub(crate) fn weight_milli(weight: f64) -> Result<u64, String> {
@@ -17,13 +20,14 @@ pub(crate) fn weight_milli(weight: f64) -> Result<u64, String> {
     }
 }
 
-/// Converts an amount. `unit`: the number of thousandths of a CPU, bytes or GPUs in 1.
-pub(crate) fn amount(resource: QuotaResource, value: f64, unit: u64) -> Result<u64, String> {
+/// Converts an amount. `unit`: the number of thousandths of a CPU or of a custom resource, bytes or GPUs in 1.
+pub(crate) fn amount(resource: &QuotaResource, value: f64, unit: u64) -> Result<u64, String> {
     let amount = (value * unit as f64).round();
-    if !(0.0..=AMOUNT_MAX).contains(&amount) {
+    let most = if matches!(resource, QuotaResource::Custom(_)) { CUSTOM_AMOUNT_MAX } else { AMOUNT_MAX };
+    if !(0.0..=most).contains(&amount) {
         return Err("must not be negative or too large".to_owned());
     }
-    if resource == QuotaResource::Gpus && value.fract() != 0.0 {
+    if *resource == QuotaResource::Gpus && value.fract() != 0.0 {
         return Err("must be a whole number".to_owned());
     }
     Ok(amount as u64)
@@ -48,7 +52,7 @@ mod tests {
             (QuotaResource::Disk, -1.0, 1, None),
             (QuotaResource::Disk, f64::INFINITY, 1, None),
         ] {
-            assert_eq!(amount(resource, value, unit).ok(), expected, "{resource:?} {value}");
+            assert_eq!(amount(&resource, value, unit).ok(), expected, "{resource:?} {value}");
         }
     }
 }

@@ -224,7 +224,7 @@ impl Agent {
     pub fn free<'a>(&self, allocated: impl IntoIterator<Item = &'a Allocation>) -> Pools {
         let mut free = self.pools().into_owned();
         let missing =
-            allocated.into_iter().fold(Scalars::default(), |missing, allocation| missing.plus(free.subtract(allocation)));
+            allocated.into_iter().fold(Scalars::default(), |missing, allocation| missing.plus(&free.subtract(allocation)));
         // An agent that has registered again with fewer resources may have tasks without resources of their own. They use what
         // is reserved. Releases without dynamic reservations did not take that into account.
         if !self.reservations.is_empty() {

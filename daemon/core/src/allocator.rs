@@ -22,7 +22,7 @@ pub struct Shares {
     total: Scalars,
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Used {
     /// By the role itself.
     own: Scalars,
@@ -68,27 +68,27 @@ impl PartialOrd for Share {
 
 impl Shares {
     /// Adds the resources of a new task or offer.
-    pub fn add(&mut self, role: &Role, amount: Scalars) {
-        self.replace(role, Scalars::default(), amount);
+    pub fn add(&mut self, role: &Role, amount: &Scalars) {
+        self.replace(role, &Scalars::ZERO, amount);
     }
 
     /// Subtracts the resources of a terminated task or an ended offer.
-    pub fn remove(&mut self, role: &Role, amount: Scalars) {
-        self.replace(role, amount, Scalars::default());
+    pub fn remove(&mut self, role: &Role, amount: &Scalars) {
+        self.replace(role, amount, &Scalars::ZERO);
     }
 
     /// Replaces a part of what a role uses.
-    pub fn replace(&mut self, role: &Role, before: Scalars, after: Scalars) {
+    pub fn replace(&mut self, role: &Role, before: &Scalars, after: &Scalars) {
         if before == after {
             return;
         }
-        let change = |used: Scalars| used.minus(before).plus(after);
+        let change = |used: &Scalars| used.minus(before).plus(after);
         for name in role.path() {
             let is_own = name.len() == role.as_str().len();
             let used = self.used.entry(if is_own { role.clone() } else { Role::new(name) }).or_default();
-            used.all = change(used.all);
+            used.all = change(&used.all);
             if is_own {
-                used.own = change(used.own);
+                used.own = change(&used.own);
             }
             if used.all.is_zero() {
                 self.used.remove(name);
@@ -103,36 +103,37 @@ impl Shares {
 
     /// The share of a role. `weight_milli` returns the weight of a role in thousandths.
     pub fn of(&self, role: &Role, weight_milli: impl Fn(&str) -> u64) -> Share {
-        self.of_without(role, role, Scalars::default(), weight_milli)
+        self.of_without(role, role, &Scalars::ZERO, weight_milli)
     }
 
     /// The share that `role` would have if `other`, which may be the same role, used `less` less.
-    pub fn of_without(&self, role: &Role, other: &Role, less: Scalars, weight_milli: impl Fn(&str) -> u64) -> Share {
+    pub fn of_without(&self, role: &Role, other: &Role, less: &Scalars, weight_milli: impl Fn(&str) -> u64) -> Share {
         let mut share = Share { is_after_guaranteed: true, ..Share::default() };
         let mut last = Used::default();
         for (level, name) in role.path().enumerate() {
-            last = self.used.get(name).copied().unwrap_or_default();
+            last = self.used.get(name).cloned().unwrap_or_default();
             if !less.is_zero() && other.path().any(|part| part == name) {
                 last.all = last.all.minus(less);
                 last.own = if other.as_str() == name { last.own.minus(less) } else { last.own };
             }
-            let part = dominant_share(last.all, self.total) * 1000 / u128::from(weight_milli(name).max(1));
+            let part = dominant_share(&last.all, &self.total) * 1000 / u128::from(weight_milli(name).max(1));
             if level == 0 { share.outermost = part } else { share.inner.push(part) }
         }
         if last.own != last.all {
-            share.inner.push(dominant_share(last.own, self.total));
+            share.inner.push(dominant_share(&last.own, &self.total));
         }
         share
     }
 }
 
-/// The largest of the shares of CPUs, memory, disk and GPUs, in billionths.
-pub fn dominant_share(used: Scalars, total: Scalars) -> u128 {
+/// The largest of the shares of CPUs, memory, disk, GPUs and custom resources, in billionths.
+pub fn dominant_share(used: &Scalars, total: &Scalars) -> u128 {
     let part = |used: u64, of: u64| if of == 0 { 0 } else { u128::from(used) * 1_000_000_000 / u128::from(of) };
     part(used.cpus_milli, total.cpus_milli)
         .max(part(used.mem_bytes, total.mem_bytes))
         .max(part(used.disk_bytes, total.disk_bytes))
         .max(part(used.gpus, total.gpus))
+        .max(used.custom.numbers().map(|(name, milli)| part(milli, total.custom.milli(name))).max().unwrap_or(0))
 }
 
 #[cfg(test)]
@@ -161,7 +162,7 @@ mod tests {
                 return launches;
             }
             left -= size;
-            shares.add(&Role::new(*role), cpus(*size));
+            shares.add(&Role::new(*role), &cpus(*size));
             launches.push((*role, *size));
         }
     }
@@ -194,14 +195,14 @@ mod tests {
         shares.set_total(cpus(100));
         let [eng, web, jobs] = ["eng", "eng/web", "jobs"].map(Role::new);
         let of = |shares: &Shares, role: &Role| shares.of(role, |_| 1000);
-        shares.add(&eng, cpus(20));
-        shares.add(&jobs, cpus(10));
+        shares.add(&eng, &cpus(20));
+        shares.add(&jobs, &cpus(10));
         assert!(of(&shares, &jobs) < of(&shares, &web) && of(&shares, &web) < of(&shares, &eng));
         assert!(of(&shares, &eng).guaranteed() < of(&shares, &jobs) && Share::default() < of(&shares, &jobs).guaranteed());
         // Without the tasks of its parent, the subrole would be next.
-        assert!(shares.of_without(&web, &eng, cpus(20), |_| 1000) < of(&shares, &jobs));
-        shares.remove(&eng, cpus(20));
-        shares.remove(&jobs, cpus(10));
+        assert!(shares.of_without(&web, &eng, &cpus(20), |_| 1000) < of(&shares, &jobs));
+        shares.remove(&eng, &cpus(20));
+        shares.remove(&jobs, &cpus(10));
         assert!(shares.used.is_empty());
     }
 

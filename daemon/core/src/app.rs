@@ -193,7 +193,7 @@ impl App {
             program,
             user: None,
             instances: 1,
-            resources: Scalars { cpus_milli: 1000, mem_bytes: 128 << 20, disk_bytes: 0, gpus: 0 },
+            resources: Scalars { cpus_milli: 1000, mem_bytes: 128 << 20, ..Scalars::default() },
             env: BTreeMap::new(),
             labels: BTreeMap::new(),
             ports: Vec::new(),

@@ -24,7 +24,7 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         program: app.program.clone(),
         user: app.user.clone(),
         env: env.into(),
-        resources: app.resources,
+        resources: app.resources.clone(),
         kill_grace: app.kill_grace.unwrap_or(KILL_GRACE_DEFAULT),
         run_time_max: None,
         properties: app.properties.clone(),
@@ -75,7 +75,7 @@ fn app_variables<'a>(app: &'a App, env: &mut Environment<'a>) {
     set("MARATHON_APP_ID", app.id.to_string());
     set("MARATHON_APP_VERSION", app.version.to_string());
     set("MARATHON_APP_ENFORCE_GROUP_ROLE", "FALSE".to_owned());
-    let resources = app.resources;
+    let resources = &app.resources;
     set("MARATHON_APP_RESOURCE_CPUS", format!("{:?}", resources.cpus_milli as f64 / 1000.0));
     set("MARATHON_APP_RESOURCE_MEM", mebibytes(resources.mem_bytes));
     set("MARATHON_APP_RESOURCE_DISK", mebibytes(resources.disk_bytes));

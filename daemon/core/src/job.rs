@@ -5,7 +5,7 @@ use crate::app::Constraint;
 use crate::failures_by_agent::FailuresByAgent;
 use crate::ids::{JobName, RunId, TaskId};
 use crate::ownership::Ownership;
-use crate::resources::Scalars;
+use crate::resources::{CustomResources, Scalars};
 use crate::schedule::Schedule;
 use crate::task::{Exit, Program, TaskState};
 use crate::time::{Millis, Timestamp};
@@ -279,7 +279,8 @@ pub const LEASE_MIN: Millis = Millis::from_secs(10);
 pub const EPSILON_DEFAULT: Millis = Millis::from_secs(60);
 
 /// Default of [`Job::resources`], as in Chronos.
-pub const JOB_RESOURCES_DEFAULT: Scalars = Scalars { cpus_milli: 100, mem_bytes: 128 << 20, disk_bytes: 256 << 20, gpus: 0 };
+pub const JOB_RESOURCES_DEFAULT: Scalars =
+    Scalars { cpus_milli: 100, mem_bytes: 128 << 20, disk_bytes: 256 << 20, gpus: 0, custom: CustomResources::NONE };
 
 #[cfg(test)]
 mod tests {

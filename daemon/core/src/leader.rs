@@ -437,25 +437,25 @@ impl Scheduler {
             WorkloadId::Framework(_, role) => role.clone(),
         };
         for (workload, (added, removed)) in &changes.usage {
-            self.change_usage(workload.clone(), &role_of(workload), *added, *removed);
+            self.change_usage(workload.clone(), &role_of(workload), added, removed);
         }
         // An app may have got another role.
         for app in &changes.apps {
             let workload = WorkloadId::App(app.clone());
             let role = role_of(&workload);
-            self.change_usage(workload, &role, Scalars::default(), Scalars::default());
+            self.change_usage(workload, &role, &Scalars::ZERO, &Scalars::ZERO);
         }
     }
 
     /// The tasks of `workload` belong to `role`, use `added` in addition, and no longer use `removed`.
-    fn change_usage(&mut self, workload: WorkloadId, role: &Role, added: Scalars, removed: Scalars) {
+    fn change_usage(&mut self, workload: WorkloadId, role: &Role, added: &Scalars, removed: &Scalars) {
         let (before_role, before) = self.used.get(&workload).cloned().unwrap_or_else(|| (role.clone(), Scalars::default()));
-        let used = before.plus(added).minus(removed);
+        let used = before.plus(&added).minus(&removed);
         if before_role == *role {
-            self.shares.replace(role, before, used);
+            self.shares.replace(role, &before, &used);
         } else {
-            self.shares.remove(&before_role, before);
-            self.shares.add(role, used);
+            self.shares.remove(&before_role, &before);
+            self.shares.add(role, &used);
         }
         match used.is_zero() {
             true => _ = self.used.remove(&workload),

@@ -77,7 +77,7 @@ impl Requirements {
             false => PortRequest::Dynamic,
         };
         Self {
-            scalars: app.resources,
+            scalars: app.resources.clone(),
             ports: app.ports.iter().map(request).collect(),
             app: Some(app.id.clone()),
             released_ports,
@@ -95,7 +95,7 @@ impl Requirements {
     /// The requirements of a run. `arguments` are appended to those of the job.
     pub fn of_run(job: &Job, arguments: &[String], released_ports: Arc<ReleasedPorts>) -> Self {
         Self {
-            scalars: job.resources,
+            scalars: job.resources.clone(),
             ports: Vec::new(),
             app: None,
             released_ports,
@@ -293,7 +293,7 @@ fn missing_resources(requirements: &Requirements, agent: &Agent, free: &Pools) -
         reasons.push(NoMatchReason::Nix);
     }
     let accepted = accepted(requirements, free);
-    let (total, wanted) = (accepted.total(), requirements.scalars);
+    let (total, wanted) = (accepted.total(), &requirements.scalars);
     if !total.contains(&wanted) && free.total().contains(&wanted) {
         reasons.push(NoMatchReason::Role { accepted: requirements.accepted_roles.iter().cloned().collect() });
     } else {
@@ -358,7 +358,7 @@ pub fn utilization(agent: &Agent, free: &Pools) -> u64 {
 pub fn allocate(requirements: &Requirements, agent: &Agent, role: &Role, free: &Pools) -> Option<Allocation> {
     let pools = accepted(requirements, free);
     let ports = pick_ports(requirements, &pools, agent).ok()?;
-    pools.allocate(role, requirements.scalars, &ports)
+    pools.allocate(role, &requirements.scalars, &ports)
 }
 
 /// The offered resources that belong to roles which the task accepts, without volumes.

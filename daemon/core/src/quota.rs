@@ -5,12 +5,13 @@
 //! not. The roles of apps and jobs without a role of their own are `apps` and `jobs`.
 
 use crate::ids::Role;
-use crate::resources::{Pool, Scalars};
+use crate::resources::{CustomValue, Pool, ResourceName, Scalars};
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The quota of a role.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quota {
     /// Other roles get no resources that this role would need to reach these amounts.
     #[serde(default)]
@@ -21,7 +22,7 @@ pub struct Quota {
 }
 
 /// The maximum of each resource; `None`: no maximum.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limit {
     /// CPUs in thousandths.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -35,55 +36,84 @@ pub struct Limit {
     /// Number of GPUs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gpus: Option<u64>,
+    /// Custom resources in thousandths. Since cluster version 10.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub custom_milli: BTreeMap<ResourceName, u64>,
 }
 
 impl Limit {
-    /// The limit as amounts; resources without a limit have the largest number.
-    pub fn amounts(&self) -> Scalars {
-        self.left(Scalars::default())
+    /// The resources that have a maximum, with it.
+    pub fn iter(&self) -> impl Iterator<Item = (QuotaResource, u64)> {
+        let standard =
+            QuotaResource::STANDARD.into_iter().filter_map(|resource| resource.limit_of(self).map(|most| (resource, most)));
+        standard.chain(self.custom_milli.iter().map(|(name, most)| (QuotaResource::Custom(name.clone()), *most)))
     }
 
     /// Whether a role may use these amounts.
     pub fn allows(&self, used: &Scalars) -> bool {
-        self.amounts().contains(used)
+        self.exceeded_by(used).is_none()
     }
 
-    /// How much more a role may use that has `used` already. Resources without a limit have the largest number.
-    pub fn left(&self, used: Scalars) -> Scalars {
-        let left = |limit: Option<u64>, used: u64| limit.map_or(u64::MAX, |limit| limit.saturating_sub(used));
-        Scalars {
-            cpus_milli: left(self.cpus_milli, used.cpus_milli),
-            mem_bytes: left(self.mem_bytes, used.mem_bytes),
-            disk_bytes: left(self.disk_bytes, used.disk_bytes),
-            gpus: left(self.gpus, used.gpus),
+    /// The first resource of which `used` has more than the maximum.
+    pub fn exceeded_by(&self, used: &Scalars) -> Option<QuotaResource> {
+        self.iter().find(|(resource, most)| resource.of(used) > *most).map(|(resource, _)| resource)
+    }
+
+    /// Whether it allows more of some resource than `other`.
+    pub fn is_above(&self, other: &Limit) -> bool {
+        other.iter().any(|(resource, most)| resource.limit_of(self).is_none_or(|own| own > most))
+    }
+
+    /// How much more a role may use that has `used` already.
+    #[must_use]
+    pub fn left(&self, used: &Scalars) -> Limit {
+        self.iter().map(|(resource, most)| (resource.clone(), most.saturating_sub(resource.of(used)))).collect()
+    }
+
+    /// As much of `amounts` as it allows.
+    pub fn cap(&self, amounts: &Scalars) -> Scalars {
+        let mut capped = amounts.clone();
+        for (resource, most) in self.iter().filter(|(resource, most)| resource.of(amounts) > *most) {
+            resource.set(&mut capped, most);
         }
+        capped
     }
+}
 
-    /// The first resource of which a role that has `used` already may not use `more`.
-    pub fn exceeded(&self, used: Scalars, more: Scalars) -> Option<QuotaResource> {
-        let left = self.left(used);
-        QuotaResource::ALL.into_iter().find(|resource| resource.of(&more) > resource.of(&left))
+/// Of several maximums of a resource, the lowest one applies.
+impl FromIterator<(QuotaResource, u64)> for Limit {
+    fn from_iter<I: IntoIterator<Item = (QuotaResource, u64)>>(maximums: I) -> Self {
+        let mut limit = Self::default();
+        for (resource, most) in maximums {
+            let lowest = resource.limit_of(&limit).map_or(most, |before| before.min(most));
+            resource.set_limit(&mut limit, Some(lowest));
+        }
+        limit
     }
 }
 
 impl Quota {
+    /// The custom resources that have a guarantee or a limit.
+    pub fn custom_names(&self) -> BTreeSet<&ResourceName> {
+        self.guarantee.custom.iter().map(|(name, _)| name).chain(self.limit.custom_milli.keys()).collect()
+    }
+
     /// Why a role with this quota that has `used` already may not use `more`. `None`: it may.
-    pub fn limit_reason(&self, role: &Role, used: Scalars, more: Scalars) -> Option<QuotaReason> {
-        let resource = self.limit.exceeded(used, more)?;
+    pub fn limit_reason(&self, role: &Role, used: &Scalars, more: &Scalars) -> Option<QuotaReason> {
+        let resource = self.limit.left(used).exceeded_by(more)?;
         Some(QuotaReason::Limit {
             role: role.clone(),
+            used: resource.of(used),
+            limit: resource.limit_of(&self.limit)?,
+            wanted: resource.of(more),
             resource,
-            used: resource.of(&used),
-            limit: resource.of(&self.limit.amounts()),
-            wanted: resource.of(&more),
         })
     }
 }
 
 /// The unreserved part of some resources. Only this part counts when a task uses it, because reservations count anyway.
 pub fn unreserved_part<'a>(pools: impl IntoIterator<Item = (&'a Pool, &'a Scalars)>) -> Scalars {
-    let unreserved = pools.into_iter().filter(|(pool, _)| pool.is_unreserved());
-    unreserved.fold(Scalars::default(), |sum, (_, part)| sum.plus(*part))
+    Scalars::sum(pools.into_iter().filter(|(pool, _)| pool.is_unreserved()).map(|(_, part)| part))
 }
 
 /// Why a role may not use more of a resource now.
@@ -134,7 +164,7 @@ impl fmt::Display for QuotaReason {
 }
 
 /// A resource that a quota can guarantee and limit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum QuotaResource {
     /// CPUs in thousandths.
     Cpus,
@@ -144,83 +174,108 @@ pub enum QuotaResource {
     Disk,
     /// Number of GPUs.
     Gpus,
+    /// A custom resource that is a number, in thousandths.
+    Custom(ResourceName),
 }
 
 impl QuotaResource {
-    /// All of them.
-    pub const ALL: [Self; 4] = [Self::Cpus, Self::Mem, Self::Disk, Self::Gpus];
+    /// Those that every agent has.
+    pub const STANDARD: [Self; 4] = [Self::Cpus, Self::Mem, Self::Disk, Self::Gpus];
+
+    /// The resource with a name of Mesos.
+    ///
+    /// # Errors
+    /// What the name must be.
+    pub fn parse(name: &str) -> Result<Self, String> {
+        let standard = Self::STANDARD.into_iter().find(|resource| resource.name() == name);
+        standard.map_or_else(|| ResourceName::parse(name).map(Self::Custom), Ok)
+    }
+
+    /// The resources of which there is something in `amounts`, with their amounts.
+    pub fn all_in(amounts: &Scalars) -> impl Iterator<Item = (Self, u64)> {
+        let standard = Self::STANDARD.into_iter().map(|resource| (resource.clone(), resource.of(amounts)));
+        let custom = amounts.custom.numbers().map(|(name, milli)| (Self::Custom(name.clone()), milli));
+        standard.filter(|(_, amount)| *amount > 0).chain(custom)
+    }
 
     /// Its name in Mesos.
-    pub fn name(self) -> &'static str {
+    pub fn name(&self) -> &str {
         match self {
             Self::Cpus => "cpus",
             Self::Mem => "mem",
             Self::Disk => "disk",
             Self::Gpus => "gpus",
+            Self::Custom(name) => name.as_str(),
         }
     }
 
     /// Its amount.
-    pub fn of(self, amounts: &Scalars) -> u64 {
+    pub fn of(&self, amounts: &Scalars) -> u64 {
         match self {
             Self::Cpus => amounts.cpus_milli,
             Self::Mem => amounts.mem_bytes,
             Self::Disk => amounts.disk_bytes,
             Self::Gpus => amounts.gpus,
+            Self::Custom(name) => amounts.custom.milli(name),
         }
     }
 
     /// Sets its amount.
-    pub fn set(self, amounts: &mut Scalars, amount: u64) {
-        *match self {
-            Self::Cpus => &mut amounts.cpus_milli,
-            Self::Mem => &mut amounts.mem_bytes,
-            Self::Disk => &mut amounts.disk_bytes,
-            Self::Gpus => &mut amounts.gpus,
-        } = amount;
+    pub fn set(&self, amounts: &mut Scalars, amount: u64) {
+        match self {
+            Self::Cpus => amounts.cpus_milli = amount,
+            Self::Mem => amounts.mem_bytes = amount,
+            Self::Disk => amounts.disk_bytes = amount,
+            Self::Gpus => amounts.gpus = amount,
+            Self::Custom(name) => amounts.custom.set(name, CustomValue::Milli(amount)),
+        }
     }
 
     /// Its limit; `None`: it has none.
-    pub fn limit_of(self, limit: &Limit) -> Option<u64> {
+    pub fn limit_of(&self, limit: &Limit) -> Option<u64> {
         match self {
             Self::Cpus => limit.cpus_milli,
             Self::Mem => limit.mem_bytes,
             Self::Disk => limit.disk_bytes,
             Self::Gpus => limit.gpus,
+            Self::Custom(name) => limit.custom_milli.get(name).copied(),
         }
     }
 
     /// Sets its limit.
-    pub fn set_limit(self, limit: &mut Limit, amount: Option<u64>) {
-        *match self {
-            Self::Cpus => &mut limit.cpus_milli,
-            Self::Mem => &mut limit.mem_bytes,
-            Self::Disk => &mut limit.disk_bytes,
-            Self::Gpus => &mut limit.gpus,
-        } = amount;
+    pub fn set_limit(&self, limit: &mut Limit, amount: Option<u64>) {
+        match (self, amount) {
+            (Self::Cpus, _) => limit.cpus_milli = amount,
+            (Self::Mem, _) => limit.mem_bytes = amount,
+            (Self::Disk, _) => limit.disk_bytes = amount,
+            (Self::Gpus, _) => limit.gpus = amount,
+            (Self::Custom(name), Some(milli)) => _ = limit.custom_milli.insert(name.clone(), milli),
+            (Self::Custom(name), None) => _ = limit.custom_milli.remove(name),
+        }
     }
 
     /// An amount as text: `2.5`, `512 MiB`.
-    pub fn text(self, amount: u64) -> String {
+    pub fn text(&self, amount: u64) -> String {
         let number = self.number(amount);
-        if matches!(self, Self::Mem | Self::Disk) { format!("{number} MiB") } else { number }
+        if matches!(&self, Self::Mem | Self::Disk) { format!("{number} MiB") } else { number }
     }
 
     /// An amount without its unit.
-    fn number(self, amount: u64) -> String {
+    fn number(&self, amount: u64) -> String {
         match self {
-            Self::Cpus => (amount as f64 / 1000.0).to_string(),
+            Self::Cpus | Self::Custom(_) => (amount as f64 / 1000.0).to_string(),
             Self::Mem | Self::Disk => (amount >> 20).to_string(),
             Self::Gpus => amount.to_string(),
         }
     }
 
-    fn unit(self) -> &'static str {
+    fn unit(&self) -> &str {
         match self {
             Self::Cpus => "CPUs",
             Self::Mem => "MiB of memory",
             Self::Disk => "MiB of disk space",
             Self::Gpus => "GPUs",
+            Self::Custom(name) => name.as_str(),
         }
     }
 }
@@ -264,7 +319,7 @@ mod tests {
             (amounts(2000, 1), amounts(0, 10), Some(QuotaResource::Mem)),
             (amounts(0, 0), Scalars { gpus: u64::MAX, ..Scalars::default() }, None),
         ] {
-            assert_eq!(limit.exceeded(used, more), exceeded, "{used:?} and {more:?}");
+            assert_eq!(limit.left(&used).exceeded_by(&more), exceeded, "{used:?} and {more:?}");
         }
     }
 }

@@ -192,7 +192,7 @@ impl Transfer {
     /// Whether these free resources contain what is to be moved. An unused volume can be destroyed even if its agent has less
     /// disk space now than before.
     pub fn fits(&self, free: &Pools) -> bool {
-        let scalars = free.scalars.get(&self.from).copied().unwrap_or_default();
+        let scalars = free.scalars.get(&self.from).unwrap_or(&Scalars::ZERO);
         let has_scalars =
             if self.from.volume_id().is_some() { scalars.disk_bytes > 0 } else { scalars.contains(&self.scalars) };
         let has_ports = || free.ports.get(&self.from).is_some_and(|ports| self.ports.minus(ports).is_empty());
@@ -202,14 +202,14 @@ impl Transfer {
     /// The resources in the pool where they are now.
     pub(crate) fn moved(&self) -> Pools {
         Pools {
-            scalars: [(self.from.clone(), self.scalars)].into_iter().collect(),
+            scalars: [(self.from.clone(), self.scalars.clone())].into_iter().collect(),
             ports: [(self.from.clone(), self.ports.clone())].into_iter().collect(),
         }
     }
 
     /// Moves the resources.
     pub fn apply(&self, pools: &mut Pools) {
-        pools.transfer(&self.from, &self.to, self.scalars, &self.ports);
+        pools.transfer(&self.from, &self.to, &self.scalars, &self.ports);
     }
 }
 
@@ -218,10 +218,10 @@ pub(crate) fn divide(pools: &mut Pools, reservations: &BTreeMap<u32, Reservation
     // A reservation has a larger number than the one that it was taken from.
     for (number, Reservation { attributes, scalars, ports, volumes }) in reservations {
         let pool = Pool::reserved(attributes.role.clone(), *number);
-        pools.transfer(&attributes.source, &pool, *scalars, ports);
+        pools.transfer(&attributes.source, &pool, scalars, ports);
         for (id, volume) in volumes {
             let to = Pool::volume(attributes.role.clone(), *number, id);
-            pools.transfer(&pool, &to, volume.scalars(), &Ports::default());
+            pools.transfer(&pool, &to, &volume.scalars(), &Ports::default());
         }
     }
 }
@@ -292,12 +292,12 @@ impl ReservationChange {
                     return Err(ReservationError::Invalid(why));
                 }
                 let to = Pool::reserved(attributes.role.clone(), *number);
-                Ok(Transfer { from: attributes.source.clone(), to, scalars: *scalars, ports: ports.clone() })
+                Ok(Transfer { from: attributes.source.clone(), to, scalars: scalars.clone(), ports: ports.clone() })
             }
             Self::Unreserve { number, scalars, ports } => {
                 let Reservation { attributes, .. } = find(number)?;
                 let from = Pool::reserved(attributes.role.clone(), *number);
-                Ok(Transfer { from, to: attributes.source.clone(), scalars: *scalars, ports: ports.clone() })
+                Ok(Transfer { from, to: attributes.source.clone(), scalars: scalars.clone(), ports: ports.clone() })
             }
             Self::CreateVolume { number, id, volume } => {
                 let role = &find(number)?.attributes.role;
@@ -338,12 +338,12 @@ impl ReservationChange {
                     ports: Ports::default(),
                     volumes: BTreeMap::new(),
                 });
-                reservation.scalars = reservation.scalars.plus(*scalars);
+                reservation.scalars = reservation.scalars.plus(scalars);
                 reservation.ports = reservation.ports.plus(ports);
             }
             Self::Unreserve { number, scalars, ports } => {
                 let Some(reservation) = reservations.get_mut(number) else { return };
-                reservation.scalars = reservation.scalars.minus(*scalars);
+                reservation.scalars = reservation.scalars.minus(scalars);
                 reservation.ports = reservation.ports.minus(ports);
                 if reservation.scalars.is_zero() && reservation.ports.is_empty() {
                     reservations.remove(number);

@@ -1,6 +1,12 @@
 //! Resources with exact arithmetic: CPUs in thousandths, memory and disk in bytes, ports as ranges. Only the APIs use
 //! floating-point numbers.
 
+mod custom;
+
+pub use custom::{
+    CUSTOM_ITEMS_MAX, CUSTOM_MILLI_MAX, CUSTOM_NAME_BYTES_MAX, CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, ResourceName,
+};
+
 use crate::ids::Role;
 use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -9,8 +15,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// Amounts of scalar resources.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+/// Amounts of all resources except ports.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scalars {
     /// CPUs in thousandths.
     pub cpus_milli: u64,
@@ -20,50 +26,65 @@ pub struct Scalars {
     pub disk_bytes: u64,
     /// Number of GPUs.
     pub gpus: u64,
+    /// Resources that operators define. Since cluster version 10.
+    #[serde(default, skip_serializing_if = "CustomResources::is_empty")]
+    pub custom: CustomResources,
 }
 
 impl Scalars {
+    /// No resources.
+    pub const ZERO: Self = Self { cpus_milli: 0, mem_bytes: 0, disk_bytes: 0, gpus: 0, custom: CustomResources::NONE };
+
+    /// The sum of resources that may be on different agents, so without the ranges and sets of custom resources.
+    pub fn sum<'a>(parts: impl IntoIterator<Item = &'a Scalars>) -> Scalars {
+        parts.into_iter().fold(Self::ZERO, |sum, part| sum.plus(&Scalars { custom: part.custom.only_numbers(), ..*part }))
+    }
+
     /// The saturating sum.
     #[must_use]
-    pub fn plus(self, other: Scalars) -> Scalars {
+    pub fn plus(&self, other: &Scalars) -> Scalars {
         Scalars {
             cpus_milli: self.cpus_milli.saturating_add(other.cpus_milli),
             mem_bytes: self.mem_bytes.saturating_add(other.mem_bytes),
             disk_bytes: self.disk_bytes.saturating_add(other.disk_bytes),
             gpus: self.gpus.saturating_add(other.gpus),
+            custom: self.custom.plus(&other.custom),
         }
     }
 
     /// The difference, at least zero: an agent that has registered again with fewer resources may use more than it has.
     #[must_use]
-    pub fn minus(self, other: Scalars) -> Scalars {
+    pub fn minus(&self, other: &Scalars) -> Scalars {
         Scalars {
             cpus_milli: self.cpus_milli.saturating_sub(other.cpus_milli),
             mem_bytes: self.mem_bytes.saturating_sub(other.mem_bytes),
             disk_bytes: self.disk_bytes.saturating_sub(other.disk_bytes),
             gpus: self.gpus.saturating_sub(other.gpus),
+            custom: self.custom.minus(&other.custom),
         }
     }
 
     /// The minimum of each resource.
     #[must_use]
-    pub fn min(self, other: Scalars) -> Scalars {
+    pub fn min(&self, other: &Scalars) -> Scalars {
         Scalars {
             cpus_milli: self.cpus_milli.min(other.cpus_milli),
             mem_bytes: self.mem_bytes.min(other.mem_bytes),
             disk_bytes: self.disk_bytes.min(other.disk_bytes),
             gpus: self.gpus.min(other.gpus),
+            custom: self.custom.minus(&self.custom.minus(&other.custom)),
         }
     }
 
     /// The maximum of each resource.
     #[must_use]
-    pub fn max(self, other: Scalars) -> Scalars {
+    pub fn max(&self, other: &Scalars) -> Scalars {
         Scalars {
             cpus_milli: self.cpus_milli.max(other.cpus_milli),
             mem_bytes: self.mem_bytes.max(other.mem_bytes),
             disk_bytes: self.disk_bytes.max(other.disk_bytes),
             gpus: self.gpus.max(other.gpus),
+            custom: self.custom.plus(&other.custom.minus(&self.custom)),
         }
     }
 
@@ -73,6 +94,7 @@ impl Scalars {
             && wanted.mem_bytes <= self.mem_bytes
             && wanted.disk_bytes <= self.disk_bytes
             && wanted.gpus <= self.gpus
+            && wanted.custom.minus(&self.custom).is_empty()
     }
 
     /// Whether all amounts are zero.
@@ -290,9 +312,19 @@ pub struct Pools {
 }
 
 impl Pools {
-    /// The sum of all pools.
+    /// The [sum](Scalars::sum) of all pools.
     pub fn total(&self) -> Scalars {
-        self.scalars.values().fold(Scalars::default(), |sum, part| sum.plus(*part))
+        Scalars::sum(self.scalars.values())
+    }
+
+    /// The custom resources of all pools, with their ranges and sets.
+    pub fn custom(&self) -> CustomResources {
+        self.scalars.values().fold(CustomResources::NONE, |sum, part| sum.plus(&part.custom))
+    }
+
+    /// Whether there are no resources.
+    pub fn is_empty(&self) -> bool {
+        self.scalars.values().all(Scalars::is_zero) && self.ports.values().all(Ports::is_empty)
     }
 
     /// The resources by the role that they are reserved for, with all its reservations and volumes. `*`: the unreserved ones.
@@ -300,7 +332,7 @@ impl Pools {
         let mut by_role: BTreeMap<Role, (Scalars, Ports)> = BTreeMap::new();
         for (pool, part) in &self.scalars {
             let (scalars, _) = by_role.entry(pool.role().clone()).or_default();
-            *scalars = scalars.plus(*part);
+            *scalars = scalars.plus(part);
         }
         for (pool, part) in &self.ports {
             let (_, ports) = by_role.entry(pool.role().clone()).or_default();
@@ -313,7 +345,7 @@ impl Pools {
     /// contains it, and the unreserved ones.
     pub fn usable_by(&self, role: &Role) -> Scalars {
         let usable = self.scalars.iter().filter(|(pool, _)| pool.is_usable_by(role));
-        usable.fold(Scalars::default(), |sum, (_, part)| sum.plus(*part))
+        usable.fold(Scalars::default(), |sum, (_, part)| sum.plus(part))
     }
 
     /// The ports that tasks of `role` may use.
@@ -334,19 +366,19 @@ impl Pools {
         let scalars = self.scalars.iter().filter(|(pool, _)| is_included(pool));
         let ports = self.ports.iter().filter(|(pool, _)| is_included(pool));
         Cow::Owned(Pools {
-            scalars: scalars.map(|(pool, part)| (pool.clone(), *part)).collect(),
+            scalars: scalars.map(|(pool, part)| (pool.clone(), part.clone())).collect(),
             ports: ports.map(|(pool, ports)| (pool.clone(), ports.clone())).collect(),
         })
     }
 
     /// What a task of `role` gets that needs `wanted` and `ports`: first what is reserved for the role, then what is reserved
     /// for roles that contain it, the innermost first, then unreserved resources. `None` if they do not fit.
-    pub fn allocate(&self, role: &Role, wanted: Scalars, ports: &[u16]) -> Option<Allocation> {
+    pub fn allocate(&self, role: &Role, wanted: &Scalars, ports: &[u16]) -> Option<Allocation> {
         self.allocate_from(self.reserved().chain(self.unreserved()), role, wanted, ports)
     }
 
     /// Like [`Pools::allocate`], but with the unreserved resources first. Frameworks that name no reservation expect these.
-    pub fn allocate_unreserved_first(&self, role: &Role, wanted: Scalars, ports: &[u16]) -> Option<Allocation> {
+    pub fn allocate_unreserved_first(&self, role: &Role, wanted: &Scalars, ports: &[u16]) -> Option<Allocation> {
         self.allocate_from(self.unreserved().chain(self.reserved()), role, wanted, ports)
     }
 
@@ -364,10 +396,10 @@ impl Pools {
         &self,
         pools: impl Iterator<Item = (&'a Pool, &'a Scalars)>,
         role: &Role,
-        wanted: Scalars,
+        wanted: &Scalars,
         ports: &[u16],
     ) -> Option<Allocation> {
-        if !self.usable_by(role).contains(&wanted) {
+        if !self.usable_by(role).contains(wanted) {
             return None;
         }
         let is_usable = |port: &u16| self.ports_usable_by(role).any(|ports| ports.contains(*port));
@@ -375,11 +407,11 @@ impl Pools {
             return None;
         }
         let mut allocation = Allocation { scalars: LiteMap::with_capacity(1), ports: ports.to_vec() };
-        let mut rest = wanted;
+        let mut rest = wanted.clone();
         for (pool, free) in pools.filter(|(pool, _)| pool.is_usable_by(role)) {
-            let part = rest.min(*free);
+            let part = rest.min(free);
             if !part.is_zero() {
-                rest = rest.minus(part);
+                rest = rest.minus(&part);
                 allocation.scalars.insert(pool.clone(), part);
             }
         }
@@ -402,7 +434,7 @@ impl Pools {
     /// Adds the resources of `other`.
     pub fn add(&mut self, other: &Pools) {
         for (pool, part) in &other.scalars {
-            let sum = self.scalars.get(pool).copied().unwrap_or_default().plus(*part);
+            let sum = self.scalars.get(pool).unwrap_or(&Scalars::ZERO).plus(part);
             self.scalars.insert(pool.clone(), sum);
         }
         for (pool, ports) in &other.ports {
@@ -415,7 +447,7 @@ impl Pools {
     pub fn remove(&mut self, other: &Pools) {
         for (pool, part) in &other.scalars {
             if let Some(free) = self.scalars.get_mut(pool) {
-                *free = free.minus(*part);
+                *free = free.minus(part);
             }
         }
         for (pool, ports) in &other.ports {
@@ -426,11 +458,11 @@ impl Pools {
     }
 
     /// Moves resources to another pool, as many of them as `from` has. Does nothing if `from` does not exist.
-    pub(crate) fn transfer(&mut self, from: &Pool, to: &Pool, scalars: Scalars, ports: &Ports) {
+    pub(crate) fn transfer(&mut self, from: &Pool, to: &Pool, scalars: &Scalars, ports: &Ports) {
         if let Some(source) = self.scalars.get_mut(from) {
-            let part = scalars.min(*source);
-            *source = source.minus(part);
-            let sum = self.scalars.get(to).copied().unwrap_or_default().plus(part);
+            let part = scalars.min(&*source);
+            *source = source.minus(&part);
+            let sum = self.scalars.get(to).unwrap_or(&Scalars::ZERO).plus(&part);
             self.scalars.insert(to.clone(), sum);
         }
         if let Some(source) = self.ports.get_mut(from).filter(|_| !ports.is_empty()) {
@@ -451,9 +483,9 @@ impl Pools {
         let mut missing = Scalars::default();
         for (pool, part) in &allocation.scalars {
             let free = self.scalars.get_mut(pool);
-            missing = missing.plus(free.as_deref().map_or(*part, |free| part.minus(*free)));
+            missing = missing.plus(&free.as_deref().map_or_else(|| part.clone(), |free| part.minus(free)));
             if let Some(free) = free {
-                *free = free.minus(*part);
+                *free = free.minus(part);
             }
         }
         for (_, pool) in self.ports.iter_mut() {
@@ -466,9 +498,9 @@ impl Pools {
     pub(crate) fn reduce(&mut self, amount: Scalars) {
         let mut rest = amount;
         for (_, free) in self.scalars.iter_mut() {
-            let part = rest.min(*free);
-            *free = free.minus(part);
-            rest = rest.minus(part);
+            let part = rest.min(free);
+            *free = free.minus(&part);
+            rest = rest.minus(&part);
         }
     }
 }
@@ -484,9 +516,9 @@ pub struct Allocation {
 }
 
 impl Allocation {
-    /// The sum of all pools.
+    /// The [sum](Scalars::sum) of all pools.
     pub fn total(&self) -> Scalars {
-        self.scalars.values().fold(Scalars::default(), |sum, part| sum.plus(*part))
+        Scalars::sum(self.scalars.values())
     }
 }
 
@@ -538,7 +570,7 @@ mod tests {
             ports: [(Pool::unreserved(), Ports::from_ranges([(31000, 31001)]))].into_iter().collect(),
         };
         let used = |role: &str, cpus_milli| -> Option<Vec<(String, u64)>> {
-            let taken = pools.allocate(&Role::new(role), scalars(cpus_milli, 0), &[])?;
+            let taken = pools.allocate(&Role::new(role), &scalars(cpus_milli, 0), &[])?;
             Some(taken.scalars.iter().map(|(pool, part)| (pool.to_string(), part.cpus_milli)).collect())
         };
         let parts = |parts: &[(&str, u64)]| -> Option<Vec<(String, u64)>> {
@@ -558,14 +590,14 @@ mod tests {
         ] {
             assert_eq!(used(role, cpus_milli), expected, "{role} {cpus_milli}");
         }
-        let common = pools.allocate_unreserved_first(&eng, scalars(1100, 0), &[]).unwrap();
+        let common = pools.allocate_unreserved_first(&eng, &scalars(1100, 0), &[]).unwrap();
         assert_eq!(common.scalars[&Pool::unreserved()].cpus_milli, 1000);
 
         assert!(pools.offered_to(&web).scalars.contains_key(&volume) && !pools.offered_to(&eng).scalars.contains_key(&volume));
-        let taken = pools.allocate(&eng, scalars(700, 10), &[31001]).expect("it fits");
+        let taken = pools.allocate(&eng, &scalars(700, 10), &[31001]).expect("it fits");
         assert_eq!(pools.subtract(&taken), Scalars::default());
         assert_eq!(pools.usable_by(&eng), scalars(800, 140));
-        assert_eq!(pools.allocate(&eng, scalars(0, 0), &[31001]), None, "the port is gone");
+        assert_eq!(pools.allocate(&eng, &scalars(0, 0), &[31001]), None, "the port is gone");
         assert_eq!(pools.subtract(&taken), scalars(500, 0), "the reservation is used up");
     }
 
@@ -578,10 +610,10 @@ mod tests {
             ports: [(from.clone(), ports(1, 9))].into_iter().collect(),
         };
         let before = pools.clone();
-        pools.transfer(&from, &to, scalars(400, 200), &ports(8, 12));
-        assert_eq!((pools.scalars[&from], pools.scalars[&to]), (scalars(600, 0), scalars(400, 100)));
+        pools.transfer(&from, &to, &scalars(400, 200), &ports(8, 12));
+        assert_eq!((pools.scalars[&from].clone(), pools.scalars[&to].clone()), (scalars(600, 0), scalars(400, 100)));
         assert_eq!((&pools.ports[&from], &pools.ports[&to]), (&ports(1, 7), &ports(8, 9)));
-        pools.transfer(&to, &from, scalars(400, 100), &ports(8, 9));
+        pools.transfer(&to, &from, &scalars(400, 100), &ports(8, 9));
         assert!(pools.contains(&before) && before.contains(&pools));
         pools.reduce(scalars(300, 0));
         assert!(!pools.contains(&before) && pools.total() == scalars(700, 100));

@@ -3,9 +3,10 @@
 
 use crate::ids::Role;
 use crate::quota::{Limit, Quota, QuotaResource};
-use crate::resources::Scalars;
+use crate::resources::{CUSTOM_RESOURCES_MAX, Scalars};
 use crate::state::{ClusterState, Command, WEIGHT_DEFAULT};
 use crate::time::Timestamp;
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of roles in one request.
@@ -29,7 +30,7 @@ pub struct RoleChange {
 }
 
 /// The part of a change that is wrong.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RoleField {
     /// The role.
     Role,
@@ -61,7 +62,7 @@ pub fn weight_milli(state: &ClusterState, role: &str) -> u64 {
 
 /// The quota of a role.
 pub fn quota(state: &ClusterState, role: &Role) -> Quota {
-    state.roles.get(role).and_then(|record| record.quota).unwrap_or_default()
+    state.roles.get(role).and_then(|record| record.quota.clone()).unwrap_or_default()
 }
 
 /// The commands for a request. None for what is as requested already. `configured_milli`: the weights in the leader's configuration, which
@@ -103,6 +104,7 @@ pub fn plan(
     if !force {
         errors.extend(use_above_limits(state, changes));
         errors.extend(guarantees_above_total(state, changes));
+        errors.extend(limits_of_unknown_resources(state, changes));
     }
     let new_roles = named.iter().filter(|role| !state.roles.contains_key(**role)).count();
     if state.roles.len() + new_roles > ROLES_MAX && new_roles > 0 {
@@ -121,8 +123,10 @@ fn check_quota(role: &Role, quota: &Quota, reject: &mut impl FnMut(RoleField, St
     if *role != top_level && *quota != Quota::default() {
         reject(RoleField::Role, format!("only roles without a parent have a quota: that of {top_level} includes {role}"));
     }
-    for resource in QuotaResource::ALL {
-        let guarantee = resource.of(&quota.guarantee);
+    if quota.custom_names().len() > CUSTOM_RESOURCES_MAX {
+        reject(RoleField::Role, format!("must have a quota for at most {CUSTOM_RESOURCES_MAX} custom resources"));
+    }
+    for (resource, guarantee) in QuotaResource::all_in(&quota.guarantee) {
         if resource.limit_of(&quota.limit).is_some_and(|limit| limit < guarantee) {
             let why = format!("must not be below the guarantee, which is {}", resource.text(guarantee));
             reject(RoleField::Limit(resource), why);
@@ -135,11 +139,11 @@ fn use_above_limits(state: &ClusterState, changes: &[RoleChange]) -> Vec<RoleCha
     let mut errors = Vec::new();
     for (index, RoleChange { role, quota: new, .. }) in changes.iter().enumerate() {
         // What counts for a quota is only known of roles without a parent.
-        let Some(new) = new.filter(|new| new.limit != Limit::default() && *role == role.top_level()) else { continue };
+        let Some(new) = new.as_ref().filter(|new| new.limit != Limit::default() && *role == role.top_level()) else { continue };
         let (before, used) = (quota(state, role), state.consumed_by(role));
-        for resource in QuotaResource::ALL {
-            let (limit, used) = (resource.limit_of(&new.limit), resource.of(&used));
-            if limit != resource.limit_of(&before.limit) && limit.is_some_and(|limit| limit < used) {
+        for (resource, limit) in new.limit.iter() {
+            let used = resource.of(&used);
+            if Some(limit) != resource.limit_of(&before.limit) && limit < used {
                 let why = format!("{role} uses {}: with this limit, it gets nothing until it uses less", resource.text(used));
                 errors.push(RoleChangeError { index, field: RoleField::Limit(resource), why, can_be_forced: true });
             }
@@ -150,20 +154,18 @@ fn use_above_limits(state: &ClusterState, changes: &[RoleChange]) -> Vec<RoleCha
 
 /// The raised guarantees of resources of which all roles together would be guaranteed more than the cluster has.
 fn guarantees_above_total(state: &ClusterState, changes: &[RoleChange]) -> Vec<RoleChangeError> {
-    if changes.iter().all(|change| change.quota.is_none_or(|quota| quota.guarantee.is_zero())) {
+    if changes.iter().all(|change| change.quota.as_ref().is_none_or(|quota| quota.guarantee.is_zero())) {
         return Vec::new();
     }
-    // Unreachable nodes usually return soon.
-    let total = state.agents.values().fold(Scalars::default(), |sum, agent| sum.plus(agent.info.resources.total()));
-    let mut guarantees: BTreeMap<&Role, Scalars> = BTreeMap::new();
-    guarantees.extend(state.roles.iter().filter_map(|(role, record)| Some((role, record.quota?.guarantee))));
-    guarantees.extend(changes.iter().filter_map(|change| Some((&change.role, change.quota?.guarantee))));
-    let sum = guarantees.values().fold(Scalars::default(), |sum, guarantee| sum.plus(*guarantee));
+    let total = total(state);
+    let mut guarantees: BTreeMap<&Role, &Scalars> = BTreeMap::new();
+    guarantees.extend(state.roles.iter().filter_map(|(role, record)| Some((role, &record.quota.as_ref()?.guarantee))));
+    guarantees.extend(changes.iter().filter_map(|change| Some((&change.role, &change.quota.as_ref()?.guarantee))));
+    let sum = Scalars::sum(guarantees.into_values());
     let mut errors = Vec::new();
     for (index, RoleChange { role, quota: new, .. }) in changes.iter().enumerate() {
         let (Some(new), before) = (new, quota(state, role)) else { continue };
-        let is_raised = |resource: &QuotaResource| resource.of(&new.guarantee) > resource.of(&before.guarantee);
-        for resource in QuotaResource::ALL.into_iter().filter(is_raised) {
+        for (resource, _) in QuotaResource::all_in(&new.guarantee.minus(&before.guarantee)) {
             let (sum, total) = (resource.of(&sum), resource.of(&total));
             if sum > total {
                 let (sum, total) = (resource.text(sum), resource.text(total));
@@ -175,13 +177,35 @@ fn guarantees_above_total(state: &ClusterState, changes: &[RoleChange]) -> Vec<R
     errors
 }
 
+/// The new limits of custom resources that no node has. Usually their name is misspelled.
+fn limits_of_unknown_resources(state: &ClusterState, changes: &[RoleChange]) -> Vec<RoleChangeError> {
+    let total = LazyCell::new(|| total(state));
+    let mut errors = Vec::new();
+    for (index, RoleChange { role, quota: new, .. }) in changes.iter().enumerate() {
+        let (Some(new), before) = (new, quota(state, role)) else { continue };
+        for name in new.limit.custom_milli.keys() {
+            if !before.limit.custom_milli.contains_key(name) && total.custom.milli(name) == 0 {
+                let field = RoleField::Limit(QuotaResource::Custom(name.clone()));
+                let why = "no node has a number of this resource: check its name".to_owned();
+                errors.push(RoleChangeError { index, field, why, can_be_forced: true });
+            }
+        }
+    }
+    errors
+}
+
+/// The resources of all nodes. Unreachable ones usually return soon.
+fn total(state: &ClusterState) -> Scalars {
+    Scalars::sum(state.agents.values().flat_map(|agent| agent.info.resources.scalars.values()))
+}
+
 fn commands(state: &ClusterState, changes: &[RoleChange], at: Timestamp) -> Vec<Command> {
     let weights = changes.iter().filter_map(|RoleChange { role, weight_milli: new, .. }| {
         let weight_milli = new.filter(|new| *new != weight_milli(state, role.as_str()))?;
         Some(Command::SetRoleWeight { role: role.clone(), weight_milli, at })
     });
     let new_quotas = changes.iter().filter_map(|RoleChange { role, quota: new, .. }| {
-        let new = new.filter(|new| *new != quota(state, role))?;
+        let new = new.clone().filter(|new| *new != quota(state, role))?;
         Some((role.clone(), Some(new).filter(|new| *new != Quota::default())))
     });
     let quotas: BTreeMap<Role, Option<Quota>> = new_quotas.collect();
@@ -236,14 +260,14 @@ mod tests {
         ];
         let errors = plan_all(&cluster(), &changes, false).unwrap_err();
         let found: Vec<(usize, RoleField, bool)> =
-            errors.iter().map(|error| (error.index, error.field, error.can_be_forced)).collect();
+            errors.iter().map(|error| (error.index, error.field.clone(), error.can_be_forced)).collect();
         let (limit, guarantee) = (RoleField::Limit(QuotaResource::Cpus), RoleField::Guarantee(QuotaResource::Cpus));
         assert_eq!(
             found,
             [
                 (0, RoleField::Weight, false),
                 (1, RoleField::Role, false),
-                (1, guarantee, true),
+                (1, guarantee.clone(), true),
                 (2, limit, false),
                 (2, guarantee, true),
                 (3, RoleField::Role, false),

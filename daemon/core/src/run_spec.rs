@@ -42,7 +42,7 @@ pub fn task_spec(job: &Job, run: &Run, lease: Option<Millis>, host: &str) -> Tas
         program: with_arguments(&job.program, &run.arguments),
         user: job.user.clone(),
         env: env.into(),
-        resources: job.resources,
+        resources: job.resources.clone(),
         kill_grace: KILL_GRACE_DEFAULT,
         run_time_max: job.run_time_max,
         properties: job.properties.clone(),

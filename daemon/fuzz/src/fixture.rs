@@ -27,7 +27,7 @@ pub(crate) fn after(millis: u64) -> Now {
 
 /// Returns the agent's description of itself.
 pub(crate) fn info() -> AgentInfo {
-    let total = Scalars { cpus_milli: 64_000, mem_bytes: 64 << 30, disk_bytes: 64 << 30, gpus: 0 };
+    let total = Scalars { cpus_milli: 64_000, mem_bytes: 64 << 30, disk_bytes: 64 << 30, ..Scalars::default() };
     AgentInfo {
         id: agent(),
         host: "n1".into(),

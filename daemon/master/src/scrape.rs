@@ -133,7 +133,7 @@ fn observe_state(samples: &mut Samples, state: &ClusterState, now: Timestamp) {
     let mut allocated = Scalars::default();
     for task in state.tasks.values() {
         *tasks.entry(TaskState::from(task.state).label()).or_default() += 1;
-        allocated = allocated.plus(task.allocation.total());
+        allocated = allocated.plus(&task.allocation.total());
     }
     for (label, count) in tasks {
         samples.put(&metrics::TASKS, [label], f64::from(count));
@@ -144,7 +144,7 @@ fn observe_state(samples: &mut Samples, state: &ClusterState, now: Timestamp) {
     for agent in state.agents.values() {
         let label = match agent.reachability {
             Reachability::Up => {
-                total = total.plus(agent.info.resources.total());
+                total = total.plus(&agent.info.resources.total());
                 "up"
             }
             Reachability::Unreachable(_) => "unreachable",

@@ -148,7 +148,7 @@ impl Machine {
     }
 
     pub(crate) fn info(&self) -> AgentInfo {
-        let scalars = Scalars { cpus_milli: 2000, mem_bytes: 4 << 30, disk_bytes: 10 << 30, gpus: 0 };
+        let scalars = Scalars { cpus_milli: 2000, mem_bytes: 4 << 30, disk_bytes: 10 << 30, ..Scalars::default() };
         AgentInfo {
             id: self.id(),
             host: format!("n{}", self.number),

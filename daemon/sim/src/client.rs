@@ -130,7 +130,7 @@ fn define_app(request: &Request) -> App {
     let backoff = drover_core::app::Backoff { initial: Millis(1000), factor_milli: 2000, max: BACKOFF_MAX };
     App {
         instances: *instances,
-        resources: Scalars { cpus_milli: *cpus_milli, mem_bytes: 64 << 20, disk_bytes: 0, gpus: 0 },
+        resources: Scalars { cpus_milli: *cpus_milli, mem_bytes: 64 << 20, ..Scalars::default() },
         ports: vec![PortDefinition { port: 0, protocol: "tcp".into(), name: None, labels: BTreeMap::new() }],
         constraints: unique.into_iter().collect(),
         backoff,

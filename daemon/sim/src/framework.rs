@@ -130,7 +130,7 @@ impl Framework {
 
     /// The resources of each of its tasks.
     fn task_resources(&self) -> Scalars {
-        Scalars { cpus_milli: self.behaviour.cpus_milli, mem_bytes: 64 << 20, disk_bytes: 0, gpus: 0 }
+        Scalars { cpus_milli: self.behaviour.cpus_milli, mem_bytes: 64 << 20, ..Scalars::default() }
     }
 
     fn new_task(&mut self, number: u8, offer: &Offer, port: Option<u16>) -> TaskInfo {

@@ -324,7 +324,8 @@ fn all_masters_apply_the_same_entries(index: u64, committed: u64, applied: u64) 
 
 /// The tasks of an agent have no more resources than the agent, and no port is allocated twice.
 pub(crate) fn resources_are_never_over_committed(state: &ClusterState, agent: &AgentId) -> Result<(), Violation> {
-    let allocated = state.tasks_of_agent(agent).map(|task| task.allocation.total()).fold(Scalars::default(), Scalars::plus);
+    let allocated =
+        state.tasks_of_agent(agent).map(|task| task.allocation.total()).fold(Scalars::ZERO, |sum, part| sum.plus(&part));
     let Agent { info, .. } = &state.agents[agent];
     let count = state.tasks_of_agent(agent).count();
     if !info.resources.total().contains(&allocated) || count > info.tasks_max as usize {
@@ -350,11 +351,11 @@ fn nothing_is_launched_on_a_cordoned_agent(before: &ClusterState, agent: &AgentI
 /// After the launch of a task, its role and all roles with the same quota use no more than the limit.
 fn no_role_exceeds_its_limit(state: &ClusterState, task: &TaskId) -> Result<(), Violation> {
     let role = Role::new(state.tasks[task].role()).top_level();
-    let Some(quota) = state.roles.get(&role).and_then(|record| record.quota) else { return Ok(()) };
+    let Some(quota) = state.roles.get(&role).and_then(|record| record.quota.clone()) else { return Ok(()) };
     // The tasks of a lost agent do not count, because others may replace them.
     let counts = |agent: &AgentId| state.agents.get(agent).is_none_or(Agent::tasks_count_as_running);
     let tasks = state.tasks.values().filter(|task| Role::new(task.role()).is_within(&role) && counts(&task.agent));
-    let used = tasks.map(|task| task.allocation.total()).fold(Scalars::default(), Scalars::plus);
+    let used = tasks.map(|task| task.allocation.total()).fold(Scalars::ZERO, |sum, part| sum.plus(&part));
     if !quota.limit.allows(&used) {
         return Err(("no role exceeds its limit", format!("{role} uses {used:?}, and its quota is {quota:?}")));
     }

@@ -298,6 +298,41 @@ pub struct Resources {
     /// Port ranges, `31000-32000`, or single ports.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<String>,
+    /// Custom resources by name. Sums of several nodes only have those that are numbers.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub custom: BTreeMap<String, CustomAmount>,
+}
+
+/// The amount of a custom resource.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum CustomAmount {
+    /// A number.
+    Number(f64),
+    /// The items of a set, or ranges such as `1-4`.
+    Items(Vec<String>),
+}
+
+impl CustomAmount {
+    /// The amount, if it is a number.
+    pub fn number(&self) -> Option<f64> {
+        if let Self::Number(number) = self { Some(*number) } else { None }
+    }
+}
+
+/// For people: `2.5`, `a, b`.
+impl std::fmt::Display for CustomAmount {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Number(number) => write!(f, "{number}"),
+            Self::Items(items) => f.write_str(&items.join(", ")),
+        }
+    }
+}
+
+fn range_texts(ranges: &resources::Ports) -> Vec<String> {
+    let range = |(low, high): &(u16, u16)| if low == high { low.to_string() } else { format!("{low}-{high}") };
+    ranges.ranges().iter().map(range).collect()
 }
 
 impl From<resources::Scalars> for Resources {
@@ -308,17 +343,29 @@ impl From<resources::Scalars> for Resources {
             mem_bytes: scalars.mem_bytes,
             disk_bytes: scalars.disk_bytes,
             gpus: scalars.gpus,
-            ports: Vec::new(),
+            ..Self::default()
         }
+        .with_custom(&scalars.custom)
     }
 }
 
 impl Resources {
+    /// Replaces the custom resources.
+    #[must_use]
+    pub fn with_custom(mut self, custom: &resources::CustomResources) -> Self {
+        let amount = |value: &resources::CustomValue| match value {
+            resources::CustomValue::Milli(milli) => CustomAmount::Number(*milli as f64 / 1000.0),
+            resources::CustomValue::Ranges(ranges) => CustomAmount::Items(range_texts(ranges)),
+            resources::CustomValue::Set(items) => CustomAmount::Items(items.iter().cloned().collect()),
+        };
+        self.custom = custom.iter().map(|(name, value)| (name.to_string(), amount(value))).collect();
+        self
+    }
+
     /// Adds port ranges.
     #[must_use]
     pub fn with_ports(mut self, ports: &resources::Ports) -> Self {
-        let range = |(low, high): &(u16, u16)| if low == high { low.to_string() } else { format!("{low}-{high}") };
-        self.ports = ports.ranges().iter().map(range).collect();
+        self.ports = range_texts(ports);
         self
     }
 }

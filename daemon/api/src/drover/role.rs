@@ -4,7 +4,7 @@ use super::{ApiVersion, Resources, ValidationError};
 use crate::quota;
 use drover_core::ids;
 use drover_core::quota::{Limit, Quota, QuotaResource};
-use drover_core::resources::Scalars;
+use drover_core::resources::{ResourceName, Scalars};
 use drover_core::role_change::{RoleChange, RoleField};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -55,10 +55,10 @@ pub struct Role {
     /// Resources that are reserved on nodes.
     #[serde(default)]
     pub reserved: Resources,
-    /// The largest of its shares of CPUs, memory, disk and GPUs, from 0 to 1. Offered resources count as used.
+    /// The largest of its shares of CPUs, memory, disk, GPUs and custom resources, from 0 to 1. Offered resources count as used.
     #[serde(default)]
     pub share: f64,
-    /// The resource with that share: `cpus`, `mem`, `disk` or `gpus`.
+    /// The resource with that share: `cpus`, `mem`, `disk`, `gpus` or the name of a custom resource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share_of: Option<String>,
     /// Number of tasks.
@@ -88,7 +88,7 @@ impl Role {
 }
 
 /// Amounts of a quota. Resources without one are left out.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct QuotaAmounts {
     /// CPUs.
@@ -103,6 +103,9 @@ pub struct QuotaAmounts {
     /// GPUs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gpus: Option<u64>,
+    /// Custom resources by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub custom: BTreeMap<String, f64>,
 }
 
 impl QuotaAmounts {
@@ -119,6 +122,7 @@ impl From<Limit> for QuotaAmounts {
             mem_bytes: limit.mem_bytes,
             disk_bytes: limit.disk_bytes,
             gpus: limit.gpus,
+            custom: limit.custom_milli.iter().map(|(name, milli)| (name.to_string(), *milli as f64 / 1000.0)).collect(),
         }
     }
 }
@@ -126,11 +130,7 @@ impl From<Limit> for QuotaAmounts {
 /// A guarantee. An amount of zero is the same as none.
 impl From<Scalars> for QuotaAmounts {
     fn from(guarantee: Scalars) -> Self {
-        let mut amounts = Limit::default();
-        for resource in QuotaResource::ALL {
-            resource.set_limit(&mut amounts, Some(resource.of(&guarantee)).filter(|amount| *amount > 0));
-        }
-        amounts.into()
+        QuotaResource::all_in(&guarantee).collect::<Limit>().into()
     }
 }
 
@@ -145,7 +145,7 @@ pub struct RolesRequest {
     pub force: bool,
 }
 
-/// Changes by resource: `cpus`, `memBytes`, `diskBytes` or `gpus`. `null` removes the amount. Other resources keep theirs.
+/// Changes by resource: `cpus`, `memBytes`, `diskBytes`, `gpus` or the name of a custom resource. `null` removes the amount. Other resources keep theirs.
 pub type QuotaChanges = BTreeMap<String, Option<f64>>;
 
 /// The changes of one role. What is left out stays as it is.
@@ -177,16 +177,21 @@ impl RoleRequest {
         let weight_milli =
             self.weight.and_then(|weight| quota::weight_milli(weight).map_err(|message| reject("/weight", message)).ok());
         let before = role.as_ref().map(quota_of).unwrap_or_default();
-        let mut quota = before;
+        let mut quota = before.clone();
         for (field, changes) in [("guarantee", &self.guarantee), ("limit", &self.limit)] {
             for (key, value) in changes {
                 let path = format!("/{field}/{key}");
-                let Some(resource) = QuotaResource::ALL.into_iter().find(|resource| key_of(*resource) == key) else {
-                    reject(&path, "there is no such resource: use cpus, memBytes, diskBytes or gpus".to_owned());
+                let standard = QuotaResource::STANDARD.into_iter().find(|resource| key_of(resource) == key);
+                let Some(resource) = standard.or_else(|| ResourceName::parse(key).ok().map(QuotaResource::Custom)) else {
+                    reject(
+                        &path,
+                        "there is no such resource: use cpus, memBytes, diskBytes, gpus or the name of a custom resource"
+                            .to_owned(),
+                    );
                     continue;
                 };
-                let unit = if resource == QuotaResource::Cpus { 1000 } else { 1 };
-                match value.map(|value| quota::amount(resource, value, unit)).transpose() {
+                let unit = if matches!(resource, QuotaResource::Cpus | QuotaResource::Custom(_)) { 1000 } else { 1 };
+                match value.map(|value| quota::amount(&resource, value, unit)).transpose() {
                     Ok(amount) if field == "limit" => resource.set_limit(&mut quota.limit, amount),
                     Ok(amount) => resource.set(&mut quota.guarantee, amount.unwrap_or_default()),
                     Err(message) => reject(&path, message),
@@ -209,18 +214,17 @@ impl RoleRequest {
         match field {
             RoleField::Role => "/role".to_owned(),
             RoleField::Weight => "/weight".to_owned(),
-            RoleField::Guarantee(resource) => format!("/guarantee/{}", key_of(resource)),
-            RoleField::Limit(resource) => format!("/limit/{}", key_of(resource)),
+            RoleField::Guarantee(resource) => format!("/guarantee/{}", key_of(&resource)),
+            RoleField::Limit(resource) => format!("/limit/{}", key_of(&resource)),
         }
     }
 }
 
-fn key_of(resource: QuotaResource) -> &'static str {
+fn key_of(resource: &QuotaResource) -> &str {
     match resource {
-        QuotaResource::Cpus => "cpus",
         QuotaResource::Mem => "memBytes",
         QuotaResource::Disk => "diskBytes",
-        QuotaResource::Gpus => "gpus",
+        other => other.name(),
     }
 }
 
@@ -237,12 +241,12 @@ mod tests {
     fn a_request_changes_only_the_resources_that_it_names() {
         let mut before = Quota::default();
         (before.guarantee.cpus_milli, before.limit.cpus_milli, before.limit.mem_bytes) = (500, Some(1000), Some(2 << 30));
-        let read = |json: Value| request(json).read(|_| before).unwrap();
+        let read = |json: Value| request(json).read(|_| before.clone()).unwrap();
         let change =
             read(json!({ "role": "eng", "weight": 1.5, "guarantee": { "cpus": null }, "limit": { "cpus": 2.5, "gpus": 1 } }));
         let quota = change.quota.unwrap();
         assert_eq!((change.weight_milli, quota.guarantee), (Some(1500), Scalars::default()));
-        assert_eq!(quota.limit, Limit { cpus_milli: Some(2500), mem_bytes: Some(2 << 30), disk_bytes: None, gpus: Some(1) });
+        assert_eq!(quota.limit, Limit { cpus_milli: Some(2500), mem_bytes: Some(2 << 30), gpus: Some(1), ..Limit::default() });
         assert_eq!(read(json!({ "role": "eng", "limit": { "cpus": 1 } })).quota, None, "it has this limit already");
     }
 

@@ -22,7 +22,7 @@ pub use offer::{
     Volumes,
 };
 pub use resource::{
-    AllocationInfo, DiskInfo, Persistence, Range, Ranges, ReservationInfo, ReservationType, Resource, Scalar, ValueType,
+    AllocationInfo, DiskInfo, Persistence, Range, Ranges, ReservationInfo, ReservationType, Resource, Scalar, Set, ValueType,
     Volume, VolumeMode,
 };
 pub use status::{OperationState, OperationStatus, Reason, Source, TaskState, TaskStatus};

@@ -71,7 +71,7 @@ impl AgentCapacity {
     /// The free resources that are reserved for a role or those that contain it, if tasks can be launched on the agent.
     pub(super) fn reserved_for(&self, role: &Role) -> Scalars {
         let usable = if self.agent.is_schedulable() { self.free.usable_by(role) } else { Scalars::default() };
-        usable.minus(self.unreserved())
+        usable.minus(&self.unreserved())
     }
 
     /// Whether a task may fit on the agent now that did not fit before.
@@ -141,8 +141,8 @@ impl AgentCapacities {
         let has_improved = now.agent.is_schedulable() && now.has_improved(known);
         // Usually only the launches of the last decision were applied, which `record_launch` has taken into account.
         if known.is_equivalent_to(&now) {
-            self.unreserved.subtract(known.unreserved());
-            self.unreserved.add(now.unreserved());
+            self.unreserved.subtract(&known.unreserved());
+            self.unreserved.add(&now.unreserved());
             *known = now;
         } else {
             self.remove(id);
@@ -159,7 +159,7 @@ impl AgentCapacities {
     /// What would be free on an agent if none of its resources were offered.
     pub(super) fn free_without_offers(&self, id: &AgentId) -> Scalars {
         let free = self.by_id.get(id).map_or(Scalars::default(), |capacity| capacity.free.total());
-        self.offered_of(id).map_or(free, |offered| free.plus(offered.total()))
+        free.plus(&self.offered_of(id).map_or(Scalars::ZERO, Pools::total))
     }
 
     /// The agent as if none of its resources were offered.
@@ -186,7 +186,7 @@ impl AgentCapacities {
     pub(super) fn end_offer(&mut self, id: &AgentId, resources: &Pools) {
         self.change(id, |capacity| {
             capacity.offered.iter_mut().for_each(|offered| Arc::make_mut(offered).remove(resources));
-            capacity.offered.take_if(|offered| offered.total().is_zero() && offered.port_count() == 0);
+            capacity.offered.take_if(|offered| offered.is_empty());
             Arc::make_mut(&mut capacity.free).add(resources);
         });
     }
@@ -206,9 +206,9 @@ impl AgentCapacities {
 
     fn change(&mut self, id: &AgentId, change: impl FnOnce(&mut AgentCapacity)) {
         let Some(capacity) = self.by_id.get_mut(id) else { return };
-        self.unreserved.subtract(capacity.unreserved());
+        self.unreserved.subtract(&capacity.unreserved());
         change(capacity);
-        self.unreserved.add(capacity.unreserved());
+        self.unreserved.add(&capacity.unreserved());
         let before = std::mem::replace(&mut capacity.utilization, utilization(&capacity.agent, &capacity.free));
         if capacity.agent.is_schedulable() && capacity.utilization != before {
             let now = (capacity.utilization, id.clone());
@@ -221,10 +221,10 @@ impl AgentCapacities {
         let capacity = self.by_id.remove(id)?;
         if capacity.agent.is_schedulable() {
             self.by_utilization.remove(&(capacity.utilization, id.clone()));
-            self.unreserved.subtract(capacity.unreserved());
+            self.unreserved.subtract(&capacity.unreserved());
         }
         if capacity.agent.is_up() {
-            self.total.subtract(capacity.agent.info.resources.total());
+            self.total.subtract(&capacity.agent.info.resources.total());
         }
         Some(capacity)
     }
@@ -232,10 +232,10 @@ impl AgentCapacities {
     fn insert(&mut self, id: &AgentId, capacity: AgentCapacity) {
         if capacity.agent.is_schedulable() {
             self.by_utilization.insert((capacity.utilization, id.clone()));
-            self.unreserved.add(capacity.unreserved());
+            self.unreserved.add(&capacity.unreserved());
         }
         if capacity.agent.is_up() {
-            self.total.add(capacity.agent.info.resources.total());
+            self.total.add(&capacity.agent.info.resources.total());
         }
         self.by_id.insert(id.clone(), capacity);
     }

@@ -118,14 +118,14 @@ impl Changes {
             if !was_proposed && (old.is_none() || new.is_none()) {
                 let (added, removed) = self.usage.entry(WorkloadId::of(task)).or_default();
                 let part = if new.is_some() { added } else { removed };
-                *part = part.plus(task.allocation.total());
+                *part = part.plus(&task.allocation.total());
                 self.agents_with_other_tasks.insert(task.agent.clone());
             }
         }
         // These launches were rejected, or their tasks have already terminated.
         for ProposedLaunch { workload, agent, resources } in proposed.into_values() {
             let (_, removed) = self.usage.entry(workload.clone()).or_default();
-            *removed = removed.plus(resources);
+            *removed = removed.plus(&resources);
             self.add(workload);
             self.agents.insert(agent.clone());
             self.agents_with_other_tasks.insert(agent);

@@ -146,11 +146,11 @@ pub(super) fn place_replacements(
 ) -> usize {
     let count = u32::try_from(released.len()).unwrap_or(u32::MAX);
     let Some(mut request) = request(state, capacities, app, count, released_ports, now) else { return 0 };
-    let wanted = request.requirements.scalars;
+    let wanted = request.requirements.scalars.clone();
     let mut placed = 0;
     for released in released {
-        let allowance = quotas.allowance_without(&request.role, *released, capacities.unreserved());
-        request.uses_unreserved &= allowance.contains(&wanted);
+        let allowance = quotas.allowance_without(&request.role, released, &capacities.unreserved());
+        request.uses_unreserved &= allowance.allows(&wanted);
         if request.launch(capacities, &mut String::new).is_none() {
             break;
         }

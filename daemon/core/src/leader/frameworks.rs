@@ -226,7 +226,7 @@ impl Scheduler {
     fn end_offer(&mut self, id: &OfferId) -> Option<Arc<Offer>> {
         let offer = self.frameworks.book.remove(id)?;
         self.capacities.end_offer(&offer.agent, &offer.resources);
-        self.change_usage(workload_of(&offer), &offer.role, Scalars::default(), offer.resources.total());
+        self.change_usage(workload_of(&offer), &offer.role, &Scalars::ZERO, &offer.resources.total());
         self.quotas.end_offer(&offer);
         self.frameworks.rounds.add(&offer.agent);
         let made_at = self.frameworks.returned.entry(offer.agent.clone()).or_default();
@@ -444,7 +444,7 @@ impl Scheduler {
     fn record_framework_launch(&mut self, offer: &Offer, launch: &Launch) {
         let (workload, resources) = (workload_of(offer), launch.allocation.total());
         self.capacities.record_launch(&launch.agent, &launch.allocation);
-        self.change_usage(workload.clone(), &offer.role, resources, Scalars::default());
+        self.change_usage(workload.clone(), &offer.role, &resources, &Scalars::ZERO);
         self.quotas.record_launch(&offer.role, &launch.allocation);
         let proposed = ProposedLaunch { workload, agent: launch.agent.clone(), resources };
         self.proposed_launches.insert(launch.task.clone(), proposed);

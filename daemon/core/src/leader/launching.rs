@@ -10,6 +10,7 @@ use crate::framework::Launch;
 use crate::ids::{AgentId, Role};
 use crate::json::json_bytes;
 use crate::matcher::Requirements;
+use crate::quota::Limit;
 use crate::resources::Scalars;
 use crate::scaling::LAUNCH_TIMEOUT;
 use crate::state::{ClusterState, Command};
@@ -49,8 +50,8 @@ impl Scheduler {
     }
 
     /// The unreserved resources that a role may use in addition.
-    pub(super) fn allowance(&self, role: &Role) -> Scalars {
-        self.quotas.allowance(role, self.capacities.unreserved())
+    pub(super) fn allowance(&self, role: &Role) -> Limit {
+        self.quotas.allowance(role, &self.capacities.unreserved())
     }
 
     /// Launches queued tasks until none is left that fits and that the quotas allow, or until a limit of the decision is
@@ -87,8 +88,8 @@ impl Scheduler {
                 partly_launched.remove(&role);
             }
             let Some((mut position, mut request)) = next else { continue };
-            let wanted = request.requirements.scalars;
-            request.uses_unreserved = self.allowance(&role).contains(&wanted);
+            let wanted = request.requirements.scalars.clone();
+            request.uses_unreserved = self.allowance(&role).allows(&wanted);
             let may_fit = match request.uses_unreserved {
                 true => free.as_ref().is_none_or(|free| free.iter().any(|free| free.contains(&wanted))),
                 false => {
@@ -111,7 +112,7 @@ impl Scheduler {
                 continue;
             };
             let (workload, resources) = (request.workload(), launch.allocation.total());
-            self.change_usage(workload.clone(), &role, resources, Scalars::default());
+            self.change_usage(workload.clone(), &role, &resources, &Scalars::ZERO);
             self.quotas.record_launch(&role, &launch.allocation);
             self.update_freed_shares(state, &mut freed, &role);
             if matches!(workload, WorkloadId::App(_)) {
@@ -149,7 +150,7 @@ impl Scheduler {
     /// Marks launches to be tried again if they did not fit on any agent before and fit on one of `agents_to_retry` now.
     fn retry_unplaced(&mut self, state: &ClusterState, agents_to_retry: &[AgentId], now: Timestamp) {
         let capacities: Vec<_> = agents_to_retry.iter().filter_map(|id| self.capacities.get(id)).collect();
-        let largest = capacities.iter().fold(Scalars::default(), |largest, capacity| largest.max(capacity.free.total()));
+        let largest = capacities.iter().fold(Scalars::default(), |largest, capacity| largest.max(&capacity.free.total()));
         if capacities.is_empty() {
             return;
         }
@@ -173,14 +174,14 @@ impl Scheduler {
         let Self { queue_state, capacities, .. } = self;
         queue_state.retry_reserved(|role| {
             let reserved = agents_to_retry.iter().filter_map(|id| capacities.get(id)).map(|agent| agent.reserved_for(role));
-            reserved.fold(Scalars::default(), Scalars::max)
+            reserved.fold(Scalars::ZERO, |largest, part| largest.max(&part))
         });
     }
 
     /// Marks the next launch of each role to be tried that the quotas did not allow before and allow now.
     fn retry_refused(&mut self) {
         let Self { queue_state, capacities, quotas, .. } = self;
-        queue_state.retry_refused(|role| quotas.allowance(role, capacities.unreserved()));
+        queue_state.retry_refused(|role| quotas.allowance(role, &capacities.unreserved()));
     }
 
     pub(super) fn request<'a>(&self, state: &'a ClusterState, key: &LaunchKey, now: Timestamp) -> Option<LaunchRequest<'a>> {

@@ -7,6 +7,7 @@ use super::placement::LaunchRequest;
 use super::quotas::Quotas;
 use crate::ids::{AgentId, AppId, JobName, Role, RunId};
 use crate::matcher::{NoMatchReason, no_match_reasons};
+use crate::quota::Limit;
 use crate::quota::QuotaReason;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::Scalars;
@@ -76,7 +77,7 @@ impl LaunchQueue {
     /// Why the quotas do not allow a launch to use unreserved resources.
     pub fn quota_reason(&self, state: &ClusterState, key: &LaunchKey) -> Option<QuotaReason> {
         self.get(key).filter(|entry| entry.fits_nowhere && !self.quotas.is_empty())?;
-        self.quotas.reason(&role_of(state, key)?, scalars_of(state, key)?, self.capacities.unreserved())
+        self.quotas.reason(&role_of(state, key)?, &scalars_of(state, key)?, &self.capacities.unreserved())
     }
 
     /// For each agent, every reason why one more task does not fit there. An agent without reasons can take the task; the
@@ -220,9 +221,12 @@ impl QueueState {
     /// The quotas do not allow the launch, whose tasks need `wanted` each.
     pub(super) fn mark_refused(&mut self, role: Role, position: QueuePosition, wanted: Scalars) {
         self.mark_waiting(&role, &position);
-        let refused =
-            self.refused.entry(role).or_insert_with(|| Refused { launches: BTreeMap::new(), smallest: wanted, next: None });
-        refused.smallest = refused.smallest.min(wanted);
+        let refused = self.refused.entry(role).or_insert_with(|| Refused {
+            launches: BTreeMap::new(),
+            smallest: wanted.clone(),
+            next: None,
+        });
+        refused.smallest = refused.smallest.min(&wanted);
         refused.launches.insert(position, wanted);
     }
 
@@ -234,10 +238,10 @@ impl QueueState {
     }
 
     /// The first launch of each role that the quotas did not allow, with what its tasks need.
-    pub(super) fn first_refused(&self) -> impl Iterator<Item = (&Role, &LaunchKey, Scalars)> {
+    pub(super) fn first_refused(&self) -> impl Iterator<Item = (&Role, &LaunchKey, &Scalars)> {
         self.refused.iter().filter_map(|(role, refused)| {
             let (position, wanted) = refused.launches.first_key_value()?;
-            Some((role, &position.key, *wanted))
+            Some((role, &position.key, wanted))
         })
     }
 
@@ -261,16 +265,16 @@ impl QueueState {
 
     /// Marks the next launch of each role to be tried that the quotas did not allow before and allow now. `allowance`: what a
     /// role may use in addition. It may only decrease during a decision.
-    pub(super) fn retry_refused(&mut self, allowance: impl Fn(&Role) -> Scalars) {
+    pub(super) fn retry_refused(&mut self, allowance: impl Fn(&Role) -> Limit) {
         let mut retried = Vec::new();
         for (role, refused) in &mut self.refused {
             let allowance = allowance(role);
-            if !allowance.contains(&refused.smallest) {
+            if !allowance.allows(&refused.smallest) {
                 continue;
             }
             let start = refused.next.as_ref().map_or(Bound::Unbounded, Bound::Included);
             let mut launches = refused.launches.range::<QueuePosition, _>((start, Bound::Unbounded));
-            let next = launches.find(|(_, wanted)| allowance.contains(wanted)).map(|(position, _)| position.clone());
+            let next = launches.find(|(_, wanted)| allowance.allows(wanted)).map(|(position, _)| position.clone());
             // Launches that come before it are tried first, and may use what is allowed.
             let is_first =
                 |next: &QueuePosition| self.untried.get(role).and_then(BTreeSet::first).is_none_or(|untried| next < untried);

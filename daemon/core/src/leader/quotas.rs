@@ -10,15 +10,12 @@
 
 use super::offers::Offer;
 use crate::ids::Role;
-use crate::quota::{Quota, QuotaReason, QuotaResource, unreserved_part};
+use crate::quota::{Limit, Quota, QuotaReason, QuotaResource, unreserved_part};
 use crate::resource_sum::ResourceSum;
 use crate::resources::{Allocation, Scalars};
 use crate::state::{ClusterState, RoleRecord};
 use crate::table::Table;
 use std::collections::BTreeMap;
-
-/// More than every role may use.
-const UNLIMITED: Scalars = Scalars { cpus_milli: u64::MAX, mem_bytes: u64::MAX, disk_bytes: u64::MAX, gpus: u64::MAX };
 
 /// The quotas, with what counts for them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -31,7 +28,7 @@ pub(super) struct Quotas {
     records: Table<Role, RoleRecord>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 struct RoleQuota {
     quota: Quota,
     /// What the state contains and what this decision has launched.
@@ -41,17 +38,18 @@ struct RoleQuota {
 
 impl RoleQuota {
     fn used(&self) -> Scalars {
-        self.consumed.plus(self.offered)
+        self.consumed.plus(&self.offered)
     }
 
     /// What the role may need to reach its guarantee.
     fn lacking(&self) -> Scalars {
-        self.quota.guarantee.minus(self.used())
+        self.quota.guarantee.minus(&self.used())
     }
 
     /// See [`Quotas::excess`].
     fn excess(&self) -> Scalars {
-        self.used().minus(self.quota.limit.amounts()).min(self.offered)
+        let used = self.used();
+        used.minus(&self.quota.limit.cap(&used)).min(&self.offered)
     }
 }
 
@@ -60,9 +58,9 @@ impl Quotas {
     pub(super) fn update<'a>(&mut self, state: &ClusterState, offers: impl Iterator<Item = &'a Offer>) {
         if self.records != state.roles {
             self.records = state.roles.clone();
-            let quotas = state.roles.iter().filter_map(|(role, record)| Some((role, record.quota?)));
-            let (consumed, offered) = (Scalars::default(), Scalars::default());
-            self.by_role = quotas.map(|(role, quota)| (role.clone(), RoleQuota { quota, consumed, offered })).collect();
+            let quotas = state.roles.iter().filter_map(|(role, record)| Some((role, record.quota.clone()?)));
+            let unused = |quota| RoleQuota { quota, consumed: Scalars::ZERO, offered: Scalars::ZERO };
+            self.by_role = quotas.map(|(role, quota)| (role.clone(), unused(quota))).collect();
             if !self.by_role.is_empty() {
                 offers.for_each(|offer| self.add_offer(offer));
             }
@@ -70,7 +68,7 @@ impl Quotas {
         self.lacking = ResourceSum::default();
         for (role, used) in &mut self.by_role {
             used.consumed = state.consumed_by(role);
-            self.lacking.add(used.lacking());
+            self.lacking.add(&used.lacking());
         }
     }
 
@@ -80,56 +78,50 @@ impl Quotas {
     }
 
     pub(super) fn add_offer(&mut self, offer: &Offer) {
-        self.change(&offer.role, |used| used.offered = used.offered.plus(unreserved_part(&offer.resources.scalars)));
+        self.change(&offer.role, |used| used.offered = used.offered.plus(&unreserved_part(&offer.resources.scalars)));
     }
 
     pub(super) fn end_offer(&mut self, offer: &Offer) {
-        self.change(&offer.role, |used| used.offered = used.offered.minus(unreserved_part(&offer.resources.scalars)));
+        self.change(&offer.role, |used| used.offered = used.offered.minus(&unreserved_part(&offer.resources.scalars)));
     }
 
     pub(super) fn record_launch(&mut self, role: &Role, allocation: &Allocation) {
-        self.change(role, |used| used.consumed = used.consumed.plus(unreserved_part(&allocation.scalars)));
+        self.change(role, |used| used.consumed = used.consumed.plus(&unreserved_part(&allocation.scalars)));
     }
 
     /// The unreserved resources that a role may use in addition. `free`: those of all agents.
-    pub(super) fn allowance(&self, role: &Role, free: Scalars) -> Scalars {
-        self.allowance_without(role, Scalars::default(), free)
+    pub(super) fn allowance(&self, role: &Role, free: &Scalars) -> Limit {
+        self.allowance_without(role, &Scalars::ZERO, free)
     }
 
     /// The same for a role that no longer uses `released`.
-    pub(super) fn allowance_without(&self, role: &Role, released: Scalars, free: Scalars) -> Scalars {
-        let known = self.get(role);
-        let own = known.map(|own| RoleQuota { consumed: own.consumed.minus(released), ..*own });
-        let below_limit = own.map_or(UNLIMITED, |own| own.quota.limit.left(own.used()));
-        let mut kept = self.lacking;
-        if let Some(known) = known {
-            kept.subtract(known.lacking());
+    pub(super) fn allowance_without(&self, role: &Role, released: &Scalars, free: &Scalars) -> Limit {
+        if self.is_empty() {
+            return Limit::default();
         }
-        let kept = kept.amounts();
-        if kept.is_zero() {
-            return below_limit;
+        let (mut kept, mut below_limit, mut guaranteed) = (self.lacking.clone(), Limit::default(), Scalars::ZERO);
+        if let Some(own) = self.get(role) {
+            kept.subtract(&own.lacking());
+            let used = own.consumed.minus(released).plus(&own.offered);
+            (below_limit, guaranteed) = (own.quota.limit.left(&used), own.quota.guarantee.minus(&used));
         }
         // The role gets what it lacks itself even if the agents have too little for all guarantees.
-        let guaranteed = own.map_or_else(Scalars::default, |own| own.lacking());
-        let left = |resource: QuotaResource| match resource.of(&kept) {
-            0 => u64::MAX,
-            kept => resource.of(&free).saturating_sub(kept).max(resource.of(&guaranteed)),
+        let left = |(resource, kept): (QuotaResource, u64)| {
+            let left = resource.of(free).saturating_sub(kept).max(resource.of(&guaranteed));
+            (resource, left)
         };
-        let mut allowance = Scalars::default();
-        QuotaResource::ALL.into_iter().for_each(|resource| resource.set(&mut allowance, left(resource)));
-        allowance.min(below_limit)
+        QuotaResource::all_in(&kept.amounts()).map(left).chain(below_limit.iter()).collect()
     }
 
     /// Why a role may not use `wanted` in addition. `None`: it may.
-    pub(super) fn reason(&self, role: &Role, wanted: Scalars, free: Scalars) -> Option<QuotaReason> {
-        let allowance = self.allowance(role, free);
-        let resource = QuotaResource::ALL.into_iter().find(|resource| resource.of(&wanted) > resource.of(&allowance))?;
-        let of_limit = self.get(role).and_then(|own| own.quota.limit_reason(&role.top_level(), own.used(), wanted));
+    pub(super) fn reason(&self, role: &Role, wanted: &Scalars, free: &Scalars) -> Option<QuotaReason> {
+        let resource = self.allowance(role, free).exceeded_by(wanted)?;
+        let of_limit = self.get(role).and_then(|own| own.quota.limit_reason(&role.top_level(), &own.used(), wanted));
         of_limit.or_else(|| {
             let others = self.by_role.iter().filter(|(other, _)| !role.is_within(other));
             let (other, used) = others.max_by_key(|(_, other)| resource.of(&other.lacking()))?;
             let guarantee = resource.of(&used.quota.guarantee);
-            Some(QuotaReason::Guarantee { role: other.clone(), resource, used: resource.of(&used.used()), guarantee })
+            Some(QuotaReason::Guarantee { role: other.clone(), used: resource.of(&used.used()), guarantee, resource })
         })
     }
 
@@ -137,9 +129,8 @@ impl Quotas {
     /// also come before others for resources of which it has enough.
     pub(super) fn is_below_guarantee(&self, role: &Role) -> bool {
         let Some(used) = self.get(role) else { return false };
-        let (guarantee, lacking) = (used.quota.guarantee, used.lacking());
-        let mut guaranteed = QuotaResource::ALL.into_iter().filter(|resource| resource.of(&guarantee) > 0);
-        !guarantee.is_zero() && guaranteed.all(|resource| resource.of(&lacking) > 0)
+        let (guarantee, lacking) = (&used.quota.guarantee, used.lacking());
+        !guarantee.is_zero() && QuotaResource::all_in(guarantee).all(|(resource, _)| resource.of(&lacking) > 0)
     }
 
     /// The roles that exceed their limits because of offers.
@@ -163,8 +154,8 @@ impl Quotas {
             return;
         }
         let Some(used) = role.path().next().and_then(|name| self.by_role.get_mut(name)) else { return };
-        self.lacking.subtract(used.lacking());
+        self.lacking.subtract(&used.lacking());
         change(used);
-        self.lacking.add(used.lacking());
+        self.lacking.add(&used.lacking());
     }
 }

@@ -4,7 +4,7 @@
 use crate::agent::{ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX, AgentInfo, HOST_BYTES_MAX};
 use crate::framework::EXECUTOR_DATA_BYTES_MAX;
 use crate::health::{BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckResult, cut};
-use crate::resources::{Pool, Ports, Scalars};
+use crate::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
 use crate::task::TaskStatus;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +28,8 @@ const PORT_RANGES_MAX: usize = 4096;
 
 /// Maximum resources of a node: more CPUs than Linux supports, and one pebibyte of memory and of disk space. Fair shares depend
 /// on what all nodes have, and the sums of what each role uses must stay exact.
-const RESOURCES_MAX: Scalars = Scalars { cpus_milli: 65_536_000, mem_bytes: 1 << 50, disk_bytes: 1 << 50, gpus: 65_536 };
+const RESOURCES_MAX: Scalars =
+    Scalars { cpus_milli: 65_536_000, mem_bytes: 1 << 50, disk_bytes: 1 << 50, gpus: 65_536, custom: CustomResources::NONE };
 
 /// Limits an agent's information about itself.
 pub(super) fn limit_info(info: &mut AgentInfo) {
@@ -45,9 +46,10 @@ pub(super) fn limit_info(info: &mut AgentInfo) {
     info.resources.scalars = std::mem::take(&mut info.resources.scalars).into_iter().take(ITEMS_MAX).collect();
     let mut resources_left = RESOURCES_MAX;
     for (_, part) in info.resources.scalars.iter_mut() {
-        *part = part.min(resources_left);
-        resources_left = resources_left.minus(*part);
+        *part = Scalars { custom: part.custom.clone(), ..part.min(&resources_left) };
+        resources_left = resources_left.minus(part);
     }
+    limit_custom(&mut info.resources);
     info.resources.ports.retain(|pool, _| is_valid(pool));
     info.resources.ports = std::mem::take(&mut info.resources.ports).into_iter().take(ITEMS_MAX).collect();
     let mut ranges_left = PORT_RANGES_MAX;
@@ -67,6 +69,28 @@ pub(super) fn limit_info(info: &mut AgentInfo) {
             paths_left -= paths.len();
             scope.len() <= PATH_BYTES_MAX && !paths.is_empty()
         });
+    }
+}
+
+/// Keeps the values with which the sum of all pools is within the limits, has one type for each name, and no item twice.
+fn limit_custom(pools: &mut Pools) {
+    let mut sum = CustomResources::NONE;
+    for (_, part) in pools.scalars.iter_mut() {
+        let mut keep = |name: &ResourceName, value: &CustomValue| {
+            let one: CustomResources = [(name.clone(), value.clone())].into_iter().collect();
+            let with = sum.plus(&one);
+            // Otherwise the sum would have lost something.
+            let is_new = with.minus(&sum) == one;
+            let is_kept =
+                is_new && with.iter().count() <= CUSTOM_RESOURCES_MAX && with.get(name).is_some_and(|all| all.check().is_ok());
+            if is_kept {
+                sum = with;
+            }
+            is_kept
+        };
+        let valid = part.custom.iter().take(CUSTOM_RESOURCES_MAX).filter(|(_, value)| value.check().is_ok());
+        part.custom =
+            valid.filter(|(name, value)| keep(name, value)).map(|(name, value)| (name.clone(), value.clone())).collect();
     }
 }
 
@@ -185,8 +209,9 @@ mod tests {
         let reserved = Pool::reserved(Role::new("x"), 1);
         let ports = [(pool("*"), odd), (pool("x"), scattered()), (pool(&long()), Ports::default()), (reserved, scattered())];
         said.resources.ports = ports.into_iter().collect();
-        let largest = Scalars { cpus_milli: u64::MAX, mem_bytes: u64::MAX, disk_bytes: u64::MAX, gpus: u64::MAX };
-        said.resources.scalars = many().iter().map(|name| (pool(name), largest)).collect();
+        let largest =
+            Scalars { cpus_milli: u64::MAX, mem_bytes: u64::MAX, disk_bytes: u64::MAX, gpus: u64::MAX, ..Scalars::default() };
+        said.resources.scalars = many().iter().map(|name| (pool(name), largest.clone())).collect();
         said.used_ports = UsedPorts { tcp: scattered(), udp: scattered() };
         said.permissions = Some(Permissions {
             users: many(),
@@ -200,6 +225,22 @@ mod tests {
         assert_eq!(said.resources.ports[&Pool::unreserved()].ranges(), [(1, 6)]);
         assert_eq!((said.attributes.len(), said.enforces.len(), said.resources.ports.len()), (ATTRIBUTES_MAX, NAMES_MAX, 2));
         assert!(json_bytes(&said) < 300_000, "{} bytes are kept", json_bytes(&said));
+    }
+
+    #[test]
+    fn custom_resources_are_limited_and_no_item_is_in_two_pools() {
+        let pool = |role: &str, custom: serde_json::Value| {
+            let custom = serde_json::from_value(custom).unwrap();
+            (Pool::of_role(Role::new(role)), Scalars { custom, ..Scalars::ZERO })
+        };
+        let first = serde_json::json!({ "a": { "set": ["x"] }, "b": { "milli": 1 }, "huge": { "milli": u64::MAX } });
+        let second = serde_json::json!({ "a": { "set": ["x", "y"] }, "b": { "set": ["x"] }, "c": { "set": ["not a name"] } });
+        let many = (0..100).map(|n| (format!("n{n}"), serde_json::json!({ "milli": 1 }))).collect();
+        let scalars = [pool("r1", first), pool("r2", second), pool("r3", many)].into_iter().collect();
+        let mut pools = Pools { scalars, ..Pools::default() };
+        limit_custom(&mut pools);
+        let counts: Vec<usize> = pools.scalars.values().map(|part| part.custom.iter().count()).collect();
+        assert_eq!(counts, [2, 0, CUSTOM_RESOURCES_MAX - 2]);
     }
 
     #[test]

@@ -10,6 +10,7 @@ use crate::agent::{ABSENCE_MAX, AgentInfo, Reachability, UsedPorts};
 use crate::health::Health;
 use crate::ids::{AgentId, AppId, TaskId, UNIT_NAME_BYTES_MAX};
 use crate::reservation::volume_keys;
+use crate::resources::CustomResources;
 use crate::state::{ClusterState, ClusterVersion, Command, supported_version};
 use crate::task::{Task, TaskState, TaskStatus, Workload};
 use crate::time::{Millis, Now};
@@ -178,6 +179,9 @@ impl Session {
                 if state.version < ClusterVersion(8) {
                     info.supports_volumes = false;
                     info.runs_executors = false;
+                }
+                if state.version < ClusterVersion(10) {
+                    info.resources.scalars.iter_mut().for_each(|(_, part)| part.custom = CustomResources::NONE);
                 }
                 let is_known = state.agents.get(&info.id).is_some_and(|agent| agent.is_up() && *agent.info == *info);
                 if is_known || self.is_removed(state) {

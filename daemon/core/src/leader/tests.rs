@@ -86,7 +86,7 @@ impl Sim {
     }
 
     fn connect(&mut self, host: &str) {
-        let scalars = Scalars { cpus_milli: 4000, mem_bytes: 8 << 30, disk_bytes: 10 << 30, gpus: 0 };
+        let scalars = Scalars { cpus_milli: 4000, mem_bytes: 8 << 30, disk_bytes: 10 << 30, ..Scalars::default() };
         let info = AgentInfo {
             resources: unreserved(scalars, Ports::from_ranges([(31000, 31999)])),
             attributes: [("rack".to_owned(), host[..1].to_owned())].into(),
@@ -114,7 +114,7 @@ impl Sim {
     fn check_invariants(&self) {
         for agent in self.state.agents.values() {
             let held = self.state.tasks_of_agent(&agent.info.id).map(|task| task.allocation.total());
-            let held = held.fold(Scalars::default(), Scalars::plus);
+            let held = held.fold(Scalars::ZERO, |sum, part| sum.plus(&part));
             assert!(agent.info.resources.total().contains(&held), "agent {} is over-committed: {held:?}", agent.info.id);
             assert!(
                 self.state.tasks_of_agent(&agent.info.id).count() <= agent.info.tasks_max as usize,

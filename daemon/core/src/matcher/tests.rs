@@ -162,7 +162,7 @@ fn every_reason_is_told_at_once() {
     Arc::make_mut(&mut node.info).has_nix = Some(false);
     Arc::make_mut(&mut node.info).permissions = Some(Permissions { users: ["backup".into()].into(), ..Permissions::default() });
     let needs = Requirements {
-        scalars: Scalars { cpus_milli: 1500, mem_bytes: 2 << 30, disk_bytes: 1 << 20, gpus: 0 },
+        scalars: Scalars { cpus_milli: 1500, mem_bytes: 2 << 30, disk_bytes: 1 << 20, ..Scalars::default() },
         ports: vec![PortRequest::Fixed { port: 80, tcp: true, udp: false }, PortRequest::Dynamic],
         app: None,
         released_ports: Arc::default(),
@@ -354,7 +354,7 @@ proptest! {
         let is_even = |rule: &&CompiledConstraint| rule.is_group_by();
         let has_fields = |node: &&Agent| even_fields.iter().all(|field| node.attribute(field).is_some());
         let scalars = Scalars { cpus_milli: 1, ..Scalars::default() };
-        let others = Requirements { scalars, ..needs(rules.iter().filter(|rule| !is_even(rule)).cloned().collect()) };
+        let others = Requirements { scalars: scalars.clone(), ..needs(rules.iter().filter(|rule| !is_even(rule)).cloned().collect()) };
         let all = Requirements { scalars, ..needs(rules.clone()) };
         let fits = |needs: &Requirements, node: &Agent| {
             no_match_reasons(needs, &cluster.spread(needs), node, &cluster.free[&node.info.id], 1).is_empty()

@@ -75,7 +75,7 @@ impl Connection {
             undelivered: BTreeSet::new(),
             killed: BTreeSet::new(),
             is_shut_down: false,
-            limits: is_new.then_some(executor.spec.resources),
+            limits: is_new.then_some(executor.spec.resources.clone()),
             is_adjusting: false,
             has_room: false,
         }
@@ -207,15 +207,15 @@ impl Executors {
         for task in ledger.tasks.values().filter(|task| !task.is_terminal()) {
             if let Some((executor, _)) = task.spec.runs_in() {
                 let sum = used.entry(executor).or_default();
-                *sum = sum.plus(task.spec.resources);
+                *sum = sum.plus(&task.spec.resources);
             }
         }
         for (id, connection) in &mut self.connections {
             let Some((task, _)) = running(id, ledger, units) else { continue };
-            let resources = task.spec.resources.plus(used.get(id).copied().unwrap_or_default());
-            if connection.limits != Some(resources) && !connection.is_adjusting {
-                (connection.limits, connection.is_adjusting) = (Some(resources), true);
-                self.effects.push((id.clone(), ExecutorEffect::Limit { unit: unit_name(id), resources }));
+            let resources = task.spec.resources.plus(used.get(id).unwrap_or(&Scalars::ZERO));
+            if connection.limits != Some(resources.clone()) && !connection.is_adjusting {
+                (connection.limits, connection.is_adjusting) = (Some(resources.clone()), true);
+                self.effects.push((id.clone(), ExecutorEffect::Limit { unit: unit_name(id), resources: resources.clone() }));
             }
             connection.has_room = connection.limits == Some(resources) && !connection.is_adjusting;
         }

@@ -120,7 +120,7 @@ pub fn reserve(agent: &Agent, resources: &[NamedResources]) -> Result<Vec<Reserv
         let source = pool_of(agent, source).ok_or_else(unknown_reservation)?;
         let attributes = attributes(new, source);
         let number = attributes.number(&agent.reservations).ok_or(ReservationError::Stale)?;
-        Ok(ReservationChange::Reserve { number, attributes, scalars: part.scalars, ports: part.ports.clone() })
+        Ok(ReservationChange::Reserve { number, attributes, scalars: part.scalars.clone(), ports: part.ports.clone() })
     })
 }
 
@@ -134,7 +134,7 @@ pub fn unreserve(agent: &Agent, resources: &[NamedResources]) -> Result<Vec<Rese
             return Err(invalid("a volume must be destroyed before its disk space is returned"));
         }
         let number = number_of(agent, part)?;
-        Ok(ReservationChange::Unreserve { number, scalars: part.scalars, ports: part.ports.clone() })
+        Ok(ReservationChange::Unreserve { number, scalars: part.scalars.clone(), ports: part.ports.clone() })
     })
 }
 

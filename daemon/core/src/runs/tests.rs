@@ -79,7 +79,7 @@ struct TestCluster {
 impl TestCluster {
     fn new() -> Self {
         let mut cluster = Self { state: ClusterState::at_newest_version(), now: at(START) };
-        let unlimited = Scalars { cpus_milli: 1 << 40, mem_bytes: 1 << 60, disk_bytes: 1 << 60, gpus: 0 };
+        let unlimited = Scalars { cpus_milli: 1 << 40, mem_bytes: 1 << 60, disk_bytes: 1 << 60, ..Scalars::default() };
         let info = AgentInfo {
             id: AgentId::new("a1"),
             host: "n1".into(),

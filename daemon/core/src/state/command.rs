@@ -268,6 +268,9 @@ impl Command {
             |info: &AgentInfo| info.permissions.as_ref().is_some_and(|granted| !granted.credentials.is_empty());
         let needs_version_2 = |job: &Job| has_calendar(job) || job.lease.is_some();
         match self {
+            // Tasks and reservations can only have the custom resources of an agent.
+            Self::AdmitAgent { info, .. } if !info.resources.custom().is_empty() => 10,
+            Self::SetQuotas { quotas, .. } if quotas.values().flatten().any(|quota| !quota.custom_names().is_empty()) => 10,
             Self::LaunchGroup { .. } => 9,
             Self::SetQuotas { .. } | Self::CordonAgent { .. } | Self::KillDrained { .. } | Self::ChangeReservation { .. } => 8,
             Self::SubscribeFramework { .. }

@@ -31,13 +31,13 @@ impl Consumption {
 
     pub(super) fn add_task(&mut self, task: &Task) {
         if !self.lost.contains(&task.agent) {
-            self.change(task.role(), |sum| sum.add(unreserved_part(&task.allocation.scalars)));
+            self.change(task.role(), |sum| sum.add(&unreserved_part(&task.allocation.scalars)));
         }
     }
 
     pub(super) fn remove_task(&mut self, task: &Task) {
         if !self.lost.contains(&task.agent) {
-            self.change(task.role(), |sum| sum.subtract(unreserved_part(&task.allocation.scalars)));
+            self.change(task.role(), |sum| sum.subtract(&unreserved_part(&task.allocation.scalars)));
         }
     }
 
@@ -52,10 +52,10 @@ impl Consumption {
         };
         if !has_same_reservations {
             for (role, part) in self.reserved.remove(id).iter().flat_map(|before| before.iter()) {
-                self.change(role.as_str(), |sum| sum.subtract(*part));
+                self.change(role.as_str(), |sum| sum.subtract(part));
             }
             for (role, part) in &reserved {
-                self.change(role.as_str(), |sum| sum.add(*part));
+                self.change(role.as_str(), |sum| sum.add(part));
             }
             if !reserved.is_empty() {
                 self.reserved.insert(id.clone(), Arc::new(reserved));
@@ -66,7 +66,7 @@ impl Consumption {
         }
         for task in tasks {
             let part = unreserved_part(&task.allocation.scalars);
-            self.change(task.role(), |sum| if is_lost { sum.subtract(part) } else { sum.add(part) });
+            self.change(task.role(), |sum| if is_lost { sum.subtract(&part) } else { sum.add(&part) });
         }
         match is_lost {
             true => _ = self.lost.insert(id.clone()),
@@ -76,7 +76,7 @@ impl Consumption {
 
     fn change(&mut self, role: &str, change: impl FnOnce(&mut ResourceSum)) {
         let role = role.split('/').next().unwrap_or_default();
-        let mut sum = self.by_role.get(role).copied().unwrap_or_default();
+        let mut sum = self.by_role.get(role).cloned().unwrap_or_default();
         change(&mut sum);
         if sum.is_zero() {
             self.by_role.remove(role);
@@ -94,7 +94,7 @@ fn reserved_on(agent: &Agent) -> BTreeMap<Role, Scalars> {
     for (pool, part) in &agent.pools().scalars {
         if !pool.is_unreserved() && !part.is_zero() {
             let sum = reserved.entry(pool.role().top_level()).or_default();
-            *sum = sum.plus(*part);
+            *sum = Scalars::sum([&*sum, part]);
         }
     }
     reserved

@@ -102,7 +102,7 @@ pub struct JobEntry {
 }
 
 /// A role's share of the cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoleRecord {
     /// Weight in thousandths: a role with 2000 gets twice the share of one with 1000.
     pub weight_milli: u64,

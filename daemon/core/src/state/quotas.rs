@@ -27,7 +27,7 @@ impl ClusterState {
 
     /// Since cluster version 8, a role for which nothing is set has no record.
     fn change_role(&mut self, role: &Role, change: impl FnOnce(&mut RoleRecord)) {
-        let mut record = self.roles.get(role).copied().unwrap_or(UNSET);
+        let mut record = self.roles.get(role).cloned().unwrap_or(UNSET);
         change(&mut record);
         if record == UNSET && self.version >= ClusterVersion(8) {
             self.roles.remove(role);
@@ -55,7 +55,7 @@ impl ClusterState {
             }
         }
         for (role, quota) in quotas {
-            self.change_role(role, |record| record.quota = quota.filter(|quota| *quota != Quota::default()));
+            self.change_role(role, |record| record.quota = quota.clone().filter(|quota| *quota != Quota::default()));
         }
         Ok(())
     }
@@ -64,9 +64,9 @@ impl ClusterState {
     pub(super) fn check_limit(&self, task: &Task) -> Result<(), Rejection> {
         let name = task.role().split('/').next().unwrap_or_default();
         let Some((role, record)) = self.roles.get_key_value(name) else { return Ok(()) };
-        let Some(quota) = record.quota else { return Ok(()) };
+        let Some(quota) = &record.quota else { return Ok(()) };
         let (used, wanted) = (self.consumed_by(role), unreserved_part(&task.allocation.scalars));
-        quota.limit_reason(role, used, wanted).map_or(Ok(()), |reason| Err(Rejection::LimitReached(reason.to_string())))
+        quota.limit_reason(role, &used, &wanted).map_or(Ok(()), |reason| Err(Rejection::LimitReached(reason.to_string())))
     }
 
     /// The role of an app for its new tasks, if it has a role of its own. Must only be recorded since cluster version 8.

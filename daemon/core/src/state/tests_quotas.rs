@@ -76,7 +76,7 @@ impl Cluster {
         self.ids += 1;
         let (app, agent) = (self.state.apps.get(path)?.app.clone(), AgentId::new(agent));
         let role = if app.role.is_any() { Role::new(Role::APPS) } else { app.role.clone() };
-        let allocation = self.state.free_on(&agent).allocate(&role, app.resources, &[])?;
+        let allocation = self.state.free_on(&agent).allocate(&role, &app.resources, &[])?;
         let task = TaskId::of_app(&app.id, &self.ids.to_string());
         let spec = Arc::new(task_spec(&app, &task, &[], agent.as_str()));
         let launch = Launch { task: task.clone(), agent, allocation, spec };
@@ -165,24 +165,24 @@ fn quotas_are_set_together_and_keep_the_weights() {
     let [eng, web] = ["eng", "eng/web"].map(Role::new);
     let quota = Quota { limit: Limit { cpus_milli: Some(1), ..Limit::default() }, ..Quota::default() };
     let set = |quotas: &[(&Role, Option<Quota>)]| {
-        let quotas = quotas.iter().map(|(role, quota)| ((*role).clone(), *quota)).collect();
+        let quotas = quotas.iter().map(|(role, quota)| ((*role).clone(), quota.clone())).collect();
         Command::SetQuotas { quotas, at: NOW }
     };
     let weight = |weight_milli| Command::SetRoleWeight { role: eng.clone(), weight_milli, at: NOW };
-    let impossible = Quota { guarantee: cpus(2), ..quota };
+    let impossible = Quota { guarantee: cpus(2), ..quota.clone() };
     for (command, is_applied, expected) in [
-        (set(&[(&eng, Some(quota)), (&web, Some(quota))]), false, None),
+        (set(&[(&eng, Some(quota.clone())), (&web, Some(quota.clone()))]), false, None),
         (set(&[(&eng, Some(impossible))]), false, None),
         (set(&[(&eng, None)]), true, None),
-        (set(&[(&eng, Some(quota)), (&web, None)]), true, Some((1000, Some(quota)))),
-        (weight(2000), true, Some((2000, Some(quota)))),
+        (set(&[(&eng, Some(quota.clone())), (&web, None)]), true, Some((1000, Some(quota.clone())))),
+        (weight(2000), true, Some((2000, Some(quota.clone())))),
         (set(&[(&eng, Some(Quota::default()))]), true, Some((2000, None))),
         (weight(1000), true, None),
-        (set(&[(&eng, Some(quota))]), true, Some((1000, Some(quota)))),
+        (set(&[(&eng, Some(quota.clone()))]), true, Some((1000, Some(quota)))),
         (set(&[(&eng, None)]), true, None),
     ] {
         assert_eq!(state.apply(&command).result.is_ok(), is_applied, "{command:?}");
-        let record = state.roles.get(&eng).map(|record| (record.weight_milli, record.quota));
+        let record = state.roles.get(&eng).map(|record| (record.weight_milli, record.quota.clone()));
         assert_eq!((record, state.roles.contains_key(&web)), (expected, false), "{command:?}");
     }
 }

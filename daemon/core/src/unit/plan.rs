@@ -162,7 +162,7 @@ pub fn limits(resources: Scalars) -> Vec<(String, PropertyValue)> {
 }
 
 fn requested_properties(spec: &TaskSpec) -> Vec<(String, PropertyValue)> {
-    let mut asked = limits(spec.resources);
+    let mut asked = limits(spec.resources.clone());
     if let Some(user) = &spec.user {
         asked.push(("User".to_owned(), PropertyValue::Text(user.clone())));
     }

@@ -6,6 +6,7 @@ use drover_agent::{AgentConfig, ApiListen, Manager, MetricsListen};
 use drover_core::agent::{ABSENCE_MAX, ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX};
 use drover_core::ids::{GroupId, JobName, Role};
 use drover_core::permissions::{ANY_USER, EVERYTHING, Permissions, is_within};
+use drover_core::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, ResourceName};
 use drover_core::sandbox;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -158,5 +159,24 @@ pub(super) fn resources(reader: &mut Reader<'_>, default: drover_agent::Resource
         disk_bytes: reader.optional("disk", size).or(default.disk_bytes),
         gpus: reader.optional("gpus", count(0..=1024)).or(default.gpus),
         ports: reader.optional("ports", ports).or(default.ports),
+        custom: custom_resources(reader),
     }
+}
+
+fn custom_resources(reader: &mut Reader<'_>) -> CustomResources {
+    let custom = reader.values("custom", |name, value| {
+        let name = ResourceName::parse(name).map_err(|why| format!("has a name that {why}"))?;
+        let only = value.as_table().filter(|table| table.len() == 1).and_then(|table| table.iter().next());
+        let value = match only {
+            None if value.is_integer() || value.is_float() => CustomValue::Milli(milli(value)?),
+            Some((key, items)) if key == "set" => CustomValue::Set(texts(items)?.into_iter().collect()),
+            Some((key, ranges)) if key == "ranges" => CustomValue::Ranges(ports(ranges)?),
+            _ => return Err(r#"must be a number, { set = ["a", "b"] } or { ranges = ["1-10"] }"#.to_owned()),
+        };
+        value.check().map(|()| (name, value))
+    });
+    if custom.len() > CUSTOM_RESOURCES_MAX {
+        reader.error("custom", format!("must have at most {CUSTOM_RESOURCES_MAX} resources"));
+    }
+    custom.into_values().collect()
 }

@@ -238,13 +238,13 @@ impl World {
         let is_of_agent = |offer: &&Arc<Offer>| offer.agent == first.agent;
         let offers = framework.offers.values();
         let mut left =
-            offers.clone().filter(is_of_agent).fold(Scalars::default(), |sum, offer| sum.plus(offer.resources.total()));
+            offers.clone().filter(is_of_agent).fold(Scalars::default(), |sum, offer| sum.plus(&offer.resources.total()));
         let used = offers.filter(|offer| uses_all_offers || is_of_agent(offer)).map(|offer| offer.id.clone());
         let mut used: Vec<OfferId> = used.collect();
         let mut port = first.resources.ports.values().flat_map(Ports::iter).next().filter(|_| needs_port);
         let mut tasks = Vec::new();
         while framework.tasks_left > 0 && tasks.len() < tasks_max && left.contains(&framework.task_resources()) {
-            left = left.minus(framework.task_resources());
+            left = left.minus(&framework.task_resources());
             tasks.push(framework.new_task(number, &first, port.take()));
         }
         let refuse = match framework.behaviour.refuse {

@@ -143,11 +143,11 @@ pub(crate) fn offers_and_tasks_fit_together(
         let allocations = state.tasks_of_agent(id).map(|task| &task.allocation).chain(launches);
         let (mut used, mut ports) = (Scalars::default(), Vec::new());
         for allocation in allocations {
-            used = used.plus(allocation.total());
+            used = used.plus(&allocation.total());
             ports.extend(allocation.ports.iter().copied());
         }
         for offer in scheduler.offers().filter(|offer| offer.agent == *id) {
-            used = used.plus(offer.resources.total());
+            used = used.plus(&offer.resources.total());
             ports.extend(offer.resources.ports.values().flat_map(Ports::iter));
         }
         let port_count = ports.len();
@@ -164,9 +164,11 @@ pub(crate) fn offers_and_tasks_fit_together(
 pub(crate) fn offers_stay_within_limits(state: &ClusterState, scheduler: &Scheduler) -> Result<(), Violation> {
     for (role, record) in &state.roles {
         let own = scheduler.offers().filter(|offer| offer.role.is_within(role));
-        let offered = own.fold(Scalars::default(), |sum, offer| sum.plus(offer.resources.total()));
+        let offered = own.fold(Scalars::default(), |sum, offer| sum.plus(&offer.resources.total()));
         let used = state.consumed_by(role);
-        if let Some(quota) = record.quota.filter(|quota| offered.cpus_milli > 0 && !quota.limit.allows(&used.plus(offered))) {
+        if let Some(quota) = <std::option::Option<drover_core::quota::Quota> as Clone>::clone(&record.quota)
+            .filter(|quota| offered.cpus_milli > 0 && !quota.limit.allows(&used.plus(&offered)))
+        {
             let details = format!("{role} uses {used:?} and is offered {offered:?}; its quota is {quota:?}");
             return Err(("offers stay within limits", details));
         }
@@ -185,11 +187,11 @@ pub(crate) fn frameworks_launch_only_with_valid_offers(ended: &[Arc<Offer>], dec
     for launch in decision.commands.iter().flat_map(Command::launches) {
         let Workload::Framework { framework, role, .. } = &launch.spec.workload else { continue };
         let sum = used.entry((framework, role, &launch.agent)).or_default();
-        *sum = sum.plus(launch.allocation.total());
+        *sum = sum.plus(&launch.allocation.total());
     }
     for (key, used) in used {
         let own = ended.iter().filter(|offer| (&offer.framework, &offer.role, &offer.agent) == key && !is_rescinded(offer));
-        let offered = own.fold(Scalars::default(), |sum, offer| sum.plus(offer.resources.total()));
+        let offered = own.fold(Scalars::default(), |sum, offer| sum.plus(&offer.resources.total()));
         if !offered.contains(&used) {
             let details = format!("{key:?} use {used:?} of {offered:?}");
             return Err(("frameworks launch only with valid offers", details));

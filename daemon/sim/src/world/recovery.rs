@@ -179,7 +179,7 @@ impl World {
         let index_of = |role: &Role| QUOTA_ROLES.iter().position(|name| *name == role.as_str());
         let roles = self.reference.state.roles.iter().filter(|(_, record)| has_guarantee(record));
         let request = |(role, record): (&Role, &RoleRecord)| {
-            let limit_milli = record.quota?.limit.cpus_milli;
+            let limit_milli = <std::option::Option<drover_core::quota::Quota> as Clone>::clone(&record.quota)?.limit.cpus_milli;
             Some(Request::SetQuota { role: index_of(role)?, guarantee_milli: 0, limit_milli })
         };
         let requests: Vec<Request> = roles.filter_map(request).collect();
@@ -409,7 +409,8 @@ impl World {
 }
 
 fn has_guarantee(record: &RoleRecord) -> bool {
-    record.quota.is_some_and(|quota| !quota.guarantee.is_zero())
+    <std::option::Option<drover_core::quota::Quota> as Clone>::clone(&record.quota)
+        .is_some_and(|quota| !quota.guarantee.is_zero())
 }
 
 fn tasks_on_reachable_agents<'a>(state: &'a ClusterState, app: &AppId) -> impl Iterator<Item = &'a Task> + use<'a> {
@@ -437,8 +438,8 @@ pub(crate) fn fits_on_any_agent(state: &ClusterState, role: &Role, resources: &S
 
 fn is_within_limit(state: &ClusterState, role: &Role, more: &Scalars) -> bool {
     let role = role.top_level();
-    let quota = state.roles.get(&role).and_then(|record| record.quota);
-    quota.is_none_or(|quota| quota.limit.exceeded(state.consumed_by(&role), *more).is_none())
+    let quota = state.roles.get(&role).and_then(|record| record.quota.clone());
+    quota.is_none_or(|quota| quota.limit.left(&state.consumed_by(&role)).allows(more))
 }
 
 /// Whether another task with these resources fits on `agent`.

@@ -65,8 +65,14 @@ fn read_executor(executor: &wire::ExecutorInfo, errors: &mut Errors) -> Option<F
         let parts = read_resources(&executor.resources, &mut own_errors);
         errors.0.extend(own_errors.0.into_iter().map(|error| format!("executor.{error}")));
         // The resources of the executor stay free. The tasks would use these nevertheless.
-        let is_for_tasks = parts.iter().any(|part| part.volume.is_some() || !part.ports.is_empty() || part.scalars.gpus > 0);
-        errors.add_if(is_for_tasks, "executor.resources", "must not have ports, GPUs or volumes: give them to a task");
+        let is_for_tasks = parts.iter().any(|part| {
+            part.volume.is_some() || !part.ports.is_empty() || part.scalars.gpus > 0 || !part.scalars.custom.is_empty()
+        });
+        errors.add_if(
+            is_for_tasks,
+            "executor.resources",
+            "must not have ports, GPUs, custom resources or volumes: give them to a task",
+        );
     }
     errors.check("executor.executor_id", FrameworkTaskId::parse(&executor.executor_id.value))
 }
@@ -131,7 +137,7 @@ mod tests {
     fn each_task_of_an_invalid_group_gets_a_reason() {
         let none = json!({});
         let ports = json!({ "name": "ports", "type": "RANGES", "ranges": { "range": [{ "begin": 80, "end": 80 }] } });
-        let for_tasks = "executor.resources must not have ports, GPUs or volumes: give them to a task";
+        let for_tasks = "executor.resources must not have ports, GPUs, custom resources or volumes: give them to a task";
         for (executor, error) in [
             (Value::Null, "executor is missing"),
             (executor(&json!({ "type": null })), "executor.type must be DEFAULT in a task group"),

@@ -5,7 +5,7 @@ use super::{Errors, MEGABYTE, NOT_SUPPORTED, wire};
 use drover_core::agent::Agent;
 use drover_core::ids::Role;
 use drover_core::reservation::{NamedResources, NamedVolume, RESERVATIONS_MAX, ReservationInfo, VOLUMES_MAX, reservations_of};
-use drover_core::resources::{Pool, Pools, Ports, Scalars};
+use drover_core::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
 
 /// Maximum amount of a resource. For memory and disk space it is one pebibyte.
 const AMOUNT_MAX: f64 = 1_073_741_824.0;
@@ -40,17 +40,34 @@ pub fn resources(pools: &Pools, agent: &Agent, is_new_format: bool, allocated_to
             scalar: Some(wire::Scalar { value }),
             ..resource.clone()
         }));
+        resources.extend(part.custom.iter().map(|(name, value)| with_value(resource.clone(), name.as_str(), value)));
     }
     for (pool, ports) in pools.ports.iter().filter(|(_, ports)| !ports.is_empty()) {
-        let range = |(begin, end): &(u16, u16)| wire::Range { begin: (*begin).into(), end: (*end).into() };
-        resources.extend(of_pool(pool).map(|resource| wire::Resource {
-            name: "ports".to_owned(),
-            r#type: wire::ValueType::Ranges.into(),
-            ranges: Some(wire::Ranges { range: ports.ranges().iter().map(range).collect() }),
-            ..resource
-        }));
+        resources.extend(of_pool(pool).map(|resource| with_value(resource, "ports", &CustomValue::Ranges(ports.clone()))));
     }
     resources
+}
+
+fn with_value(resource: wire::Resource, name: &str, value: &CustomValue) -> wire::Resource {
+    let named = wire::Resource { name: name.to_owned(), ..resource };
+    let range = |(begin, end): &(u16, u16)| wire::Range { begin: (*begin).into(), end: (*end).into() };
+    match value {
+        CustomValue::Milli(milli) => wire::Resource {
+            r#type: wire::ValueType::Scalar.into(),
+            scalar: Some(wire::Scalar { value: *milli as f64 / 1000.0 }),
+            ..named
+        },
+        CustomValue::Ranges(ranges) => wire::Resource {
+            r#type: wire::ValueType::Ranges.into(),
+            ranges: Some(wire::Ranges { range: ranges.ranges().iter().map(range).collect() }),
+            ..named
+        },
+        CustomValue::Set(items) => wire::Resource {
+            r#type: wire::ValueType::Set.into(),
+            set: Some(Box::new(wire::Set { item: items.iter().cloned().collect() })),
+            ..named
+        },
+    }
 }
 
 /// A resource with the reservations of a pool. `None`: the agent no longer has them, or the format cannot show them.
@@ -104,13 +121,18 @@ pub(super) fn read_resources(resources: &[wire::Resource], errors: &mut Errors) 
     errors.add_if(resources.is_empty(), "resources", "must not be empty");
     // The port ranges of a part are merged together, because a call may have very many.
     let mut parts: Vec<(NamedResources, Vec<(u16, u16)>)> = Vec::new();
+    let mut custom = CustomResources::NONE;
     for resource in resources {
         let (part, ranges) = read_resource(resource, errors);
+        if let Err(why) = add_custom(&mut custom, &part.scalars.custom) {
+            errors.add(&format!("resources.{}", resource.name), &why);
+            break;
+        }
         let position = parts
             .iter()
             .position(|(known, _)| known.volume.is_none() && part.volume.is_none() && known.reservations == part.reservations);
         if let Some((known, known_ranges)) = position.and_then(|position| parts.get_mut(position)) {
-            known.scalars = known.scalars.plus(part.scalars);
+            known.scalars = known.scalars.plus(&part.scalars);
             known_ranges.extend(ranges);
         } else if parts.len() <= RESERVATIONS_MAX + VOLUMES_MAX {
             parts.push((part, ranges));
@@ -143,7 +165,7 @@ fn read_resource(resource: &wire::Resource, errors: &mut Errors) -> (NamedResour
     match resource.name.as_str() {
         "cpus" | "mem" | "disk" | "gpus" => part.scalars = errors.check(&field, scalars(resource)).unwrap_or_default(),
         "ports" => ranges = errors.check(&field, port_ranges(resource)).unwrap_or_default(),
-        _ => errors.add(&field, NOT_SUPPORTED),
+        _ => part.scalars.custom = errors.check(&field, custom(resource)).unwrap_or_default(),
     }
     part.volume = resource.disk.as_ref().and_then(|disk| read_volume(disk, &format!("{field}.disk"), errors));
     (part, ranges)
@@ -189,14 +211,17 @@ fn read_volume(disk: &wire::DiskInfo, field: &str, errors: &mut Errors) -> Optio
     })
 }
 
-fn scalars(resource: &wire::Resource) -> Result<Scalars, &'static str> {
+fn milli(resource: &wire::Resource) -> Result<u64, &'static str> {
     let value = resource.scalar.as_ref().ok_or("must be a scalar")?.value;
     if !(0.0..=AMOUNT_MAX).contains(&value) {
         return Err("must be from 0 to 1073741824");
     }
     // Mesos calculates with thousandths.
-    let milli = (value * 1000.0).round() as u64;
-    let none = Scalars::default();
+    Ok((value * 1000.0).round() as u64)
+}
+
+fn scalars(resource: &wire::Resource) -> Result<Scalars, &'static str> {
+    let (milli, none) = (milli(resource)?, Scalars::ZERO);
     match resource.name.as_str() {
         "cpus" => Ok(Scalars { cpus_milli: milli, ..none }),
         "mem" => Ok(Scalars { mem_bytes: milli * MEGABYTE / 1000, ..none }),
@@ -204,6 +229,30 @@ fn scalars(resource: &wire::Resource) -> Result<Scalars, &'static str> {
         "gpus" if milli.is_multiple_of(1000) => Ok(Scalars { gpus: milli / 1000, ..none }),
         _ => Err("must be a whole number"),
     }
+}
+
+fn custom(resource: &wire::Resource) -> Result<CustomResources, String> {
+    let name = ResourceName::parse(&resource.name).map_err(|why| format!("has a name that {why}"))?;
+    let value = match (resource.r#type(), &resource.set) {
+        (wire::ValueType::Scalar, _) => CustomValue::Milli(milli(resource)?),
+        (wire::ValueType::Ranges, _) => CustomValue::Ranges(Ports::from_ranges(port_ranges(resource)?)),
+        (wire::ValueType::Set, Some(set)) => CustomValue::Set(set.item.iter().cloned().collect()),
+        _ => return Err("must be a scalar, ranges or a set".to_owned()),
+    };
+    value.check()?;
+    Ok([(name, value)].into_iter().collect())
+}
+
+/// Adds to the custom resources of a list. The limits apply to their sum.
+fn add_custom(all: &mut CustomResources, more: &CustomResources) -> Result<(), String> {
+    if more.iter().any(|(name, value)| all.get(name).is_some_and(|known| !known.has_type_of(value))) {
+        return Err("must have the same type each time".to_owned());
+    }
+    all.add(more);
+    if all.iter().count() > CUSTOM_RESOURCES_MAX {
+        return Err(format!("is one too many: there may be {CUSTOM_RESOURCES_MAX} custom resources"));
+    }
+    more.iter().filter_map(|(name, _)| all.get(name)).try_for_each(CustomValue::check)
 }
 
 fn port_ranges(resource: &wire::Resource) -> Result<Vec<(u16, u16)>, &'static str> {

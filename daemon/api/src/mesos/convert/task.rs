@@ -52,7 +52,7 @@ fn read_task(info: &wire::TaskInfo, id: &str, errors: &mut Errors) -> Option<Tas
     let task = errors.check(id, FrameworkTaskId::parse(&info.task_id.value));
     errors.add_if(info.agent_id.value.len() > AGENT_ID_BYTES_MAX, "agent_id", "is not that of an agent");
     let parts = read_resources(&info.resources, errors);
-    let mut resources = parts.iter().fold(Scalars::default(), |sum, part| sum.plus(part.scalars));
+    let mut resources = parts.iter().fold(Scalars::default(), |sum, part| sum.plus(&part.scalars));
     if resources.mem_bytes == 0 && !has_executor {
         resources.mem_bytes = MEM_BYTES_DEFAULT;
     }

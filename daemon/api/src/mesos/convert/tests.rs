@@ -232,7 +232,10 @@ fn tasks_are_read() {
     .unwrap();
     assert_eq!(task.program, Program::Argv(vec!["/bin/server".into(), "-v".into()]));
     assert_eq!((task.user.as_deref(), task.env.get("A"), task.env.get("B")), (Some("www"), Some("1"), Some("2")));
-    assert_eq!(task.resources, Scalars { cpus_milli: 300, mem_bytes: 1 << 19, disk_bytes: 1 << 20, gpus: 2 });
+    assert_eq!(
+        task.resources,
+        Scalars { cpus_milli: 300, mem_bytes: 1 << 19, disk_bytes: 1 << 20, gpus: 2, ..Scalars::default() }
+    );
     assert_eq!((task.kill_grace, task.run_time_max), (Millis(1500), Some(Millis(60_000))));
     let endpoint = Endpoint { port: PortRef::Number(8080), address: AddressKind::Loopback };
     let request = HttpRequest { is_tls: false, path: Some("/up".into()), endpoint };

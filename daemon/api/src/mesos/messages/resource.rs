@@ -21,6 +21,9 @@ pub struct Resource {
     #[prost(message, optional, tag = "4")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ranges: Option<Ranges>,
+    #[prost(message, optional, boxed, tag = "5")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub set: Option<Box<Set>>,
     #[prost(string, optional, tag = "6", default = "*")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
@@ -69,6 +72,14 @@ pub struct Ranges {
     #[prost(message, repeated, tag = "1")]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub range: Vec<Range>,
+}
+
+/// A set of names.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct Set {
+    #[prost(string, repeated, tag = "1")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub item: Vec<String>,
 }
 
 /// The numbers from `begin` to `end`, including both.

@@ -100,11 +100,11 @@ struct Essentials {
 
 impl FrameworkRow<'_> {
     pub(super) fn used(&self) -> Scalars {
-        self.tasks.iter().chain(&self.executors).fold(Scalars::default(), |sum, task| sum.plus(task.allocation.total()))
+        self.tasks.iter().chain(&self.executors).fold(Scalars::default(), |sum, task| sum.plus(&task.allocation.total()))
     }
 
     pub(super) fn offered(&self) -> Scalars {
-        self.offers.iter().fold(Scalars::default(), |sum, offer| sum.plus(offer.resources.total()))
+        self.offers.iter().fold(Scalars::default(), |sum, offer| sum.plus(&offer.resources.total()))
     }
 
     fn essentials(&self) -> Essentials {
@@ -157,7 +157,7 @@ pub(super) struct Framework<'a> {
 
 impl<'a> From<FrameworkRow<'a>> for Framework<'a> {
     fn from(row: FrameworkRow<'a>) -> Self {
-        let (essentials, resources) = (row.essentials(), row.used().plus(row.offered()).into());
+        let (essentials, resources) = (row.essentials(), row.used().plus(&row.offered()).into());
         let is_multi_role = row.framework.has(Capability::MultiRole);
         let FrameworkRow { state, framework, tasks, executors, offers } = row;
         let framework::Framework { info, registered_at, subscribed_at, disconnected, .. } = framework;

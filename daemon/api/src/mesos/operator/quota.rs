@@ -13,11 +13,11 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Amounts by the name of their resource.
-type Amounts = BTreeMap<&'static str, Decimal>;
+type Amounts = BTreeMap<String, Decimal>;
 
-fn decimal(resource: QuotaResource, amount: u64) -> Decimal {
+fn decimal(resource: &QuotaResource, amount: u64) -> Decimal {
     match resource {
-        QuotaResource::Cpus => Decimal::milli(amount),
+        QuotaResource::Cpus | QuotaResource::Custom(_) => Decimal::milli(amount),
         QuotaResource::Mem | QuotaResource::Disk => Decimal::mebibytes(amount),
         QuotaResource::Gpus => Decimal::milli(amount.saturating_mul(1000)),
     }
@@ -25,13 +25,15 @@ fn decimal(resource: QuotaResource, amount: u64) -> Decimal {
 
 /// Mesos lists no amounts of zero.
 fn amounts(scalars: &Scalars) -> Amounts {
-    let amounts = QuotaResource::ALL.into_iter().map(|resource| (resource, resource.of(scalars)));
-    amounts.filter(|(_, amount)| *amount > 0).map(|(resource, amount)| (resource.name(), decimal(resource, amount))).collect()
+    QuotaResource::all_in(scalars).map(named).collect()
 }
 
 fn limits(quota: &Quota) -> Amounts {
-    let limit = |resource: QuotaResource| Some((resource.name(), decimal(resource, resource.limit_of(&quota.limit)?)));
-    QuotaResource::ALL.into_iter().filter_map(limit).collect()
+    quota.limit.iter().map(named).collect()
+}
+
+fn named((resource, amount): (QuotaResource, u64)) -> (String, Decimal) {
+    (resource.name().to_owned(), decimal(&resource, amount))
 }
 
 /// The quota of a role in `/roles`.
@@ -45,7 +47,7 @@ pub(super) struct RoleQuota {
 
 impl RoleQuota {
     pub(super) fn new(state: &ClusterState, role: &Role) -> Self {
-        let quota = state.roles.get(role).and_then(|record| record.quota).unwrap_or_default();
+        let quota = state.roles.get(role).and_then(|record| record.quota.clone()).unwrap_or_default();
         // Subroles have no quota of their own.
         let consumed = if *role == role.top_level() { state.consumed_by(role) } else { Scalars::default() };
         Self { role: role.clone(), guarantee: amounts(&quota.guarantee), limit: limits(&quota), consumed: amounts(&consumed) }
@@ -63,16 +65,16 @@ pub struct QuotaStatus<'a> {
 #[derive(Debug, Clone, Serialize)]
 struct QuotaInfo<'a> {
     role: &'a Role,
-    guarantee: Vec<Guarantee<&'static str, Decimal>>,
+    guarantee: Vec<Guarantee<String, Decimal>>,
 }
 
 #[derive(Debug, Clone, Serialize)]
 struct CurrentQuota<'a> {
     role: &'a Role,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    guarantees: BTreeMap<&'static str, Scalar<Decimal>>,
+    guarantees: BTreeMap<String, Scalar<Decimal>>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    limits: BTreeMap<&'static str, Scalar<Decimal>>,
+    limits: BTreeMap<String, Scalar<Decimal>>,
 }
 
 /// A scalar resource.
@@ -94,8 +96,8 @@ pub struct Scalar<V> {
 /// The quotas of all roles.
 pub fn quota_status(state: &ClusterState) -> QuotaStatus<'_> {
     let scalars = |amounts: Amounts| amounts.into_iter().map(|(name, value)| (name, Scalar { value })).collect();
-    let info = |(name, value)| Guarantee { name, r#type: "SCALAR", scalar: Scalar { value } };
-    let quotas = || state.roles.iter().filter_map(|(role, record)| Some((role, record.quota?)));
+    let info = |(name, value)| Guarantee { name, r#type: "SCALAR".to_owned(), scalar: Scalar { value } };
+    let quotas = || state.roles.iter().filter_map(|(role, record)| Some((role, record.quota.as_ref()?)));
     QuotaStatus {
         infos: quotas()
             .map(|(role, quota)| QuotaInfo { role, guarantee: amounts(&quota.guarantee).into_iter().map(info).collect() })
@@ -104,7 +106,7 @@ pub fn quota_status(state: &ClusterState) -> QuotaStatus<'_> {
             .map(|(role, quota)| CurrentQuota {
                 role,
                 guarantees: scalars(amounts(&quota.guarantee)),
-                limits: scalars(limits(&quota)),
+                limits: scalars(limits(quota)),
             })
             .collect(),
     }
@@ -187,16 +189,18 @@ fn read_role(role: &str, errors: &mut Vec<String>) -> Option<Role> {
 fn read_amounts(amounts: &BTreeMap<String, Scalar<f64>>, field: &str, errors: &mut Vec<String>) -> Vec<(QuotaResource, u64)> {
     let mut read = Vec::new();
     for (name, Scalar { value }) in amounts {
-        let Some(resource) = QuotaResource::ALL.into_iter().find(|resource| resource.name() == name) else {
-            errors.push(format!("{field} of {name}: there is no such resource; use cpus, mem, disk or gpus"));
+        let Ok(resource) = QuotaResource::parse(name) else {
+            errors.push(format!(
+                "{field} of {name}: there is no such resource; use cpus, mem, disk, gpus or the name of a custom resource"
+            ));
             continue;
         };
         let unit = match resource {
-            QuotaResource::Cpus => 1000,
+            QuotaResource::Cpus | QuotaResource::Custom(_) => 1000,
             QuotaResource::Mem | QuotaResource::Disk => 1 << 20,
             QuotaResource::Gpus => 1,
         };
-        match quota::amount(resource, *value, unit) {
+        match quota::amount(&resource, *value, unit) {
             Ok(amount) => read.push((resource, amount)),
             Err(why) => errors.push(format!("{field} of {name} {why}")),
         }

@@ -6,8 +6,9 @@ use crate::v2::Decimal;
 use drover_core::agent::Agent;
 use drover_core::ids::Role;
 use drover_core::reservation::reservations_of;
-use drover_core::resources::{Allocation, Pool, Pools, Ports, Scalars};
+use drover_core::resources::{Allocation, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// Amounts by name. Memory and disk are in MiB.
 #[derive(Debug, Clone, Serialize)]
@@ -19,23 +20,39 @@ pub(super) struct Resources {
     /// `[31000-31005, 31010-31010]`.
     #[serde(skip_serializing_if = "Option::is_none")]
     ports: Option<String>,
+    #[serde(flatten)]
+    custom: BTreeMap<ResourceName, CustomAmount>,
+}
+
+#[derive(Debug, Clone, Serialize)]
+#[serde(untagged)]
+enum CustomAmount {
+    Number(Decimal),
+    /// `[1-4]` or `{a, b}`.
+    Text(String),
 }
 
 impl Resources {
     pub(super) fn new(scalars: Scalars, ports: &Ports) -> Self {
         let ranges: Vec<String> = ports.ranges().iter().map(|(low, high)| format!("{low}-{high}")).collect();
+        let amount = |value: &CustomValue| match value {
+            CustomValue::Milli(milli) => CustomAmount::Number(Decimal::milli(*milli)),
+            other => CustomAmount::Text(other.to_string()),
+        };
         Self {
             cpus: Decimal::milli(scalars.cpus_milli),
             gpus: scalars.gpus,
             mem: Decimal::mebibytes(scalars.mem_bytes),
             disk: Decimal::mebibytes(scalars.disk_bytes),
             ports: (!ranges.is_empty()).then(|| format!("[{}]", ranges.join(", "))),
+            custom: scalars.custom.iter().map(|(name, value)| (name.clone(), amount(value))).collect(),
         }
     }
 
     /// What is allocated to a task.
     pub(super) fn of_task(allocation: &Allocation) -> Self {
-        Self::new(allocation.total(), &Ports::from_ranges(allocation.ports.iter().map(|port| (*port, *port))))
+        let all = allocation.scalars.values().fold(Scalars::ZERO, |sum, part| sum.plus(part));
+        Self::new(all, &Ports::from_ranges(allocation.ports.iter().map(|port| (*port, *port))))
     }
 
     /// The resources that are reserved for `role`, or the unreserved ones for `*`.
@@ -54,7 +71,7 @@ impl From<Scalars> for Resources {
 impl From<&Pools> for Resources {
     fn from(pools: &Pools) -> Self {
         let ports = pools.ports.values().flat_map(|ports| ports.ranges().iter().copied());
-        Self::new(pools.total(), &Ports::from_ranges(ports))
+        Self::new(Scalars { custom: pools.custom(), ..pools.total() }, &Ports::from_ranges(ports))
     }
 }
 
@@ -93,5 +110,6 @@ pub(super) fn list_total(total: Scalars) -> Vec<Resource> {
         role: Some(Role::any().to_string()),
         ..Resource::default()
     };
-    amounts.into_iter().filter(|(_, value)| *value > 0.0).map(resource).collect()
+    let custom = total.custom.numbers().map(|(name, milli)| (name.as_str(), milli as f64 / 1000.0));
+    amounts.into_iter().chain(custom).filter(|(_, value)| *value > 0.0).map(resource).collect()
 }

@@ -47,16 +47,16 @@ pub(super) fn list_roles(cluster: Cluster<'_>) -> Vec<Role> {
     }
     for task in state.tasks.values() {
         let role = totals.entry(ids::Role::new(task.role())).or_default();
-        role.allocated = role.allocated.plus(task.allocation.total());
+        role.allocated = role.allocated.plus(&task.allocation.total());
     }
     for offer in cluster.offers {
         let role = totals.entry(offer.role.clone()).or_default();
-        role.offered = role.offered.plus(offer.resources.total());
+        role.offered = role.offered.plus(&offer.resources.total());
     }
     for agent in state.agents.values().filter(|agent| agent.tasks_count_as_running()) {
         for (pool, part) in agent.pools().scalars.iter().filter(|(pool, _)| !pool.is_unreserved()) {
             let role = totals.entry(pool.role().clone()).or_default();
-            role.reserved = role.reserved.plus(*part);
+            role.reserved = role.reserved.plus(part);
         }
     }
     let to_role = |(name, totals): (ids::Role, Totals)| Role {
@@ -64,8 +64,8 @@ pub(super) fn list_roles(cluster: Cluster<'_>) -> Vec<Role> {
         quota: RoleQuota::new(state, &name),
         name,
         frameworks: totals.frameworks,
-        resources: totals.allocated.plus(totals.offered).into(),
-        used: totals.allocated.plus(totals.offered),
+        resources: totals.allocated.plus(&totals.offered).into(),
+        used: totals.allocated.plus(&totals.offered),
         allocated: totals.allocated.into(),
         offered: totals.offered.into(),
         reserved: totals.reserved.into(),

@@ -128,7 +128,7 @@ fn the_statistics_of_an_executor_have_the_limits_of_its_tasks_too() {
     let counters = ["e1.1", "shop_web.1", "e1.1", "unknown.1"].map(|task| {
         serde_json::from_value(json!({ "task": task, "atMs": 1500, "cpuUserUs": 2_500_000, "memBytes": 7 })).unwrap()
     });
-    let one = state.tasks["e1.1"].spec.resources;
+    let one = state.tasks["e1.1"].spec.resources.clone();
     let expected = |id: &str, name: &str, framework: &str, tasks: u64| {
         let statistics = json!({
             "timestamp": 1.5, "cpus_limit": (tasks * one.cpus_milli) as f64 / 1e3, "cpus_user_time_secs": 2.5,

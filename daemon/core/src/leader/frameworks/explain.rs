@@ -1,13 +1,14 @@
 //! Why a framework gets no offers. After each decision, the leader publishes what only its scheduler knows, like the launch
 //! queue. The reasons are found when somebody asks for them, outside the leader loop, because this examines every agent.
 
-use super::offering::{OFFERED_CPUS_MIN_MILLI, OFFERED_MEM_MIN, is_too_small, limit_unreserved, unusable_ports};
+use super::offering::{OFFERED_MIN, is_too_small, limit_unreserved, unusable_ports};
 use crate::framework::{Capability, Framework};
 use crate::ids::{AgentId, FrameworkId, Role};
 use crate::leader::capacities::AgentCapacity;
 use crate::leader::offers::{Filters, Offer};
 use crate::leader::{LaunchQueue, Scheduler};
-use crate::resources::{Ports, Scalars};
+use crate::quota::Limit;
+use crate::resources::Ports;
 use crate::table::Table;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -59,7 +60,7 @@ pub struct AgentsWithoutOffer {
 struct WantedRole<'a> {
     role: &'a Role,
     /// The unreserved resources that the role may use in addition; `None`: no role has a quota.
-    allowance: Option<Scalars>,
+    allowance: Option<Limit>,
     /// Why this is too little for an offer.
     quota_reason: Option<String>,
 }
@@ -132,9 +133,9 @@ impl SubscribedFrameworks {
         let unusable = unusable_ports(&queue.released_ports, agent);
         let of_role = |wanted: &WantedRole<'_>| {
             let free = capacity.free.usable_by(wanted.role);
-            if is_too_small(free) {
-                let without_offers = offered.map_or(free, |offered| free.plus(offered.usable_by(wanted.role)));
-                let is_offered = !is_too_small(without_offers);
+            if is_too_small(&free) {
+                let without_offers = offered.map_or(free.clone(), |offered| free.plus(&offered.usable_by(wanted.role)));
+                let is_offered = !is_too_small(&without_offers);
                 return (if is_offered { NoOfferReason::OfferedToOthers } else { NoOfferReason::FewResources }, None);
             }
             self.reason_for_free(framework, wanted, id, capacity, &unusable)
@@ -153,9 +154,9 @@ impl SubscribedFrameworks {
     ) -> (NoOfferReason, Option<Duration>) {
         let mut resources = capacity.free.offered_to(wanted.role).into_owned();
         resources.ports.iter_mut().for_each(|(_, ports)| *ports = ports.minus(unusable));
-        if let Some(allowance) = wanted.allowance
+        if let Some(allowance) = &wanted.allowance
             && limit_unreserved(&mut resources, allowance)
-            && is_too_small(resources.total())
+            && is_too_small(&resources.total())
         {
             return (NoOfferReason::Quota(wanted.quota_reason.clone().unwrap_or_default()), None);
         }
@@ -173,8 +174,8 @@ impl<'a> WantedRole<'a> {
             return Self { role, allowance: None, quota_reason: None };
         }
         let free = queue.capacities.unreserved();
-        let smallest = Scalars { cpus_milli: OFFERED_CPUS_MIN_MILLI, mem_bytes: OFFERED_MEM_MIN, ..Scalars::default() };
-        let reason = queue.quotas.reason(role, smallest, free);
-        Self { role, allowance: Some(queue.quotas.allowance(role, free)), quota_reason: reason.map(|why| why.to_string()) }
+        let smallest = OFFERED_MIN;
+        let reason = queue.quotas.reason(role, &smallest, &free);
+        Self { role, allowance: Some(queue.quotas.allowance(role, &free)), quota_reason: reason.map(|why| why.to_string()) }
     }
 }

@@ -21,9 +21,9 @@ use crate::leader::launch::scalars_of;
 use crate::leader::offers::Offer;
 use crate::leader::queue::QueuePosition;
 use crate::leader::{LAUNCHES_MAX, Scheduler};
-use crate::quota::unreserved_part;
+use crate::quota::{Limit, unreserved_part};
 use crate::released_ports::ReleasedPorts;
-use crate::resources::{Pool, Pools, Ports, Scalars};
+use crate::resources::{CustomResources, Pool, Pools, Ports, Scalars};
 use crate::role_change::weight_milli;
 use crate::state::ClusterState;
 use crate::time::Now;
@@ -43,8 +43,8 @@ const SEARCH_PAUSE: Duration = Duration::from_micros(20);
 const HELD_AT_LEAST: Duration = Duration::from_secs(2);
 
 /// Agents with less free resources than both of these are not offered. As in Mesos.
-pub(super) const OFFERED_CPUS_MIN_MILLI: u64 = 10;
-pub(super) const OFFERED_MEM_MIN: u64 = 32 << 20;
+pub(super) const OFFERED_MIN: Scalars =
+    Scalars { cpus_milli: 10, mem_bytes: 32 << 20, disk_bytes: 0, gpus: 0, custom: CustomResources::NONE };
 
 /// Number of examined pairs of an agent and a framework, or of an agent and a queued launch, after which a decision stops. The
 /// next round or search continues there. If a thousand idle frameworks decline everything, a complete round takes seconds.
@@ -227,7 +227,7 @@ impl Scheduler {
             }
         }
         let withheld = std::mem::take(&mut clients.withheld).into_iter();
-        let withheld: Vec<(Role, Scalars)> = withheld.map(|role| (role.clone(), self.allowance(&role))).collect();
+        let withheld: Vec<(Role, Limit)> = withheld.map(|role| (role.clone(), self.allowance(&role))).collect();
         let rounds = &mut self.frameworks.rounds;
         rounds.withheld.extend(withheld);
         rounds.next_at = now.monotonic + INTERVAL;
@@ -262,9 +262,9 @@ impl Scheduler {
 
     /// Whether a role may use more now than when quotas kept resources from its frameworks.
     fn may_offer_withheld(&self) -> bool {
-        let may_use_more = |(role, before): (&Role, &Scalars)| {
+        let may_use_more = |(role, before): (&Role, &Limit)| {
             let now = self.allowance(role);
-            !is_too_small(now) && !before.contains(&now)
+            !is_too_small(&now.cap(&OFFERED_MIN)) && now.is_above(before)
         };
         self.frameworks.rounds.withheld.iter().any(may_use_more)
     }
@@ -290,10 +290,10 @@ impl Scheduler {
         self.capacities.record_offer(agent, &offer.resources);
         self.quotas.add_offer(&offer);
         // Like `change_usage`, but in half the time: a round may make an offer for each agent of the cluster.
-        self.shares.add(role, offered);
+        self.shares.add(role, &offered);
         let (_, used) = self.used.entry(workload_of(&offer)).or_insert_with(|| (role.clone(), Scalars::default()));
-        *used = used.plus(offered);
-        let new_share = dominant_share(*used, self.capacities.total());
+        *used = used.plus(&offered);
+        let new_share = dominant_share(used, &self.capacities.total());
         self.update_shares(state, clients, role);
         if let Some(frameworks) = clients.frameworks.get_mut(role) {
             frameworks.remove(&(share, framework.clone()));
@@ -307,7 +307,7 @@ impl Scheduler {
     fn frameworks_by_share(&self, clients: &BTreeMap<Role, Vec<FrameworkId>>, role: &Role) -> BTreeSet<(u128, FrameworkId)> {
         let share_of = |framework: &FrameworkId| {
             let used = self.used.get(&WorkloadId::Framework(framework.clone(), role.clone()));
-            dominant_share(used.map_or(Scalars::default(), |(_, used)| *used), self.capacities.total())
+            dominant_share(used.map_or(&Scalars::ZERO, |(_, used)| used), &self.capacities.total())
         };
         let frameworks = clients.get(role).into_iter().flatten();
         frameworks.map(|framework| (share_of(framework), framework.clone())).collect()
@@ -322,7 +322,7 @@ impl Scheduler {
     /// The share that a role would have without an offer.
     fn share_without(&self, state: &ClusterState, role: &Role, offer: &Offer) -> Share {
         let offered = offer.resources.total();
-        let share = self.shares.of_without(role, &offer.role, offered, |role| weight_milli(state, role));
+        let share = self.shares.of_without(role, &offer.role, &offered, |role| weight_milli(state, role));
         if self.quotas.is_below_guarantee(role) { share.guaranteed() } else { share }
     }
 
@@ -339,24 +339,24 @@ impl Scheduler {
         let capacity = self.capacities.get(id)?;
         let agent = &capacity.agent;
         let free = capacity.free.total();
-        if !agent.is_schedulable() || !agent.info.runs_framework_tasks || capacity.free_task_count == 0 || is_too_small(free) {
+        if !agent.is_schedulable() || !agent.info.runs_framework_tasks || capacity.free_task_count == 0 || is_too_small(&free) {
             return None;
         }
         let has_gpus = agent.info.resources.total().gpus > 0;
         let unusable = unusable_ports(&self.released_ports, agent);
         let (by_role, frameworks, withheld) = (&clients.by_role, &mut clients.frameworks, &mut clients.withheld);
         clients.roles.iter().find_map(|(role_share, role)| {
-            if is_too_small(capacity.free.usable_by(role)) {
+            if is_too_small(&capacity.free.usable_by(role)) {
                 return None;
             }
             let mut resources = capacity.free.offered_to(role).into_owned();
             if !unusable.is_empty() {
                 resources.ports.iter_mut().for_each(|(_, ports)| *ports = ports.minus(&unusable));
             }
-            if !self.quotas.is_empty() && limit_unreserved(&mut resources, self.allowance(role)) {
+            if !self.quotas.is_empty() && limit_unreserved(&mut resources, &self.allowance(role)) {
                 *examined += 1;
                 withheld.insert(role.clone());
-                if is_too_small(resources.total()) {
+                if is_too_small(&resources.total()) {
                     return None;
                 }
             }
@@ -368,7 +368,7 @@ impl Scheduler {
             let own = frameworks.entry(role.clone()).or_insert_with(|| self.frameworks_by_share(by_role, role));
             let (share, framework) = own.iter().find(is_eligible)?;
             let (role, framework, shares) = (role.clone(), framework.clone(), (role_share.clone(), *share));
-            let is_last = is_too_small(free.minus(resources.total()));
+            let is_last = is_too_small(&free.minus(&resources.total()));
             Some(Candidate { role, framework, shares, resources, is_last })
         })
     }
@@ -380,7 +380,7 @@ impl Scheduler {
             let offers: Vec<Arc<Offer>> = self.frameworks.book.oldest_first().filter(is_own).cloned().collect();
             for offer in offers.iter().rev() {
                 let excess = self.quotas.excess(&role);
-                if !unreserved_part(&offer.resources.scalars).min(excess).is_zero() {
+                if !unreserved_part(&offer.resources.scalars).min(&excess).is_zero() {
                     self.rescind(&offer.id);
                 }
             }
@@ -432,7 +432,7 @@ impl Scheduler {
             (offer, self.capacities.free_without_offers(&offer.agent), share)
         });
         let offers: Vec<(&Arc<Offer>, Scalars, Option<Share>)> = offers.collect();
-        let largest = offers.iter().fold(Scalars::default(), |largest, (_, free, _)| largest.max(*free));
+        let largest = offers.iter().fold(Scalars::default(), |largest, (_, free, _)| largest.max(free));
         let mut agents: BTreeSet<AgentId> = BTreeSet::new();
         let (mut searched, mut examined) = (0, 0);
         let first = first.map_or(Bound::Unbounded, Bound::Included);
@@ -447,7 +447,7 @@ impl Scheduler {
             }
             searched += 1;
             let Some(request) = self.request(state, &position.key, now.time) else { continue };
-            let (wanted, share) = (request.requirements.scalars, self.share_of_role(state, role));
+            let (wanted, share) = (&request.requirements.scalars, self.share_of_role(state, role));
             let is_held = |offer: &Offer, without: &Share| match offer.role.path().next() == role.path().next() {
                 // The offer also counts for the role of the launch, or for one that contains it.
                 true => self.held_until(state, offer, role, now.monotonic).is_some(),
@@ -508,25 +508,25 @@ impl Scheduler {
         let (mut without_offers, mut free_without_offers) = (self.quotas.clone(), self.capacities.unreserved());
         for offer in self.frameworks.book.iter() {
             without_offers.end_offer(offer);
-            free_without_offers = free_without_offers.plus(unreserved_part(&offer.resources.scalars));
+            free_without_offers = free_without_offers.plus(&unreserved_part(&offer.resources.scalars));
         }
         for (role, key, wanted) in self.queue_state.first_refused() {
-            if !without_offers.allowance(role, free_without_offers).contains(&wanted) {
+            if !without_offers.allowance(role, &free_without_offers).allows(&wanted) {
                 continue;
             }
             let count = self.queue_state.entries.get(key).map_or(1, |entry| (entry.count as usize).min(LAUNCHES_MAX));
-            let all = std::iter::repeat_n(wanted, count).fold(Scalars::default(), Scalars::plus);
+            let all = Scalars::sum(std::iter::repeat_n(wanted, count));
             let (mut quotas, mut free) = (self.quotas.clone(), self.capacities.unreserved());
             let (mut rescinded, mut held_until) = (Vec::new(), None::<Duration>);
             for offer in self.frameworks.book.oldest_first() {
-                let allowance = quotas.allowance(role, free);
-                if allowance.contains(&all) {
+                let allowance = quotas.allowance(role, &free);
+                if allowance.allows(&all) {
                     break;
                 }
                 let until = self.held_until(state, offer, role, now);
-                let free_then = free.plus(unreserved_part(&offer.resources.scalars));
+                let free_then = free.plus(&unreserved_part(&offer.resources.scalars));
                 quotas.end_offer(offer);
-                if until.is_some() || quotas.allowance(role, free_then) == allowance {
+                if until.is_some() || quotas.allowance(role, &free_then) == allowance {
                     quotas.add_offer(offer);
                     held_until = held_until.or(until);
                 } else {
@@ -534,7 +534,7 @@ impl Scheduler {
                     rescinded.push(offer.agent.clone());
                 }
             }
-            if quotas.allowance(role, free).contains(&wanted) {
+            if quotas.allowance(role, &free).allows(&wanted) {
                 agents.extend(rescinded);
             } else {
                 search.held_until = [search.held_until, held_until].into_iter().flatten().min();
@@ -553,14 +553,14 @@ pub(super) fn unusable_ports(released_ports: &ReleasedPorts, agent: &Agent) -> P
 }
 
 /// Whether an agent with these free resources is not offered.
-pub(super) fn is_too_small(free: Scalars) -> bool {
-    free.cpus_milli < OFFERED_CPUS_MIN_MILLI && free.mem_bytes < OFFERED_MEM_MIN
+pub(super) fn is_too_small(free: &Scalars) -> bool {
+    free.cpus_milli < OFFERED_MIN.cpus_milli && free.mem_bytes < OFFERED_MIN.mem_bytes
 }
 
 /// Reduces the unreserved resources to `most`. Returns whether there were more.
-pub(super) fn limit_unreserved(resources: &mut Pools, most: Scalars) -> bool {
+pub(super) fn limit_unreserved(resources: &mut Pools, most: &Limit) -> bool {
     let Some(unreserved) = resources.scalars.get_mut(&Pool::unreserved()) else { return false };
-    let before = *unreserved;
-    *unreserved = before.min(most);
-    *unreserved != before
+    let has_more = !most.allows(unreserved);
+    *unreserved = most.cap(unreserved);
+    has_more
 }

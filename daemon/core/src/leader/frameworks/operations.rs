@@ -6,7 +6,7 @@ use crate::framework::{FrameworkInfo, ReservationRequest, TaskInfo};
 use crate::ids::{AgentId, FrameworkId};
 use crate::leader::offers::Offer;
 use crate::reservation::{NamedVolume, ReservationAction, ReservationChange, Transfer, pool_of};
-use crate::resources::{Allocation, Pool, Pools};
+use crate::resources::{Allocation, Pool, Pools, Scalars};
 use crate::task::VolumeMount;
 use crate::time::Timestamp;
 use std::borrow::Cow;
@@ -94,7 +94,7 @@ impl Accepted {
     /// Why it does not get what it needs.
     pub(super) fn allocate(&self, info: &TaskInfo) -> Result<(Allocation, Vec<VolumeMount>), String> {
         let Offer { role, resources, .. } = &self.offer;
-        let (mut named, mut volumes, mut rest) = (Allocation::default(), Vec::new(), info.resources);
+        let (mut named, mut volumes, mut rest) = (Allocation::default(), Vec::new(), info.resources.clone());
         for part in &info.reserved {
             let pool = pool_of(&self.agent, &part.reservations).ok_or("the agent has no reservation that the task names")?;
             let pool = match &part.volume {
@@ -104,12 +104,12 @@ impl Accepted {
                     Pool::volume(pool.role().clone(), pool.reservation().unwrap_or_default(), &volume.id)
                 }
             };
-            let sum = named.scalars.get(&pool).copied().unwrap_or_default().plus(part.scalars);
+            let sum = named.scalars.get(&pool).unwrap_or(&Scalars::ZERO).plus(&part.scalars);
             if !resources.scalars.get(&pool).is_some_and(|free| free.contains(&sum)) {
                 return Err(format!("the task needs more resources than the offers have left in the pool '{pool}'"));
             }
             named.scalars.insert(pool, sum);
-            rest = rest.minus(part.scalars);
+            rest = rest.minus(&part.scalars);
         }
         let left = if info.reserved.is_empty() {
             Cow::Borrowed(resources)
@@ -118,10 +118,10 @@ impl Accepted {
             left.subtract(&named);
             Cow::Owned(left)
         };
-        let allocation = left.allocate_unreserved_first(role, rest, &info.ports);
+        let allocation = left.allocate_unreserved_first(role, &rest, &info.ports);
         let mut allocation = allocation.ok_or("the task needs more resources than the offers have left")?;
         for (pool, part) in named.scalars {
-            let sum = allocation.scalars.get(&pool).copied().unwrap_or_default().plus(part);
+            let sum = allocation.scalars.get(&pool).unwrap_or(&Scalars::ZERO).plus(&part);
             allocation.scalars.insert(pool, sum);
         }
         Ok((allocation, volumes))

@@ -2,7 +2,7 @@
 
 use crate::ids::{AgentId, Role};
 use crate::leader::queue::QueuePosition;
-use crate::resources::Scalars;
+use crate::quota::Limit;
 use crate::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub(super) struct Rounds {
     /// The first agent that the last round has not examined, if it has stopped early.
     pub(super) next_agent: Option<AgentId>,
     /// The roles whose offers were cut or not made because of quotas, with what they could use after the round.
-    pub(super) withheld: BTreeMap<Role, Scalars>,
+    pub(super) withheld: BTreeMap<Role, Limit>,
     /// Agents with an offer that was declined without a filter since the last round, and since when they have been offered.
     /// Their next offers count as that old. Otherwise frameworks that take turns could keep them from apps and jobs for ever.
     pub(super) offered_since: BTreeMap<AgentId, Duration>,

@@ -166,14 +166,14 @@ fn quota(guarantee: u64, limit: Option<u64>) -> Quota {
 /// The free unreserved resources of all agents.
 fn free_unreserved(state: &ClusterState) -> Scalars {
     let free = state.agents.keys().map(|agent| unreserved_part(&state.free_on(agent).scalars));
-    free.fold(Scalars::default(), Scalars::plus)
+    free.fold(Scalars::ZERO, |sum, part| sum.plus(&part))
 }
 
 /// What some of the roles without a parent still need to reach their guarantees.
 fn lacking(state: &ClusterState, is_included: impl Fn(&Role) -> bool) -> Scalars {
     let roles = TOP_LEVEL_ROLES.into_iter().map(Role::new).filter(is_included);
-    let lacking = roles.map(|role| quota_of(state, &role).guarantee.minus(state.consumed_by(&role)));
-    lacking.fold(Scalars::default(), Scalars::plus)
+    let lacking = roles.map(|role| quota_of(state, &role).guarantee.minus(&state.consumed_by(&role)));
+    lacking.fold(Scalars::ZERO, |sum, part| sum.plus(&part))
 }
 
 /// Whether a client could launch another task on an agent: from the reservations of its role, and from unreserved resources as
@@ -182,11 +182,11 @@ fn could_launch(state: &ClusterState, client: &Client, agent: &AgentId) -> bool 
     let (role, free) = (Role::new(client.role), state.free_on(agent));
     let top = role.top_level();
     let kept = lacking(state, |other| *other != top);
-    let allowed = free_unreserved(state).minus(kept).max(lacking(state, |other| *other == top));
-    let allowed = allowed.min(quota_of(state, &top).limit.left(state.consumed_by(&top)));
+    let allowed = free_unreserved(state).minus(&kept).max(&lacking(state, |other| *other == top));
+    let allowed = quota_of(state, &top).limit.left(&state.consumed_by(&top)).cap(&allowed);
     let unreserved = unreserved_part(&free.scalars);
-    let reserved = free.usable_by(&role).minus(unreserved);
-    client.uses(agent) && reserved.plus(unreserved.min(allowed)).contains(&client.needed())
+    let reserved = free.usable_by(&role).minus(&unreserved);
+    client.uses(agent) && reserved.plus(&unreserved.min(&allowed)).contains(&client.needed())
 }
 
 proptest! {
@@ -253,10 +253,10 @@ proptest! {
         }
         for role in TOP_LEVEL_ROLES.map(Role::new) {
             let tasks = state.tasks.values().filter(|task| Role::new(task.role()).is_within(&role));
-            let used = tasks.map(|task| unreserved_part(&task.allocation.scalars)).fold(Scalars::default(), Scalars::plus);
-            let reserved = state.consumed_by(&role).minus(used);
-            let allowed = quota_of(state, &role).limit.left(reserved);
-            prop_assert!(allowed.contains(&used), "{} uses {:?} of {:?}", role, used, allowed);
+            let used = tasks.map(|task| unreserved_part(&task.allocation.scalars)).fold(Scalars::ZERO, |sum, part| sum.plus(&part));
+            let reserved = state.consumed_by(&role).minus(&used);
+            let allowed = quota_of(state, &role).limit.left(&reserved);
+            prop_assert!(allowed.allows(&used), "{} uses {:?} of {:?}", role, used, allowed);
         }
     }
 }

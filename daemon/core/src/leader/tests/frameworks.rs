@@ -8,10 +8,12 @@ use crate::ids::{FrameworkTaskId, OfferId};
 use crate::leader::frameworks::{FrameworkCall, NamedTask};
 use crate::leader::offers::Offer;
 use crate::permissions::Permissions;
+use crate::resources::CustomResources;
 use crate::resources::Pools;
 use crate::variables::Variables;
 use proptest::prelude::*;
 
+mod custom;
 mod groups;
 mod reservations;
 
@@ -232,8 +234,8 @@ impl Cluster {
                 continue;
             }
             let used = self.state.tasks_of_agent(id).map(|task| task.allocation.total());
-            let used = used.fold(Scalars::default(), Scalars::plus);
-            let unused = agent.info.resources.total().minus(used);
+            let used = used.fold(Scalars::ZERO, |sum, part| sum.plus(&part));
+            let unused = agent.info.resources.total().minus(&used);
             assert!(unused.contains(&offered.total()), "{id} is over-committed: {offered:?}");
             let mut free = Pools::clone(&self.state.free_on(id));
             let free_port_count = free.port_count();
@@ -552,7 +554,8 @@ fn a_framework_may_keep_an_offer_for_two_seconds_from_an_app_whose_role_has_a_la
 }
 
 /// What each instance uses in the following tests: a quarter of an agent with 4 CPUs and 8 GiB.
-const QUARTER: Scalars = Scalars { cpus_milli: 1000, mem_bytes: 2 * GIB, disk_bytes: 0, gpus: 0 };
+const QUARTER: Scalars =
+    Scalars { cpus_milli: 1000, mem_bytes: 2 * GIB, disk_bytes: 0, gpus: 0, custom: CustomResources::NONE };
 
 /// `/web` uses all resources of an agent, so no instance of `/other` fits.
 fn full_cluster(frameworks: &[&str]) -> Cluster {
@@ -852,12 +855,12 @@ fn a_framework_is_offered_nothing_for_suppressed_roles() {
 
 #[test]
 fn agents_with_gpus_are_only_offered_to_frameworks_that_know_gpus() {
-    let scalars = Scalars { cpus_milli: 4000, mem_bytes: 8 * GIB, disk_bytes: 0, gpus: 1 };
+    let scalars = Scalars { cpus_milli: 4000, mem_bytes: 8 * GIB, disk_bytes: 0, gpus: 1, ..Scalars::default() };
     let ports = Ports::from_ranges([(31000, 31009)]);
     // Ports on which other programs listen are not offered.
     let used_ports = UsedPorts { tcp: Ports::from_ranges([(31000, 31001)]), udp: Ports::from_ranges([(31009, 31009)]) };
     let mut cluster = Cluster::new(&[]);
-    cluster.admit(AgentInfo { resources: unreserved(scalars, ports), used_ports, ..agent("a", 0, 0) });
+    cluster.admit(AgentInfo { resources: unreserved(scalars.clone(), ports), used_ports, ..agent("a", 0, 0) });
     cluster.subscribe(info("f", "*"));
     cluster.subscribe(FrameworkInfo { capabilities: [Capability::GpuResources].into(), ..info("g", "*") });
     cluster.settle();

@@ -314,7 +314,7 @@ mod tests {
 
     #[test]
     fn requirements_contain_everything_that_a_task_needs() {
-        let scalars = Scalars { cpus_milli: 500, mem_bytes: 128 << 20, disk_bytes: 1 << 20, gpus: 2 };
+        let scalars = Scalars { cpus_milli: 500, mem_bytes: 128 << 20, disk_bytes: 1 << 20, gpus: 2, ..Scalars::default() };
         assert_eq!(requirements(&scalars, 1, &[]), "cpus 0.5, mem 128M, disk 1M, gpus 2, 1 ports");
     }
 }

@@ -113,7 +113,7 @@ async fn change(
         checked.map_err(|why| (StatusCode::BAD_REQUEST, why, ""))?;
         role_change::plan(state, &valid, &api.config.weights_milli, force, clock::now()).map_err(|errors| {
             let text = |error: &RoleChangeError| {
-                format!("{} of role {}: {}", role_field_name(error.field), valid[error.index].role, error.why)
+                format!("{} of role {}: {}", role_field_name(error.field.clone()), valid[error.index].role, error.why)
             };
             let texts: Vec<String> = errors.iter().map(text).collect();
             let can_be_forced = errors.iter().all(|error| error.can_be_forced);

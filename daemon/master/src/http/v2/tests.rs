@@ -60,7 +60,7 @@ impl Response {
 impl Cluster {
     fn new() -> Self {
         let mut state = ClusterState::at_newest_version();
-        let total = Scalars { cpus_milli: 64_000, mem_bytes: 64 << 30, disk_bytes: 64 << 30, gpus: 0 };
+        let total = Scalars { cpus_milli: 64_000, mem_bytes: 64 << 30, disk_bytes: 64 << 30, ..Scalars::default() };
         let info = AgentInfo {
             id: AgentId::new("agent-1"),
             host: "n1".into(),

@@ -10,7 +10,7 @@ use crate::task::TaskSpec;
 /// An agent with 4 CPUs, 8 GiB of memory and 20 GiB of disk space, and a framework `f` of the role `eng`.
 fn cluster() -> Cluster {
     let mut cluster = Cluster::new(&[]);
-    let scalars = Scalars { cpus_milli: 4000, mem_bytes: 8 * GIB, disk_bytes: 20 * GIB, gpus: 0 };
+    let scalars = Scalars { cpus_milli: 4000, mem_bytes: 8 * GIB, disk_bytes: 20 * GIB, ..Scalars::default() };
     let resources = unreserved(scalars, Ports::default());
     cluster.admit(AgentInfo { resources, supports_volumes: true, ..agent("a", 0, 0) });
     cluster.subscribe(info("f", "eng"));

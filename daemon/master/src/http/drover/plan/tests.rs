@@ -14,7 +14,7 @@ const LATER: Timestamp = Timestamp(NOW.0 + 60_000);
 fn with_nodes(jobs: &[(&str, &str)]) -> ClusterState {
     let mut state = cluster(jobs);
     for host in ["n1", "n2"] {
-        let scalars = Scalars { cpus_milli: 4000, mem_bytes: 1 << 30, disk_bytes: 10 << 30, gpus: 0 };
+        let scalars = Scalars { cpus_milli: 4000, mem_bytes: 1 << 30, disk_bytes: 10 << 30, ..Scalars::default() };
         let info = json!({
             "id": host, "host": host, "boot_id": host, "resources": unreserved(scalars, Ports::from_ranges([(31000, 31999)])),
             "attributes": {}, "systemd": 257, "version": "0.1.0", "enforces": [], "runs_checks": true,

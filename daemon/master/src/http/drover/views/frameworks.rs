@@ -49,7 +49,7 @@ fn framework_to_api(state: &ClusterState, framework: &framework::Framework, offe
     let mut used = Scalars::default();
     for task in state.tasks_of_framework(id).chain(state.executors_of(id, None)) {
         *tasks.entry(task.state().to_owned()).or_default() += 1;
-        used = used.plus(task.allocation.total());
+        used = used.plus(&task.allocation.total());
     }
     let unacknowledged = state.status_updates_of(id).map(|(_, updates)| updates.unacknowledged.len()).sum::<usize>();
     let (connection, since) = match disconnected {
@@ -89,7 +89,7 @@ fn list_offers(state: &ClusterState, offers: &[Arc<leader::offers::Offer>], now:
             role: offer.role.to_string(),
             agent: offer.agent.to_string(),
             node,
-            resources: Resources::from(offer.resources.total()).with_ports(&ports),
+            resources: Resources::from(offer.resources.total()).with_custom(&offer.resources.custom()).with_ports(&ports),
             age_ms: u64::try_from(now.saturating_sub(offer.made_at).as_millis()).unwrap_or(u64::MAX),
         }
     };

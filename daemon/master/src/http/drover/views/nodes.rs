@@ -105,7 +105,7 @@ fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, usage: 
         state: NodeState::from(agent.reachability),
         unreachable_since: agent.reachability.since().map(Into::into),
         cordon: cordon_of(state, agent),
-        resources: Resources::from(info.resources.total()).with_ports(&all_ports),
+        resources: Resources::from(info.resources.total()).with_custom(&info.resources.custom()).with_ports(&all_ports),
         used: Resources::from(used_on(state, agent)).with_ports(&Ports::from_ranges(used_ports)),
         reserved: reserved.collect(),
         attributes: info.attributes.clone(),
@@ -123,5 +123,5 @@ fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, usage: 
 /// The resources that tasks on a node have been allocated.
 fn used_on(state: &ClusterState, agent: &Agent) -> Scalars {
     let tasks = state.tasks_of_agent(&agent.info.id);
-    tasks.fold(Scalars::default(), |sum, task| sum.plus(task.allocation.total()))
+    tasks.flat_map(|task| task.allocation.scalars.values()).fold(Scalars::ZERO, |sum, part| sum.plus(part))
 }

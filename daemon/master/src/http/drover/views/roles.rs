@@ -34,13 +34,13 @@ struct Totals<'a> {
 /// `configured_milli`: the weights in the leader's configuration.
 fn list_roles(state: &ClusterState, offers: &[Arc<Offer>], configured_milli: &BTreeMap<Role, u64>) -> Roles {
     let up = state.agents.values().filter(|agent| agent.is_up());
-    let total = up.fold(Scalars::default(), |sum, agent| sum.plus(agent.info.resources.total()));
+    let total = up.fold(Scalars::default(), |sum, agent| sum.plus(&agent.info.resources.total()));
     let totals = with_subroles(totals_of_roles(state, offers));
     let mut roles: Vec<ApiRole> = totals
         .into_iter()
         .map(|(role, totals)| ApiRole {
             weight_configured: configured_milli.contains_key(&role),
-            ..role_to_api(state, &role, totals, total)
+            ..role_to_api(state, &role, totals, &total)
         })
         .collect();
     // `eng-ops` comes after the subroles of `eng`.
@@ -62,17 +62,17 @@ fn totals_of_roles<'a>(state: &'a ClusterState, offers: &[Arc<Offer>]) -> BTreeM
     }
     for task in state.tasks.values() {
         let totals = roles.entry(Role::new(task.role())).or_default();
-        totals.used = totals.used.plus(task.allocation.total());
+        totals.used = totals.used.plus(&task.allocation.total());
         totals.tasks += 1;
     }
     for offer in offers {
         let totals = roles.entry(offer.role.clone()).or_default();
-        totals.offered = totals.offered.plus(offer.resources.total());
+        totals.offered = totals.offered.plus(&offer.resources.total());
     }
     for agent in state.agents.values().filter(|agent| agent.tasks_count_as_running()) {
         for (pool, part) in agent.pools().scalars.iter().filter(|(pool, _)| !pool.is_unreserved()) {
             let totals = roles.entry(pool.role().clone()).or_default();
-            totals.reserved = totals.reserved.plus(*part);
+            totals.reserved = Scalars::sum([&totals.reserved, part]);
         }
     }
     roles
@@ -84,19 +84,19 @@ fn with_subroles(own: BTreeMap<Role, Totals<'_>>) -> BTreeMap<Role, Totals<'_>> 
     for (role, own) in &own {
         for parent in role.path().filter(|parent| *parent != role.as_str()) {
             let totals = all.entry(Role::new(parent)).or_default();
-            totals.used = totals.used.plus(own.used);
-            totals.offered = totals.offered.plus(own.offered);
-            totals.reserved = totals.reserved.plus(own.reserved);
+            totals.used = totals.used.plus(&own.used);
+            totals.offered = totals.offered.plus(&own.offered);
+            totals.reserved = totals.reserved.plus(&own.reserved);
             totals.tasks += own.tasks;
         }
     }
     all
 }
 
-fn role_to_api(state: &ClusterState, role: &Role, totals: Totals<'_>, total: Scalars) -> ApiRole {
+fn role_to_api(state: &ClusterState, role: &Role, totals: Totals<'_>, total: &Scalars) -> ApiRole {
     let Totals { used, offered, reserved, tasks, frameworks, apps } = totals;
     let quota = quota(state, role);
-    let (share, share_of) = dominant_share(used.plus(offered), total);
+    let (share, share_of) = dominant_share(&used.plus(&offered), total);
     let is_top_level = *role == role.top_level();
     ApiRole {
         name: role.to_string(),
@@ -120,12 +120,11 @@ fn role_to_api(state: &ClusterState, role: &Role, totals: Totals<'_>, total: Sca
 }
 
 /// The largest share of a resource, and that resource. `None`: nothing is used.
-fn dominant_share(used: Scalars, total: Scalars) -> (f64, Option<QuotaResource>) {
-    let share_of = |resource: QuotaResource| match resource.of(&total) {
-        0 => 0.0,
-        total => resource.of(&used) as f64 / total as f64,
-    };
-    let shares = QuotaResource::ALL.into_iter().map(|resource| (share_of(resource), Some(resource)));
+fn dominant_share(used: &Scalars, total: &Scalars) -> (f64, Option<QuotaResource>) {
+    let shares = QuotaResource::all_in(used).map(|(resource, used)| match resource.of(total) {
+        0 => (0.0, None),
+        total => (used as f64 / total as f64, Some(resource)),
+    });
     shares.fold((0.0, None), |largest, share| if share.0 > largest.0 { share } else { largest })
 }
 

@@ -115,7 +115,7 @@ fn capacity(state: &ClusterState) -> (Capacity, Option<Room>) {
     let mut memory: Option<(u64, &str)> = None;
     for (id, agent) in state.agents.iter().filter(|(_, agent)| agent.is_up()) {
         let (has, free, host) = (agent.info.resources.total(), state.free_on(id).total(), agent.info.host.as_str());
-        (total, used) = (total.plus(has), used.plus(has.minus(free)));
+        (total, used) = (total.plus(&has), used.plus(&has.minus(&free)));
         if agent.is_schedulable() {
             cpus = cpus.max(Some((free.cpus_milli, host)));
             memory = memory.max(Some((free.mem_bytes, host)));

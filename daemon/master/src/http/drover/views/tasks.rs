@@ -188,7 +188,7 @@ fn task_to_api(state: &ClusterState, task: &task::Task, up: bool) -> Task {
         invocation_id: task.invocation.clone(),
         address: task.reachable_address().into_owned(),
         ports: task.allocation.ports.clone(),
-        limits: Some(Amounts::from(task.spec.resources)),
+        limits: Some(Amounts::from(task.spec.resources.clone())),
         usage: None,
         staged_at: task.staged_at.into(),
         started_at: task.started_at.map(Into::into),

@@ -166,7 +166,7 @@ fn check_source(source: &[Resource], resources: &[Resource]) -> Result<(), Rejec
     let is_taken_from = |part: &NamedResources, new: &NamedResources| {
         new.reservations.split_last().is_some_and(|(_, before)| before == part.reservations.as_slice())
     };
-    let total = |parts: &[NamedResources]| parts.iter().fold(Scalars::default(), |sum, part| sum.plus(part.scalars));
+    let total = |parts: &[NamedResources]| parts.iter().fold(Scalars::default(), |sum, part| sum.plus(&part.scalars));
     let is_known = source.iter().all(|part| resources.iter().any(|new| is_taken_from(part, new)));
     if is_known && total(&source) == total(&resources) {
         return Ok(());

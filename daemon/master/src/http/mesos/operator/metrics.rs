@@ -82,8 +82,8 @@ pub(super) fn snapshot(cluster: Cluster<'_>, now: Timestamp) -> BTreeMap<String,
 /// The resources of the agents that are up, and those that are allocated to tasks.
 fn add_resources(state: &ClusterState, put: &mut impl FnMut(&str, f64)) {
     let agents = state.agents.values().filter(|agent| agent.is_up());
-    let total = agents.fold(Scalars::default(), |sum, agent| sum.plus(agent.info.resources.total()));
-    let used = state.tasks.values().fold(Scalars::default(), |sum, task| sum.plus(task.allocation.total()));
+    let total = agents.fold(Scalars::default(), |sum, agent| sum.plus(&agent.info.resources.total()));
+    let used = state.tasks.values().fold(Scalars::default(), |sum, task| sum.plus(&task.allocation.total()));
     let mebibytes = |bytes: u64| bytes as f64 / f64::from(1 << 20);
     for (name, total, used) in [
         ("cpus", total.cpus_milli as f64 / 1000.0, used.cpus_milli as f64 / 1000.0),

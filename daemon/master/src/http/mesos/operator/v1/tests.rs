@@ -130,7 +130,13 @@ async fn of_two_simultaneous_requests_to_set_or_remove_a_quota_one_succeeds() {
     };
     let (first, second) = tokio::join!(biased; set(1), set(2));
     assert_eq!((first.status(), second.status()), (StatusCode::OK, StatusCode::BAD_REQUEST));
-    assert_eq!(master.machine.state().roles["eng"].quota.unwrap().guarantee.cpus_milli, 1000);
+    assert_eq!(
+        <std::option::Option<drover_core::quota::Quota> as Clone>::clone(&master.machine.state().roles["eng"].quota)
+            .unwrap()
+            .guarantee
+            .cpus_milli,
+        1000
+    );
 
     let remove = || master.call(Grant::Admin, json!({ "type": "REMOVE_QUOTA", "remove_quota": { "role": "eng" } }));
     let (first, second) = tokio::join!(biased; remove(), remove());
