@@ -270,6 +270,9 @@ impl Command {
         match self {
             Self::LaunchGroup { launches, .. } if launches.iter().any(|launch| launch.spec.executor.is_some()) => 10,
             Self::AdmitAgent { info, .. } if info.runs_executor_groups => 10,
+            // Tasks and reservations can only have the custom resources of an agent.
+            Self::AdmitAgent { info, .. } if !info.resources.custom().is_empty() => 10,
+            Self::SetQuotas { quotas, .. } if quotas.values().flatten().any(|quota| !quota.custom_names().is_empty()) => 10,
             Self::LaunchGroup { .. } => 9,
             Self::SetQuotas { .. } | Self::CordonAgent { .. } | Self::KillDrained { .. } | Self::ChangeReservation { .. } => 8,
             Self::SubscribeFramework { .. }

@@ -7,6 +7,7 @@ use crate::cluster_listener::tests::{Machine, SETTINGS, soon};
 use crate::config::{Anonymous, MasterConfig};
 use crate::http::api::Api;
 use crate::leader_loop::LeaderLoop;
+use drover_api::mesos::convert;
 use drover_api::mesos::messages::Operation;
 use drover_core::ids::FrameworkId;
 use drover_core::leader::LaunchQueue;
