@@ -249,11 +249,13 @@ impl Executors {
             };
             let (mut lacking, received): (Vec<_>, Vec<_>) =
                 members.into_iter().partition(|(id, task)| connection.lacks(id, task));
-            decided.extend(lacking.iter().map(|(id, _)| *id));
             let is_whole = lacking.len() == size;
             let was_sent = lacking.iter().any(|(_, task)| task.phase != Phase::NotStarted);
             // With one task, the executor has received all. One that was sent and has terminated since shows that, too.
             let is_received = !received.is_empty() || was_sent && !is_whole;
+            // The others need nothing that single tasks do not.
+            let is_decided = |task: &LedgerTask| !is_received || task.phase == Phase::NotStarted;
+            decided.extend(lacking.iter().filter(|(_, task)| is_decided(task)).map(|(id, _)| *id));
             let is_killed = !is_whole || lacking.iter().any(|(_, task)| task.kill_reason().is_some());
             connection.was_used |= was_sent || !is_killed;
             if !is_received {

@@ -45,8 +45,13 @@ pub fn task_info(info: &wire::TaskInfo) -> Result<TaskInfo, String> {
 pub(super) fn task_in_custom_group(info: &wire::TaskInfo) -> Result<TaskInfo, String> {
     let mut errors = Errors::default();
     let task = read_task(&wire::TaskInfo { command: None, ..info.clone() }, "task_id", true, &mut errors);
-    // It would get lost on the way to the executor.
-    errors.add_if(info.command.as_ref().is_some_and(|command| !command.uris.is_empty()), "command.uris", NOT_SUPPORTED);
+    // These would get lost on the way to the executor.
+    if let Some(command) = &info.command {
+        errors.add_if(!command.uris.is_empty(), "command.uris", NOT_SUPPORTED);
+        let mut variables = command.environment.iter().flat_map(|environment| &environment.variables);
+        let has_secret = variables.any(|variable| variable.r#type() == wire::VariableType::Secret);
+        errors.add_if(has_secret, "command.environment", "must not have secrets");
+    }
     task.filter(|_| errors.0.is_empty()).ok_or_else(|| errors.0.join("; "))
 }
 

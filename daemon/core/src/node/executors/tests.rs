@@ -306,6 +306,16 @@ fn a_group_is_sent_whole_and_only_again_if_none_of_its_tasks_was_received() {
 }
 
 #[test]
+fn a_task_of_a_received_group_is_killed_by_its_executor_even_if_that_does_not_name_it() {
+    let mut node = Node::new();
+    node.assign(2, group(false));
+    node.subscribe(1, &[]);
+    node.send(ExecutorEvent::Disconnected { subscription: 1 });
+    assert_eq!(node.assign(3, group(true)), [""; 0]);
+    assert_eq!(node.subscribe(2, &["a"]), ["kill b"]);
+}
+
+#[test]
 fn a_group_is_killed_whole_if_its_executor_has_not_received_it() {
     let killed = |task: &str, why: &str| format!("{task} Killed KillRequested {why}; its executor had not received it");
     let (a, b) = (killed("a.1", "another task of its group was killed"), killed("b.1", "why"));
