@@ -120,7 +120,6 @@ fn read_default_executor(executor: &wire::ExecutorInfo, errors: &mut Errors) -> 
 mod tests {
     use super::*;
     use crate::mesos::json;
-    use prost::Message as _;
     use serde_json::{Value, json};
 
     fn with(mut document: Value, fields: &Value) -> Value {
