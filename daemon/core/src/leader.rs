@@ -60,7 +60,7 @@ mod timers;
 mod tests;
 
 /// Maximum number of launches in one decision. The others follow as soon as these are applied.
-pub const LAUNCHES_MAX: usize = 1024;
+pub const LAUNCHES_MAX: usize = 2048;
 
 /// Maximum size of all task specs in one decision, in bytes of JSON. The last one may exceed it. Masters may be connected by
 /// slow links, and later proposals wait until the launches are replicated.
@@ -450,7 +450,7 @@ impl Scheduler {
     /// The tasks of `workload` belong to `role`, use `added` in addition, and no longer use `removed`.
     fn change_usage(&mut self, workload: WorkloadId, role: &Role, added: &Scalars, removed: &Scalars) {
         let (before_role, before) = self.used.get(&workload).cloned().unwrap_or_else(|| (role.clone(), Scalars::default()));
-        let used = before.plus(&added).minus(&removed);
+        let used = before.plus(added).minus(removed);
         if before_role == *role {
             self.shares.replace(role, &before, &used);
         } else {

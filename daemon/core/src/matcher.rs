@@ -294,7 +294,7 @@ fn missing_resources(requirements: &Requirements, agent: &Agent, free: &Pools) -
     }
     let accepted = accepted(requirements, free);
     let (total, wanted) = (accepted.total(), &requirements.scalars);
-    if !total.contains(&wanted) && free.total().contains(&wanted) {
+    if !total.contains(wanted) && free.total().contains(wanted) {
         reasons.push(NoMatchReason::Role { accepted: requirements.accepted_roles.iter().cloned().collect() });
     } else {
         if wanted.cpus_milli > total.cpus_milli {
@@ -348,7 +348,12 @@ impl Rank {
 
 /// The used part of an agent's CPUs or memory, whichever is larger, in thousandths.
 pub fn utilization(agent: &Agent, free: &Pools) -> u64 {
-    let (all, free) = (agent.info.resources.total(), free.total());
+    utilization_of(&agent.info.resources.total(), free)
+}
+
+/// The [`utilization`] of an agent that has `all`.
+pub(crate) fn utilization_of(all: &Scalars, free: &Pools) -> u64 {
+    let free = free.total();
     let part =
         |free: u64, all: u64| if all == 0 { 0 } else { 1000 - (u128::from(free) * 1000 / u128::from(all)).min(1000) as u64 };
     part(free.cpus_milli, all.cpus_milli).max(part(free.mem_bytes, all.mem_bytes))

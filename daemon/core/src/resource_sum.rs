@@ -20,7 +20,7 @@ impl ResourceSum {
         self.mem_bytes += u128::from(amounts.mem_bytes);
         self.disk_bytes += u128::from(amounts.disk_bytes);
         self.gpus += u128::from(amounts.gpus);
-        self.custom.add(&amounts.custom.only_numbers());
+        self.custom.add_numbers(&amounts.custom);
     }
 
     /// Subtracts amounts that were added before.

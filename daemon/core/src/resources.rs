@@ -37,7 +37,15 @@ impl Scalars {
 
     /// The sum of resources that may be on different agents, so without the ranges and sets of custom resources.
     pub fn sum<'a>(parts: impl IntoIterator<Item = &'a Scalars>) -> Scalars {
-        parts.into_iter().fold(Self::ZERO, |sum, part| sum.plus(&Scalars { custom: part.custom.only_numbers(), ..*part }))
+        let mut sum = Self::ZERO;
+        for part in parts {
+            sum.cpus_milli = sum.cpus_milli.saturating_add(part.cpus_milli);
+            sum.mem_bytes = sum.mem_bytes.saturating_add(part.mem_bytes);
+            sum.disk_bytes = sum.disk_bytes.saturating_add(part.disk_bytes);
+            sum.gpus = sum.gpus.saturating_add(part.gpus);
+            sum.custom.add_numbers(&part.custom);
+        }
+        sum
     }
 
     /// The saturating sum.

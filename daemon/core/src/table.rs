@@ -115,7 +115,15 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
         K: Borrow<Q>,
     {
         // `OrdMap::get_mut` copies nodes of the tree even if the key does not exist.
-        self.0.contains_key(key).then(|| self.0.get_mut(key).map(Arc::make_mut)).flatten()
+        self.0.contains_key(key).then(|| self.get_known_mut(key)).flatten()
+    }
+
+    /// Like [`Table::get_mut`], but faster if the key exists, and slower if it does not.
+    pub fn get_known_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    where
+        K: Borrow<Q>,
+    {
+        self.0.get_mut(key).map(Arc::make_mut)
     }
 
     /// A mutable reference to the record of a key, which is inserted if it does not exist.

@@ -409,7 +409,7 @@ pub struct Task {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running_since: Option<Timestamp>,
     /// The unit's invocation id.
-    pub invocation: Option<String>,
+    pub invocation: Option<Box<str>>,
     /// The request to kill it, if there is one.
     pub kill: Option<Box<KillRequest>>,
     /// Since when its agent has been unreachable.

@@ -8,19 +8,36 @@ use std::fmt;
 /// Variables in the order of their names. Serialized like a `BTreeMap<String, String>`.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Variables {
-    /// All names and values, one after the other.
+    /// All names and values, one after the other, without the [`COMMON_NAMES`].
     text: Box<str>,
-    /// For each variable, where its name and its value end in `text`.
-    ends: Box<[(u32, u32)]>,
+    /// For each variable, its name and where its value ends in `text`.
+    ends: Box<[(Name, u32)]>,
 }
+
+/// The long names that every instance of an app has. They would be a third of its text.
+const COMMON_NAMES: [&str; 9] = [
+    "MARATHON_APP_ENFORCE_GROUP_ROLE",
+    "MARATHON_APP_ID",
+    "MARATHON_APP_LABELS",
+    "MARATHON_APP_RESOURCE_CPUS",
+    "MARATHON_APP_RESOURCE_DISK",
+    "MARATHON_APP_RESOURCE_GPUS",
+    "MARATHON_APP_RESOURCE_MEM",
+    "MARATHON_APP_VERSION",
+    "MESOS_TASK_ID",
+];
+
+/// An index in [`COMMON_NAMES`], or their number plus the length of a name in the text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Name(u32);
 
 impl Variables {
     /// All names with their values.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> + Clone {
         let start = |index: usize| index.checked_sub(1).map_or(0, |before| self.ends[before].1 as usize);
-        self.ends.iter().enumerate().map(move |(index, (name_end, value_end))| {
-            let (name_end, value_end) = (*name_end as usize, *value_end as usize);
-            (&self.text[start(index)..name_end], &self.text[name_end..value_end])
+        self.ends.iter().enumerate().map(move |(index, (Name(name), end))| {
+            let (name, text) = (*name as usize, &self.text[start(index)..*end as usize]);
+            COMMON_NAMES.get(name).map_or_else(|| text.split_at(name - COMMON_NAMES.len()), |name| (name, text))
         })
     }
 
@@ -44,15 +61,19 @@ impl Variables {
 /// Names and values have more than 4 GiB together.
 impl<N: AsRef<str>, V: AsRef<str>> From<BTreeMap<N, V>> for Variables {
     fn from(variables: BTreeMap<N, V>) -> Self {
-        let bytes = variables.iter().map(|(name, value)| name.as_ref().len() + value.as_ref().len()).sum();
+        let common = |name: &str| COMMON_NAMES.iter().position(|common| *common == name);
+        let stored = |name: &str| if common(name).is_some() { 0 } else { name.len() };
+        let bytes = variables.iter().map(|(name, value)| stored(name.as_ref()) + value.as_ref().len()).sum();
         let mut text = String::with_capacity(bytes);
         let mut ends = Vec::with_capacity(variables.len());
-        let mut append = |part: &str| {
-            text.push_str(part);
-            u32::try_from(text.len()).expect("an environment has less than 4 GiB")
-        };
+        let narrow = |number: usize| u32::try_from(number).expect("an environment has less than 4 GiB");
         for (name, value) in &variables {
-            ends.push((append(name.as_ref()), append(value.as_ref())));
+            let name = common(name.as_ref()).unwrap_or_else(|| {
+                text.push_str(name.as_ref());
+                COMMON_NAMES.len() + name.as_ref().len()
+            });
+            text.push_str(value.as_ref());
+            ends.push((Name(narrow(name)), narrow(text.len())));
         }
         Self { text: text.into(), ends: ends.into() }
     }
@@ -97,7 +118,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn variables_behave_like_a_map(map in prop::collection::btree_map("[a-c€=]{0,3}", "[a-c€=]{0,3}", 0..8), name in "[a-c]") {
+        fn variables_behave_like_a_map(map in prop::collection::btree_map("[a-c€=]{0,3}|MESOS_TASK_ID?|MARATHON_APP_ID", "[a-c€=]{0,3}", 0..8), name in "[a-c]") {
             let mut variables = Variables::from(map.clone());
             prop_assert!(variables.iter().eq(map.iter().map(|(name, value)| (name.as_str(), value.as_str()))));
             prop_assert_eq!(variables.get(&name), map.get(&name).map(String::as_str));

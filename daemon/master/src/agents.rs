@@ -90,7 +90,7 @@ const FIRST_CONTACTS_WINDOW: Duration = Duration::from_secs(5);
 
 /// The agents that are connected to this leader.
 pub(crate) struct Agents {
-    contacts: Mutex<BTreeMap<AgentId, Contact>>,
+    contacts: Mutex<HashMap<AgentId, Contact>>,
     /// The agents that have connected to this leader for the first time, and the last time at which that was a rush.
     first_contacts: Mutex<(Rush, Option<Duration>)>,
     /// Changes when an agent has connected, so that the scheduler runs immediately.
@@ -354,7 +354,7 @@ impl Agents {
         }
     }
 
-    fn contacts(&self) -> std::sync::MutexGuard<'_, BTreeMap<AgentId, Contact>> {
+    fn contacts(&self) -> std::sync::MutexGuard<'_, HashMap<AgentId, Contact>> {
         self.contacts.lock().expect("no thread panics while it has this lock")
     }
 

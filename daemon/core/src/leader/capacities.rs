@@ -3,7 +3,7 @@
 
 use crate::agent::Agent;
 use crate::ids::{AgentId, Role};
-use crate::matcher::utilization;
+use crate::matcher::utilization_of;
 use crate::quota::unreserved_part;
 use crate::reservation::Transfer;
 use crate::resource_sum::ResourceSum;
@@ -36,6 +36,12 @@ pub(super) struct AgentCapacity {
     /// How many more tasks the agent accepts.
     pub(super) free_task_count: u32,
     utilization: u64,
+    // Copies from `agent`. A round of offers needs them for every agent, and each pointer that it follows is a cache miss.
+    pub(super) total: Scalars,
+    is_schedulable: bool,
+    /// Whether frameworks can be offered its resources.
+    pub(super) is_offered: bool,
+    pub(super) has_used_ports: bool,
 }
 
 impl AgentCapacity {
@@ -52,32 +58,34 @@ impl AgentCapacity {
             }
             false => (Arc::new(agent.pools().into_owned()), 1),
         };
-        let utilization = utilization(&agent, &free);
-        Self { agent, free, offered, free_task_count, utilization }
+        let (total, is_schedulable) = (agent.info.resources.total(), agent.is_schedulable());
+        let (is_offered, has_used_ports) =
+            (is_schedulable && agent.info.runs_framework_tasks, !agent.info.used_ports.is_empty());
+        let utilization = utilization_of(&total, &free);
+        Self { agent, free, offered, free_task_count, utilization, total, is_schedulable, is_offered, has_used_ports }
     }
 
     /// Whether both have the same position in the order of agents and contribute the same to the total.
     fn is_equivalent_to(&self, other: &Self) -> bool {
-        let (agent, other_agent) = (&self.agent, &other.agent);
-        (agent.is_up(), agent.is_schedulable(), self.utilization, agent.info.resources.total())
-            == (other_agent.is_up(), other_agent.is_schedulable(), other.utilization, other_agent.info.resources.total())
+        (self.agent.is_up(), self.is_schedulable, self.utilization, &self.total)
+            == (other.agent.is_up(), other.is_schedulable, other.utilization, &other.total)
     }
 
     /// The free unreserved resources, if tasks can be launched on the agent.
     fn unreserved(&self) -> Scalars {
-        if self.agent.is_schedulable() { unreserved_part(&self.free.scalars) } else { Scalars::default() }
+        if self.is_schedulable { unreserved_part(&self.free.scalars) } else { Scalars::default() }
     }
 
     /// The free resources that are reserved for a role or those that contain it, if tasks can be launched on the agent.
     pub(super) fn reserved_for(&self, role: &Role) -> Scalars {
-        let usable = if self.agent.is_schedulable() { self.free.usable_by(role) } else { Scalars::default() };
+        let usable = if self.is_schedulable { self.free.usable_by(role) } else { Scalars::default() };
         usable.minus(&self.unreserved())
     }
 
     /// Whether a task may fit on the agent now that did not fit before.
     fn has_improved(&self, before: &Self) -> bool {
         let has_more = |(pool, free): (&Pool, &Scalars)| !before.free.scalars.get(pool).is_some_and(|had| had.contains(free));
-        !before.agent.is_schedulable()
+        !before.is_schedulable
             || self.agent.info != before.agent.info
             || self.free.scalars.iter().any(has_more)
             || self.free_task_count > before.free_task_count
@@ -107,7 +115,7 @@ impl AgentCapacities {
 
     /// The free resources of each agent on which tasks can be launched.
     pub(super) fn free(&self) -> Vec<Scalars> {
-        self.by_id.values().filter(|capacity| capacity.agent.is_schedulable()).map(|capacity| capacity.free.total()).collect()
+        self.by_id.values().filter(|capacity| capacity.is_schedulable).map(|capacity| capacity.free.total()).collect()
     }
 
     /// What is free on each agent of the resources that are reserved for a role, without agents that have none.
@@ -131,14 +139,14 @@ impl AgentCapacities {
             self.remove(id);
             return false;
         };
-        let Some(known) = self.by_id.get_mut(id) else {
+        let Some(known) = self.by_id.get_known_mut(id) else {
             let now = AgentCapacity::new(state, agent, None);
-            let is_schedulable = now.agent.is_schedulable();
+            let is_schedulable = now.is_schedulable;
             self.insert(id, now);
             return is_schedulable;
         };
         let now = AgentCapacity::new(state, agent, known.offered.clone());
-        let has_improved = now.agent.is_schedulable() && now.has_improved(known);
+        let has_improved = now.is_schedulable && now.has_improved(known);
         // Usually only the launches of the last decision were applied, which `record_launch` has taken into account.
         if known.is_equivalent_to(&now) {
             self.unreserved.subtract(&known.unreserved());
@@ -172,11 +180,11 @@ impl AgentCapacities {
     }
 
     /// Subtracts resources that are offered from now on.
-    pub(super) fn record_offer(&mut self, id: &AgentId, resources: &Pools) {
+    pub(super) fn record_offer(&mut self, id: &AgentId, resources: &Arc<Pools>) {
         self.change(id, |capacity| {
             match &mut capacity.offered {
                 Some(offered) => Arc::make_mut(offered).add(resources),
-                None => capacity.offered = Some(Arc::new(resources.clone())),
+                None => capacity.offered = Some(Arc::clone(resources)),
             }
             Arc::make_mut(&mut capacity.free).remove(resources);
         });
@@ -185,6 +193,7 @@ impl AgentCapacities {
     /// Adds resources whose offer has ended to the free ones.
     pub(super) fn end_offer(&mut self, id: &AgentId, resources: &Pools) {
         self.change(id, |capacity| {
+            capacity.offered.take_if(|offered| **offered == *resources);
             capacity.offered.iter_mut().for_each(|offered| Arc::make_mut(offered).remove(resources));
             capacity.offered.take_if(|offered| offered.is_empty());
             Arc::make_mut(&mut capacity.free).add(resources);
@@ -205,12 +214,12 @@ impl AgentCapacities {
     }
 
     fn change(&mut self, id: &AgentId, change: impl FnOnce(&mut AgentCapacity)) {
-        let Some(capacity) = self.by_id.get_mut(id) else { return };
+        let Some(capacity) = self.by_id.get_known_mut(id) else { return };
         self.unreserved.subtract(&capacity.unreserved());
         change(capacity);
         self.unreserved.add(&capacity.unreserved());
-        let before = std::mem::replace(&mut capacity.utilization, utilization(&capacity.agent, &capacity.free));
-        if capacity.agent.is_schedulable() && capacity.utilization != before {
+        let before = std::mem::replace(&mut capacity.utilization, utilization_of(&capacity.total, &capacity.free));
+        if capacity.is_schedulable && capacity.utilization != before {
             let now = (capacity.utilization, id.clone());
             self.by_utilization.remove(&(before, id.clone()));
             self.by_utilization.insert(now);
@@ -219,23 +228,23 @@ impl AgentCapacities {
 
     fn remove(&mut self, id: &AgentId) -> Option<Arc<AgentCapacity>> {
         let capacity = self.by_id.remove(id)?;
-        if capacity.agent.is_schedulable() {
+        if capacity.is_schedulable {
             self.by_utilization.remove(&(capacity.utilization, id.clone()));
             self.unreserved.subtract(&capacity.unreserved());
         }
         if capacity.agent.is_up() {
-            self.total.subtract(&capacity.agent.info.resources.total());
+            self.total.subtract(&capacity.total);
         }
         Some(capacity)
     }
 
     fn insert(&mut self, id: &AgentId, capacity: AgentCapacity) {
-        if capacity.agent.is_schedulable() {
+        if capacity.is_schedulable {
             self.by_utilization.insert((capacity.utilization, id.clone()));
             self.unreserved.add(&capacity.unreserved());
         }
         if capacity.agent.is_up() {
-            self.total.add(&capacity.agent.info.resources.total());
+            self.total.add(&capacity.total);
         }
         self.by_id.insert(id.clone(), capacity);
     }

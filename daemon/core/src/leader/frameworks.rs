@@ -401,7 +401,7 @@ impl Scheduler {
         let at = launches.at;
         launches.add(new.iter().map(|launch| Command::LaunchTask { launch: Box::new(launch.clone()), at }), bytes)?;
         for launch in new {
-            accepted.offer.resources.subtract(&launch.allocation);
+            Arc::make_mut(&mut accepted.offer.resources).subtract(&launch.allocation);
             self.record_framework_launch(&accepted.offer, &launch);
             if let Some(executor) = info.executor.as_ref().filter(|_| launch.spec.is_executor()) {
                 let key = (accepted.offer.framework.clone(), launch.agent.clone(), executor.process.task.clone());
@@ -482,7 +482,7 @@ fn sum(offers: &[Arc<Offer>]) -> Option<Offer> {
         if (&offer.agent, &offer.role) != (&sum.agent, &sum.role) {
             return None;
         }
-        sum.resources.add(&offer.resources);
+        Arc::make_mut(&mut sum.resources).add(&offer.resources);
     }
     Some(sum)
 }
@@ -534,7 +534,7 @@ fn plan_launches(
         None => {
             let spec = framework_spec::executor_spec(executor, framework, &offer.role, &agent.info);
             let launch = launch(accepted, &executor.process, spec, launches.new_id)?;
-            left.to_mut().offer.resources.subtract(&launch.allocation);
+            Arc::make_mut(&mut left.to_mut().offer.resources).subtract(&launch.allocation);
             let process = launch.task.clone();
             new.push(launch);
             process

@@ -39,7 +39,7 @@ impl Launched {
 }
 
 /// The apps and runs that have got a task in this decision and need more, by role.
-type PartlyLaunched<'a> = BTreeMap<Role, VecDeque<(QueuePosition, LaunchRequest<'a>)>>;
+type PartlyLaunched<'a> = BTreeMap<Role, VecDeque<(QueuePosition, Box<LaunchRequest<'a>>)>>;
 
 impl Scheduler {
     /// Must be called at the beginning of each decision.
@@ -81,7 +81,7 @@ impl Scheduler {
             self.offer_before_launch(state, &mut freed, &role, new_id);
             // Round-robin: each app and run of the role gets one task before any of them gets a second one.
             let next = match self.queue_state.next(&role) {
-                Some(position) => self.request(state, &position.key, now).map(|request| (position, request)),
+                Some(position) => self.request(state, &position.key, now).map(|request| (position, Box::new(request))),
                 None => partly_launched.get_mut(&role).and_then(VecDeque::pop_front),
             };
             if partly_launched.get(&role).is_some_and(VecDeque::is_empty) {
@@ -149,6 +149,9 @@ impl Scheduler {
 
     /// Marks launches to be tried again if they did not fit on any agent before and fit on one of `agents_to_retry` now.
     fn retry_unplaced(&mut self, state: &ClusterState, agents_to_retry: &[AgentId], now: Timestamp) {
+        if self.queue_state.unplaced.is_empty() {
+            return;
+        }
         let capacities: Vec<_> = agents_to_retry.iter().filter_map(|id| self.capacities.get(id)).collect();
         let largest = capacities.iter().fold(Scalars::default(), |largest, capacity| largest.max(&capacity.free.total()));
         if capacities.is_empty() {

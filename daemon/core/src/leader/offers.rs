@@ -28,7 +28,7 @@ pub struct Offer {
     /// The agent whose resources are offered.
     pub agent: AgentId,
     /// The resources.
-    pub resources: Pools,
+    pub resources: Arc<Pools>,
     /// When it was made, by the leader's monotonic clock.
     pub made_at: Duration,
 }
@@ -130,6 +130,9 @@ impl OfferBook {
 
     /// Whether a filter keeps these resources from being offered to a framework.
     pub(super) fn is_filtered(&self, framework: &FrameworkId, role: &Role, agent: &AgentId, resources: &Pools) -> bool {
+        if self.filters.is_empty() {
+            return false;
+        }
         let declined = self.filters.get(&(framework.clone(), role.clone(), agent.clone()));
         declined.is_some_and(|declined| declined.contains(resources))
     }
@@ -175,7 +178,7 @@ mod tests {
             framework: FrameworkId::new(framework),
             role: Role::any(),
             agent: AgentId::new(agent),
-            resources: unreserved(scalars, Ports::from_ranges([(31000, 31009)])),
+            resources: unreserved(scalars, Ports::from_ranges([(31000, 31009)])).into(),
             made_at: Duration::from_secs(number),
         })
     }

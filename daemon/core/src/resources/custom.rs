@@ -198,14 +198,14 @@ impl CustomResources {
         self.0.take_if(|values| values.is_empty());
     }
 
-    /// Without ranges and sets.
-    #[must_use]
+    /// Adds the resources that are numbers.
     #[inline]
-    pub fn only_numbers(&self) -> Self {
-        if self.iter().all(|(_, value)| matches!(value, CustomValue::Milli(_))) {
-            return self.clone();
+    pub fn add_numbers(&mut self, other: &Self) {
+        if !other.is_empty() {
+            self.combine(other, |own, value| {
+                matches!(value, CustomValue::Milli(_)).then(|| own.map_or_else(|| value.clone(), |own| own.plus(value)))
+            });
         }
-        self.numbers().map(|(name, milli)| (name.clone(), CustomValue::Milli(milli))).collect()
     }
 
     /// Adds resources. The time depends on the size of `other`, so that sums of many agents stay cheap.
@@ -213,19 +213,24 @@ impl CustomResources {
     pub fn add(&mut self, other: &Self) {
         if self.is_empty() {
             self.clone_from(other);
-            return;
-        }
-        for (name, value) in other.iter() {
-            self.set(name, self.get(name).map_or_else(|| value.clone(), |own| own.plus(value)));
+        } else {
+            self.combine(other, |own, value| Some(own.map_or_else(|| value.clone(), |own| own.plus(value))));
         }
     }
 
     /// Subtracts as much of `other` as there is.
     #[inline]
     pub fn subtract(&mut self, other: &Self) {
+        if !self.is_empty() {
+            self.combine(other, |own, value| own.map(|own| own.minus(value)));
+        }
+    }
+
+    /// Changes the resources that are in `other`. `new` gets the own value and that in `other`.
+    fn combine(&mut self, other: &Self, new: fn(Option<&CustomValue>, &CustomValue) -> Option<CustomValue>) {
         for (name, value) in other.iter() {
-            if let Some(own) = self.get(name) {
-                self.set(name, own.minus(value));
+            if let Some(value) = new(self.get(name), value) {
+                self.set(name, value);
             }
         }
     }
@@ -234,11 +239,9 @@ impl CustomResources {
     #[must_use]
     #[inline]
     pub fn minus(&self, other: &Self) -> Self {
-        if self.is_empty() || other.is_empty() {
-            return self.clone();
-        }
-        let rest = |name, own: &CustomValue| other.get(name).map_or_else(|| own.clone(), |value| own.minus(value));
-        self.iter().map(|(name, own)| (name.clone(), rest(name, own))).collect()
+        let mut rest = self.clone();
+        rest.subtract(other);
+        rest
     }
 
     /// The sum.
@@ -321,9 +324,8 @@ mod tests {
             prop_assert_eq!(Scalars::min(&own, &other), expected(Ord::min));
             prop_assert_eq!(Scalars::max(&own, &other), expected(Ord::max));
             prop_assert_eq!(own.contains(&other), right.iter().all(|(unit, wanted)| count(&left, unit) >= *wanted));
-            let mut rest = own.custom.clone();
-            rest.subtract(&other.custom);
-            prop_assert_eq!(rest, own.minus(&other).custom);
+            let numbers = own.plus(&other).custom.numbers().map(|(name, milli)| (name.clone(), CustomValue::Milli(milli))).collect();
+            prop_assert_eq!(Scalars::sum([&own, &other]).custom, numbers);
             prop_assert_eq!(serde_json::from_str::<Scalars>(&serde_json::to_string(&own).unwrap()).unwrap(), own);
         }
     }

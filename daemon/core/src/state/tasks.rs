@@ -228,7 +228,7 @@ impl ClusterState {
         };
         task.seq = status.seq;
         if status.invocation.is_some() {
-            task.invocation.clone_from(&status.invocation);
+            task.invocation = status.invocation.as_deref().map(Box::from);
         }
         task.unreachable_since = None;
         if status.state.is_terminal() {

@@ -59,6 +59,7 @@ fn a_file_with_all_settings_is_read() {
         cpus = 1.5
         mem = "4G"
         ports = ["31000-31010", "8080"]
+        custom = { licences = 2.5, disks = { set = ["b", "c"] }, vlans = { ranges = ["1-4", "9"] } }
         [agent.reserved.db]
         mem = "1G"
         [agent.limits]
@@ -106,6 +107,8 @@ fn a_file_with_all_settings_is_read() {
     assert_eq!(agent.attributes["slots"], "3");
     assert_eq!(agent.resources.mem_bytes, Some(4 << 30));
     assert_eq!(agent.resources.ports.unwrap().len(), 12);
+    let custom: Vec<String> = agent.resources.custom.iter().map(|(name, value)| format!("{name} {value}")).collect();
+    assert_eq!(custom, ["disks {b, c}", "licences 2.5", "vlans [1-4, 9-9]"]);
     let edge = config.edge.unwrap();
     assert_eq!(edge.listen, ["10.0.0.7".parse::<IpAddr>().unwrap(), "::1".parse().unwrap()]);
     assert_eq!((edge.http_port, edge.https_port, edge.haproxy_groups), (Some(80), None, Some(["external".to_owned()].into())));
@@ -210,6 +213,7 @@ fn all_errors_are_reported_together() {
         [agent.resources]
         mem = "lots"
         ports = ["9-3"]
+        custom = { cpus = 1, disks = ["b"] }
         [agent.reserved."db 1"]
         [edge]
         listen = ["host"]
@@ -251,6 +255,8 @@ fn all_errors_are_reported_together() {
             "agent.tasks.credentials./c: must be a list of texts",
             "agent.resources.mem: must be a size such as \"512M\", \"4G\" or a number of bytes",
             "agent.resources.ports: \"9-3\" must be a port or a range such as \"31000-32000\"",
+            "agent.resources.custom.cpus: has a name that must not be the name of a standard resource",
+            "agent.resources.custom.disks: must be a number, { set = [\"a\", \"b\"] } or { ranges = [\"1-10\"] }",
             "agent.reserved.db 1: must be the name of a role, such as \"db\" or \"eng/web\"",
             "edge.listen: \"host\" must be an IP address of this machine, or \"0.0.0.0\" or \"::\" for all",
             "edge.https_port: must be a port, or \"off\"",

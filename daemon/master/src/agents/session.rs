@@ -19,6 +19,7 @@ use drover_pki::client::{self, Body};
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
 use std::collections::VecDeque;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::sync::{Semaphore, mpsc};
@@ -204,6 +205,10 @@ impl Session {
         let mut lines = Lines::new(body, self.agents.line_bytes_max);
         let mut leadership = self.consensus.leadership();
         let mut edges = self.agents.edges.subscribe();
+        // These wait across the iterations. Otherwise each heartbeat of each agent would register them again, under a shared lock.
+        let mut superseded = pin!(self.handle.superseded.clone().cancelled_owned());
+        let mut deposed =
+            pin!(async move { while leadership.changed().await.is_ok() && leadership.borrow_and_update().is_me {} });
         loop {
             let result = tokio::select! {
                 arrived = lines.next() => match arrived {
@@ -238,11 +243,8 @@ impl Session {
                     let permit = permit.expect("the semaphore is never closed");
                     self.send(ToAgent::Services { message, _queued: permit, _unconfirmed: unconfirmed })
                 }
-                () = self.handle.superseded.cancelled() => Err(CloseReason::Superseded),
-                changed = leadership.changed() => {
-                    let leads = changed.is_ok() && leadership.borrow_and_update().is_me;
-                    if leads { Ok(()) } else { Err(session::SessionError::NotLeader.into()) }
-                }
+                () = &mut superseded => Err(CloseReason::Superseded),
+                () = &mut deposed => Err(session::SessionError::NotLeader.into()),
             };
             if let Err(reason) = result {
                 return reason;

@@ -42,10 +42,34 @@ fn offered(capabilities: impl IntoIterator<Item = Capability>) -> wire::Offer {
         framework: FrameworkId::new("demo-1"),
         role: Role::new("db"),
         agent: AgentId::new("a1"),
-        resources: agent.info.resources.clone(),
+        resources: agent.info.resources.clone().into(),
         made_at: Duration::ZERO,
     };
     offer::of_agent(&offer_of_db, &agent, &framework(capabilities))
+}
+
+#[test]
+fn custom_resources_are_read_as_they_are_written() {
+    let given = json!([
+        { "name": "disks", "type": "SET", "set": { "item": ["b", "c"] }, "role": "*" },
+        { "name": "licences", "type": "SCALAR", "scalar": { "value": 2.5 }, "role": "*" },
+        { "name": "vlans", "type": "RANGES", "ranges": { "range": [{ "begin": 3, "end": 9 }] }, "role": "*" },
+    ]);
+    let read = |list: Value| named_resources(&serde_json::from_value::<Vec<wire::Resource>>(list).unwrap());
+    let pools = drover_core::agent::unreserved(read(given.clone()).unwrap().remove(0).scalars, Default::default());
+    let info = json!({ "id": "a", "host": "n", "boot_id": "b", "systemd": 252, "version": "1", "enforces": [], "attributes": {}, "resources": pools });
+    let agent =
+        serde_json::from_value(json!({ "info": info, "reachability": "up", "generation": 1, "admitted_at": 0 })).unwrap();
+    assert_eq!(serde_json::to_value(resources(&pools, &agent, false, None)).unwrap(), given);
+
+    let number = |name: &str| json!({ "name": name, "type": "SCALAR", "scalar": { "value": 1 } });
+    for (list, error) in [
+        (json!([given[0], number("disks")]), "resources.disks must have the same type each time"),
+        (json!([number("a b")]), "resources.a b has a name that must have 1 to 64"),
+        ((0..40).map(|n| number(&format!("n{n}"))).collect(), "resources.n32 is one too many"),
+    ] {
+        assert!(read(list).unwrap_err().starts_with(error), "{error}");
+    }
 }
 
 #[test]
@@ -302,7 +326,7 @@ fn all_that_a_task_cannot_have_is_named() {
         (resource(json!({ "scalar": { "value": -1 } })), "resources.cpus must be from 0 to 1073741824"),
         (resource(json!({ "scalar": { "value": "nan" } })), "resources.cpus must be from 0 to 1073741824"),
         (resource(json!({ "name": "gpus", "scalar": { "value": 0.5 } })), "resources.gpus must be a whole number"),
-        (resource(json!({ "name": "bugs" })), "resources.bugs is not supported"),
+        (resource(json!({ "name": "bugs", "type": "SET" })), "resources.bugs must be a scalar, ranges or a set"),
         (resource(json!({ "disk": {} })), "resources.cpus.disk must have 'persistence' and 'volume'"),
         (resource(json!({ "shared": {} })), "resources.cpus.shared is not supported"),
         (resource(json!({ "reservations": [{ "type": "DYNAMIC" }] })), "resources.cpus.role must not be empty"),

@@ -222,7 +222,7 @@ impl<'a> From<&'a Offer> for OfferItem<'a> {
             id: &offer.id,
             framework_id: &offer.framework,
             slave_id: &offer.agent,
-            resources: Resources::from(&offer.resources),
+            resources: Resources::from(&*offer.resources),
         }
     }
 }

@@ -101,7 +101,7 @@ pub(super) fn offer() -> Arc<Offer> {
         framework: FrameworkId::new("spark-1"),
         role: Role::new("data"),
         agent: AgentId::new("a1"),
-        resources: unreserved(scalars, Ports::default()),
+        resources: unreserved(scalars, Ports::default()).into(),
         made_at: Duration::ZERO,
     })
 }

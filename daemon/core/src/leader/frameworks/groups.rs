@@ -7,6 +7,7 @@ use crate::json::json_bytes;
 use crate::leader::Scheduler;
 use crate::state::{ClusterState, Command};
 use crate::task::TaskGroup;
+use std::sync::Arc;
 
 impl Scheduler {
     /// Launches all tasks of a group. After an error, the resources of all are left for the next operations.
@@ -23,7 +24,7 @@ impl Scheduler {
                 LaunchError::Invalid(why) => LaunchError::InvalidGroup(format!("task {} of the group: {why}", task.task)),
                 other => other,
             })?;
-            planned.iter().for_each(|launch| _ = left.offer.resources.subtract(&launch.allocation));
+            planned.iter().for_each(|launch| _ = Arc::make_mut(&mut left.offer.resources).subtract(&launch.allocation));
             new.extend(planned);
         }
         let Some(first) = new.first() else { return Ok(()) };

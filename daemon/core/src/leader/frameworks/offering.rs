@@ -27,6 +27,7 @@ use crate::resources::{CustomResources, Pool, Pools, Ports, Scalars};
 use crate::role_change::weight_milli;
 use crate::state::ClusterState;
 use crate::time::Now;
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -77,7 +78,7 @@ struct Candidate {
     framework: FrameworkId,
     /// The shares of the role and of the framework, as in [`Clients`].
     shares: (Share, u128),
-    resources: Pools,
+    resources: Arc<Pools>,
     /// Whether the agent has too little left for another offer.
     is_last: bool,
 }
@@ -249,14 +250,12 @@ impl Scheduler {
     /// Updates the order of the clients after a role has got resources. These also count for the roles that contain it.
     fn update_shares(&self, state: &ClusterState, clients: &mut Clients, role: &Role) {
         let outermost = role.top_level();
-        let tree = clients.shares.range(outermost.clone()..).map(|(role, _)| role);
-        let tree = tree.take_while(|role| role.as_str().starts_with(outermost.as_str()));
-        for role in tree.filter(|role| role.is_within(&outermost)).cloned().collect::<Vec<Role>>() {
-            let share = self.share_of_role(state, &role);
-            if let Some(before) = clients.shares.insert(role.clone(), share.clone()) {
-                clients.roles.remove(&(before, role.clone()));
-                clients.roles.insert((share, role));
-            }
+        let tree =
+            clients.shares.range_mut(outermost.clone()..).take_while(|(role, _)| role.as_str().starts_with(outermost.as_str()));
+        for (role, share) in tree.filter(|(role, _)| role.is_within(&outermost)) {
+            let before = std::mem::replace(share, self.share_of_role(state, role));
+            clients.roles.remove(&(before, role.clone()));
+            clients.roles.insert((share.clone(), role.clone()));
         }
     }
 
@@ -337,23 +336,27 @@ impl Scheduler {
     ) -> Option<Candidate> {
         *examined += 1;
         let capacity = self.capacities.get(id)?;
-        let agent = &capacity.agent;
         let free = capacity.free.total();
-        if !agent.is_schedulable() || !agent.info.runs_framework_tasks || capacity.free_task_count == 0 || is_too_small(&free) {
+        if !capacity.is_offered || capacity.free_task_count == 0 || is_too_small(&free) {
             return None;
         }
-        let has_gpus = agent.info.resources.total().gpus > 0;
-        let unusable = unusable_ports(&self.released_ports, agent);
+        let has_gpus = capacity.total.gpus > 0;
+        let has_unusable = capacity.has_used_ports || self.released_ports.waiting_ports(id).next().is_some();
+        let unusable = if has_unusable { unusable_ports(&self.released_ports, &capacity.agent) } else { Ports::default() };
         let (by_role, frameworks, withheld) = (&clients.by_role, &mut clients.frameworks, &mut clients.withheld);
         clients.roles.iter().find_map(|(role_share, role)| {
             if is_too_small(&capacity.free.usable_by(role)) {
                 return None;
             }
-            let mut resources = capacity.free.offered_to(role).into_owned();
+            // Usually the offer contains everything that is free, and needs no copy of it.
+            let mut resources = match capacity.free.offered_to(role) {
+                Cow::Borrowed(_) => Arc::clone(&capacity.free),
+                Cow::Owned(part) => Arc::new(part),
+            };
             if !unusable.is_empty() {
-                resources.ports.iter_mut().for_each(|(_, ports)| *ports = ports.minus(&unusable));
+                Arc::make_mut(&mut resources).ports.iter_mut().for_each(|(_, ports)| *ports = ports.minus(&unusable));
             }
-            if !self.quotas.is_empty() && limit_unreserved(&mut resources, &self.allowance(role)) {
+            if !self.quotas.is_empty() && limit_unreserved(Arc::make_mut(&mut resources), &self.allowance(role)) {
                 *examined += 1;
                 withheld.insert(role.clone());
                 if is_too_small(&resources.total()) {
@@ -460,7 +463,7 @@ impl Scheduler {
                 }
                 // The offers are in the order of their age, so the first one that is held can be rescinded first.
                 let is_later = || held_until.is_some() && without.as_ref().is_some_and(|without| is_held(offer, without));
-                if !free.contains(&wanted) || agents.contains(&offer.agent) || is_later() {
+                if !free.contains(wanted) || agents.contains(&offer.agent) || is_later() {
                     continue;
                 }
                 examined += 1;
@@ -511,7 +514,7 @@ impl Scheduler {
             free_without_offers = free_without_offers.plus(&unreserved_part(&offer.resources.scalars));
         }
         for (role, key, wanted) in self.queue_state.first_refused() {
-            if !without_offers.allowance(role, &free_without_offers).allows(&wanted) {
+            if !without_offers.allowance(role, &free_without_offers).allows(wanted) {
                 continue;
             }
             let count = self.queue_state.entries.get(key).map_or(1, |entry| (entry.count as usize).min(LAUNCHES_MAX));
@@ -534,7 +537,7 @@ impl Scheduler {
                     rescinded.push(offer.agent.clone());
                 }
             }
-            if quotas.allowance(role, &free).allows(&wanted) {
+            if quotas.allowance(role, &free).allows(wanted) {
                 agents.extend(rescinded);
             } else {
                 search.held_until = [search.held_until, held_until].into_iter().flatten().min();

@@ -58,7 +58,7 @@ impl Accepted {
             if !transfer.fits(&self.offer.resources) {
                 return Err(format!("the offers have too few resources left in the pool '{}'", transfer.from));
             }
-            transfer.apply(&mut self.offer.resources);
+            transfer.apply(Arc::make_mut(&mut self.offer.resources));
             change.apply(reservations, at);
             self.changed_pools.insert(transfer.to.clone());
             Ok((change, transfer))
@@ -112,9 +112,9 @@ impl Accepted {
             rest = rest.minus(&part.scalars);
         }
         let left = if info.reserved.is_empty() {
-            Cow::Borrowed(resources)
+            Cow::Borrowed(&**resources)
         } else {
-            let mut left = resources.clone();
+            let mut left = Pools::clone(resources);
             left.subtract(&named);
             Cow::Owned(left)
         };

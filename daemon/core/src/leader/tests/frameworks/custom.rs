@@ -4,6 +4,7 @@ use super::*;
 use crate::framework::ReservationRequest;
 use crate::quota::{Limit, Quota, QuotaResource};
 use crate::reservation::{NamedResources, ReservationAction, ReservationInfo};
+use crate::role_change::{self, RoleChange};
 use serde_json::{Value, json};
 
 fn custom(values: Value) -> CustomResources {
@@ -99,6 +100,19 @@ fn quotas_limit_a_number_and_keep_it_for_a_role() {
         cluster.settle();
         assert_eq!(offered(&cluster, "f"), licences(expected), "{role}");
     }
+}
+
+#[test]
+fn a_limit_of_a_resource_that_no_agent_has_must_be_forced() {
+    let mut cluster = Cluster::new(&[]);
+    cluster.admit(agent_with("a", licences(5)));
+    let is_valid = |name: &str, force: bool| {
+        let limit = [(QuotaResource::parse(name).unwrap(), 1000)].into_iter().collect();
+        let change =
+            RoleChange { role: Role::new("eng"), weight_milli: None, quota: Some(Quota { limit, ..Quota::default() }) };
+        role_change::plan(&cluster.state, &[change], &BTreeMap::new(), force, START).is_ok()
+    };
+    assert_eq!([is_valid("licences", false), is_valid("licenses", false), is_valid("licenses", true)], [true, false, true]);
 }
 
 #[test]

@@ -147,7 +147,7 @@ mod tests {
             framework: FrameworkId::new(framework),
             role: Role::new("data"),
             agent: AgentId::new("a1"),
-            resources: unreserved(scalars, Ports::from_ranges([(31000, 31009)])),
+            resources: unreserved(scalars, Ports::from_ranges([(31000, 31009)])).into(),
             made_at: Duration::from_secs(made_at),
         })
     }

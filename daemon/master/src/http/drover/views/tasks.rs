@@ -185,7 +185,7 @@ fn task_to_api(state: &ClusterState, task: &task::Task, up: bool) -> Task {
         message: task.message.clone(),
         ending: task.kill.as_ref().map(|kill| kill.why.clone()),
         unit: format!("drover-{}.service", executor.unwrap_or(&task.id)),
-        invocation_id: task.invocation.clone(),
+        invocation_id: task.invocation.as_deref().map(str::to_owned),
         address: task.reachable_address().into_owned(),
         ports: task.allocation.ports.clone(),
         limits: Some(Amounts::from(task.spec.resources.clone())),
