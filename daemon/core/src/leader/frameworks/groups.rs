@@ -34,7 +34,7 @@ impl Scheduler {
                 other => other,
             })?;
             for launch in planned {
-                left.offer.resources.subtract(&launch.allocation);
+                Arc::make_mut(&mut left.offer.resources).subtract(&launch.allocation);
                 if launch.spec.is_executor() {
                     // The next tasks run in the same one.
                     launches.executors.insert(key.clone(), launch.clone());
