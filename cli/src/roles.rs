@@ -89,16 +89,18 @@ pub(crate) async fn run(context: &CommandContext, args: RolesArgs) -> Result<Exi
         None | Some(RolesCommand::List) => list(context).await,
         Some(RolesCommand::Show { role }) => show(context, &role).await,
         Some(RolesCommand::Set { role, weight, guarantee, limit, force }) => {
-            let (mut guarantee, mut limit) = (guarantee.unwrap_or_default(), limit.unwrap_or_default());
-            if guarantee == no_amounts() || limit == no_amounts() {
-                // A role that does not exist yet has nothing to remove.
-                let current = names::exact_role(&context.client, &role).await.unwrap_or_default();
-                for (changes, amounts) in [(&mut guarantee, &current.guarantee), (&mut limit, &current.limit)] {
-                    if *changes == no_amounts() {
-                        *changes = removal_of(amounts);
-                    }
+            let current = match [&guarantee, &limit].into_iter().flatten().any(QuotaChanges::is_empty) {
+                true => {
+                    decode::<Roles>(PATH, context.client.get(PATH).await?)?.roles.into_iter().find(|known| known.name == role)
                 }
-            }
+                false => None,
+            };
+            let current = current.unwrap_or_default();
+            let complete = |changes: Option<QuotaChanges>, amounts| match changes {
+                Some(changes) if changes.is_empty() => removal_of(amounts),
+                changes => changes.unwrap_or_default(),
+            };
+            let (guarantee, limit) = (complete(guarantee, &current.guarantee), complete(limit, &current.limit));
             set(context, RoleRequest { role, weight, guarantee, limit }, force).await
         }
         Some(RolesCommand::RemoveQuota { role }) => {
@@ -254,19 +256,16 @@ fn page(role: &Role, style: Style) -> String {
     out
 }
 
-fn no_amounts() -> QuotaChanges {
-    RESOURCES.iter().map(|(_, key)| ((*key).to_owned(), None)).collect()
-}
-
 /// The changes that remove all amounts, also those of custom resources.
 fn removal_of(amounts: &QuotaAmounts) -> QuotaChanges {
-    no_amounts().into_iter().chain(amounts.custom.keys().map(|name| (name.clone(), None))).collect()
+    let names = RESOURCES.iter().map(|(_, key)| *key).chain(amounts.custom.keys().map(String::as_str));
+    names.map(|name| (name.to_owned(), None)).collect()
 }
 
-/// Reads `cpus=10,mem=20G`; `none` removes an amount, or all.
+/// Reads `cpus=10,mem=20G`; `RESOURCE=none` removes an amount. `none` alone, which removes all, gives no entries.
 fn read_amounts(text: &str) -> Result<QuotaChanges, String> {
     if text == "none" {
-        return Ok(no_amounts());
+        return Ok(QuotaChanges::new());
     }
     let mut changes = QuotaChanges::new();
     for part in text.split(',') {
@@ -352,10 +351,13 @@ mod tests {
 
     #[test]
     fn amounts_are_read() {
-        let read = read_amounts("cpu=0.5,mem=1.5G,gpus=none").unwrap();
-        assert_eq!(serde_json::to_value(read).unwrap(), json!({"cpus": 0.5, "memBytes": 1610612736.0, "gpus": null}));
-        assert_eq!(read_amounts("none").unwrap().len(), 4);
-        for wrong in ["", "10", "ports=1", "mem=512", "mem=G", "cpus=many", "cpus=nan", "mem=1e999G", "cpu=1,cpus=2"] {
+        let read = read_amounts("cpu=0.5,mem=1.5G,gpus=none,seats=2").unwrap();
+        assert_eq!(
+            serde_json::to_value(read).unwrap(),
+            json!({"cpus": 0.5, "memBytes": 1610612736.0, "gpus": null, "seats": 2.0})
+        );
+        assert_eq!(read_amounts("none").unwrap().len(), 0);
+        for wrong in ["", "10", "mem=512", "mem=G", "cpus=many", "cpus=nan", "mem=1e999G", "cpu=1,cpus=2"] {
             assert!(read_amounts(wrong).is_err(), "{wrong}");
         }
     }

@@ -5,7 +5,7 @@ use drover_core::quota::QuotaResource;
 /// Maximum weight of a role.
 const WEIGHT_MAX: f64 = 1_000_000.0;
 
-/// Maximum amount, in thousandths of a CPU or of a custom resource, bytes or GPUs: an exbibyte.
+/// Maximum amount, in thousandths of a CPU, bytes or GPUs: an exbibyte.
 const AMOUNT_MAX: f64 = (1u64 << 60) as f64;
 
 /// The same for custom resources: the guarantees of all roles must have an exact sum.

@@ -226,10 +226,8 @@ impl Agent {
         let missing =
             allocated.into_iter().fold(Scalars::default(), |missing, allocation| missing.plus(&free.subtract(allocation)));
         // An agent that has registered again with fewer resources may have tasks without resources of their own. They use what
-        // is reserved. Releases without dynamic reservations did not take that into account.
-        if !self.reservations.is_empty() {
-            free.reduce(missing);
-        }
+        // is reserved. Releases without dynamic reservations did not take that into account, and had no custom resources.
+        free.reduce(if self.reservations.is_empty() { Scalars { custom: missing.custom, ..Scalars::ZERO } } else { missing });
         free
     }
 

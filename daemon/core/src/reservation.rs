@@ -271,6 +271,10 @@ impl ReservationAttributes {
 }
 
 impl ReservationChange {
+    pub(crate) fn has_custom_resources(&self) -> bool {
+        matches!(self, Self::Reserve { scalars, .. } | Self::Unreserve { scalars, .. } if !scalars.custom.is_empty())
+    }
+
     /// What the change moves. It is only possible if these resources are [free](Transfer::fits).
     ///
     /// # Errors
@@ -289,6 +293,10 @@ impl ReservationChange {
                 }
                 if !reservations.contains_key(number) && reservations.len() >= RESERVATIONS_MAX {
                     let why = format!("the agent has {RESERVATIONS_MAX} reservations already");
+                    return Err(ReservationError::Invalid(why));
+                }
+                if reservations.get(number).is_some_and(|known| !known.scalars.custom.has_types_of(&scalars.custom)) {
+                    let why = "the reservation has a custom resource of the same name and another type".to_owned();
                     return Err(ReservationError::Invalid(why));
                 }
                 let to = Pool::reserved(attributes.role.clone(), *number);

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-/// Amounts of all resources except ports.
+/// Amounts of all resources except ports. They are scalars, except for custom resources that are ranges or sets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scalars {
     /// CPUs in thousandths.
@@ -185,7 +185,8 @@ impl Ports {
         for (low, high) in &self.0 {
             // The first port of the range that is not examined yet; beyond the last port if there is none.
             let mut next = u32::from(*low);
-            for (from, to) in other.0.iter().filter(|(from, to)| to >= low && from <= high) {
+            let overlapping = &other.0[other.0.partition_point(|(_, to)| to < low)..];
+            for (from, to) in overlapping.iter().take_while(|(from, _)| from <= high) {
                 if u32::from(*from) > next {
                     rest.push((u16::try_from(next).expect("it is below `from`"), from - 1));
                 }
@@ -320,7 +321,7 @@ pub struct Pools {
 }
 
 impl Pools {
-    /// The [sum](Scalars::sum) of all pools.
+    /// The sum of all pools, without the ranges and sets of custom resources.
     pub fn total(&self) -> Scalars {
         Scalars::sum(self.scalars.values())
     }
@@ -524,7 +525,7 @@ pub struct Allocation {
 }
 
 impl Allocation {
-    /// The [sum](Scalars::sum) of all pools.
+    /// The sum of all pools, without the ranges and sets of custom resources.
     pub fn total(&self) -> Scalars {
         Scalars::sum(self.scalars.values())
     }

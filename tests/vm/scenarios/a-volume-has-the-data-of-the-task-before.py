@@ -71,6 +71,32 @@ with subtest("the volume is destroyed, and its data is deleted"):
     wait_done("destroy", "unreserve")
     eventually("the directory is gone", lambda: not node.succeed(f"ls {VOLUMES} /var/lib/private/drover/volumes").count("data."))
 
+with subtest("a task uses custom resources of the node's configuration, and a quota limits them"):
+    configuration = node.succeed("cat /etc/drover/drover.toml")
+    custom = '\n[agent.resources.custom]\nlicences = 3\ndisks = { set = ["sdb", "sdc"] }\n'
+    write_file(node, "/etc/drover/drover.toml", configuration + custom)
+    node.succeed("systemctl restart droverd-agent.service")
+    eventually("the client shows them", lambda: "disks sdb, sdc" in drover_on(masters[0], f"nodes show {node.name}")[0])
+    drover_on(masters[0], "quota set db --limit licences=2")
+
+    def offer_with_limit():
+        for offer in framework.offers():
+            found = [resource for resource in offer["resources"] if resource["name"] == "licences"]
+            if found and found[0]["scalar"]["value"] == 2:
+                return offer, found[0]
+            if offer["hostname"] == node.name:
+                framework.accept(offer, [])
+
+    offer, licences = eventually("two of the three licences are offered", offer_with_limit)
+    disk = {"name": "disks", "type": "SET", "set": {"item": ["sdc"]}}
+    framework.launch(offer, {"licensed": {"value": "exec sleep infinity"}}, [licences, disk])
+    allocated = ["licences 3 (allocated: 2)", "disks sdb, sdc (allocated: sdc)"]
+    eventually("they are allocated", lambda: all(line in drover_on(masters[0], f"nodes show {node.name}")[0] for line in allocated))
+    drover_on(masters[0], "quota set db --limit none")
+    assert not [role for role in ask("GET", "/drover/v1/roles")["roles"] if "limit" in role]
+    write_file(node, "/etc/drover/drover.toml", configuration)
+    node.succeed("systemctl restart droverd-agent.service")
+
 with subtest("the framework goes away"):
     framework.machine.succeed("systemctl stop framework.service")
     eventually("no framework is left", lambda: not ask("GET", "/drover/v1/frameworks")["frameworks"])

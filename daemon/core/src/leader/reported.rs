@@ -44,12 +44,13 @@ pub(super) fn limit_info(info: &mut AgentInfo) {
     let is_valid = |pool: &Pool| pool.reservation().is_none() && pool.role().as_str().len() <= PATH_BYTES_MAX;
     info.resources.scalars.retain(|pool, _| is_valid(pool));
     info.resources.scalars = std::mem::take(&mut info.resources.scalars).into_iter().take(ITEMS_MAX).collect();
+    // First of all, because arithmetic with very many of them is slow.
+    limit_custom(&mut info.resources);
     let mut resources_left = RESOURCES_MAX;
     for (_, part) in info.resources.scalars.iter_mut() {
         *part = Scalars { custom: part.custom.clone(), ..part.min(&resources_left) };
         resources_left = resources_left.minus(part);
     }
-    limit_custom(&mut info.resources);
     info.resources.ports.retain(|pool, _| is_valid(pool));
     info.resources.ports = std::mem::take(&mut info.resources.ports).into_iter().take(ITEMS_MAX).collect();
     let mut ranges_left = PORT_RANGES_MAX;
@@ -79,7 +80,7 @@ fn limit_custom(pools: &mut Pools) {
         let mut keep = |name: &ResourceName, value: &CustomValue| {
             let one: CustomResources = [(name.clone(), value.clone())].into_iter().collect();
             let with = sum.plus(&one);
-            // Otherwise the sum would have lost something.
+            // An item that the sum has already, and a value of another type, add nothing.
             let is_new = with.minus(&sum) == one;
             let is_kept =
                 is_new && with.iter().count() <= CUSTOM_RESOURCES_MAX && with.get(name).is_some_and(|all| all.check().is_ok());

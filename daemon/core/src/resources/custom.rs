@@ -8,6 +8,7 @@ use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::mem::discriminant;
 use std::sync::Arc;
 
 /// Maximum number of custom resources of an agent, of a task and of a quota.
@@ -82,7 +83,7 @@ pub enum CustomValue {
     /// Numbers from 1 to 65535.
     Ranges(Ports),
     /// Named items.
-    Set(BTreeSet<String>),
+    Set(Arc<BTreeSet<String>>),
 }
 
 impl CustomValue {
@@ -106,11 +107,6 @@ impl CustomValue {
         Err(why)
     }
 
-    /// Whether both are numbers, ranges or sets.
-    pub fn has_type_of(&self, other: &Self) -> bool {
-        std::mem::discriminant(self) == std::mem::discriminant(other)
-    }
-
     fn is_empty(&self) -> bool {
         match self {
             Self::Milli(milli) => *milli == 0,
@@ -123,7 +119,7 @@ impl CustomValue {
         match (self, other) {
             (Self::Milli(own), Self::Milli(other)) => Self::Milli(own.saturating_add(*other)),
             (Self::Ranges(own), Self::Ranges(other)) => Self::Ranges(own.plus(other)),
-            (Self::Set(own), Self::Set(other)) => Self::Set(own | other),
+            (Self::Set(own), Self::Set(other)) => Self::Set(Arc::new(&**own | other)),
             _ => self.clone(),
         }
     }
@@ -132,7 +128,7 @@ impl CustomValue {
         match (self, other) {
             (Self::Milli(own), Self::Milli(other)) => Self::Milli(own.saturating_sub(*other)),
             (Self::Ranges(own), Self::Ranges(other)) => Self::Ranges(own.minus(other)),
-            (Self::Set(own), Self::Set(other)) => Self::Set(own - other),
+            (Self::Set(own), Self::Set(other)) => Self::Set(Arc::new(&**own - other)),
             _ => self.clone(),
         }
     }
@@ -187,6 +183,11 @@ impl CustomResources {
         if let Some(CustomValue::Milli(milli)) = self.get(name) { *milli } else { 0 }
     }
 
+    /// Whether the resources that are in both have the same type in both.
+    pub fn has_types_of(&self, other: &Self) -> bool {
+        other.iter().all(|(name, value)| self.get(name).is_none_or(|own| discriminant(own) == discriminant(value)))
+    }
+
     /// Sets the value of a resource. An empty one removes it.
     pub fn set(&mut self, name: &ResourceName, value: CustomValue) {
         let values = Arc::make_mut(self.0.get_or_insert_default());
@@ -208,7 +209,7 @@ impl CustomResources {
         }
     }
 
-    /// Adds resources. The time depends on the size of `other`, so that sums of many agents stay cheap.
+    /// Adds resources.
     #[inline]
     pub fn add(&mut self, other: &Self) {
         if self.is_empty() {
@@ -302,7 +303,7 @@ mod tests {
         for ((name, item), count) in units.iter().filter(|(_, count)| **count > 0) {
             let value = match *name {
                 "ranges" => CustomValue::Ranges(Ports::from_ranges([(*item, *item)])),
-                "set" => CustomValue::Set([item.to_string()].into()),
+                "set" => CustomValue::Set(Arc::new([item.to_string()].into())),
                 _ => CustomValue::Milli(*count),
             };
             custom.add(&[(ResourceName::parse(name).unwrap(), value)].into_iter().collect());

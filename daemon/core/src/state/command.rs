@@ -268,7 +268,8 @@ impl Command {
             |info: &AgentInfo| info.permissions.as_ref().is_some_and(|granted| !granted.credentials.is_empty());
         let needs_version_2 = |job: &Job| has_calendar(job) || job.lease.is_some();
         match self {
-            // Tasks and reservations can only have the custom resources of an agent.
+            // The leader only launches tasks with custom resources that an agent has. Operators may try to reserve any.
+            Self::ChangeReservation { changes, .. } if changes.iter().any(ReservationChange::has_custom_resources) => 10,
             Self::AdmitAgent { info, .. } if !info.resources.custom().is_empty() => 10,
             Self::SetQuotas { quotas, .. } if quotas.values().flatten().any(|quota| !quota.custom_names().is_empty()) => 10,
             Self::LaunchGroup { .. } => 9,

@@ -169,7 +169,7 @@ fn custom_resources(reader: &mut Reader<'_>) -> CustomResources {
         let only = value.as_table().filter(|table| table.len() == 1).and_then(|table| table.iter().next());
         let value = match only {
             None if value.is_integer() || value.is_float() => CustomValue::Milli(milli(value)?),
-            Some((key, items)) if key == "set" => CustomValue::Set(texts(items)?.into_iter().collect()),
+            Some((key, items)) if key == "set" => CustomValue::Set(BTreeSet::from_iter(texts(items)?).into()),
             Some((key, ranges)) if key == "ranges" => CustomValue::Ranges(ports(ranges)?),
             _ => return Err(r#"must be a number, { set = ["a", "b"] } or { ranges = ["1-10"] }"#.to_owned()),
         };

@@ -150,7 +150,7 @@ mod tests {
                 "executor.command must not be set with the type DEFAULT; executor.container is not supported; \
                  executor.executor_id must not contain '/'",
             ),
-            (executor(&json!({ "resources": [scalar("bugs", 1.0)] })), "executor.resources.bugs is not supported"),
+            (executor(&json!({ "resources": [scalar("bugs", 1.0)] })), for_tasks),
             (executor(&json!({ "resources": [scalar("gpus", 1.0)] })), for_tasks),
             (executor(&json!({ "resources": [ports] })), for_tasks),
         ] {

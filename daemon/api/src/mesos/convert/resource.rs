@@ -6,6 +6,10 @@ use drover_core::agent::Agent;
 use drover_core::ids::Role;
 use drover_core::reservation::{NamedResources, NamedVolume, RESERVATIONS_MAX, ReservationInfo, VOLUMES_MAX, reservations_of};
 use drover_core::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
+use std::sync::Arc;
+
+/// Maximum number of entries with custom resources in a list. Each is added to a set that may be large.
+const CUSTOM_ENTRIES_MAX: usize = 64;
 
 /// Maximum amount of a resource. For memory and disk space it is one pebibyte.
 const AMOUNT_MAX: f64 = 1_073_741_824.0;
@@ -121,9 +125,14 @@ pub(super) fn read_resources(resources: &[wire::Resource], errors: &mut Errors) 
     errors.add_if(resources.is_empty(), "resources", "must not be empty");
     // The port ranges of a part are merged together, because a call may have very many.
     let mut parts: Vec<(NamedResources, Vec<(u16, u16)>)> = Vec::new();
-    let mut custom = CustomResources::NONE;
+    let (mut custom, mut custom_entries) = (CustomResources::NONE, 0);
     for resource in resources {
         let (part, ranges) = read_resource(resource, errors);
+        custom_entries += part.scalars.custom.iter().count();
+        if custom_entries > CUSTOM_ENTRIES_MAX {
+            errors.add("resources", &format!("must have at most {CUSTOM_ENTRIES_MAX} entries with custom resources"));
+            break;
+        }
         if let Err(why) = add_custom(&mut custom, &part.scalars.custom) {
             errors.add(&format!("resources.{}", resource.name), &why);
             break;
@@ -236,7 +245,7 @@ fn custom(resource: &wire::Resource) -> Result<CustomResources, String> {
     let value = match (resource.r#type(), &resource.set) {
         (wire::ValueType::Scalar, _) => CustomValue::Milli(milli(resource)?),
         (wire::ValueType::Ranges, _) => CustomValue::Ranges(Ports::from_ranges(port_ranges(resource)?)),
-        (wire::ValueType::Set, Some(set)) => CustomValue::Set(set.item.iter().cloned().collect()),
+        (wire::ValueType::Set, Some(set)) => CustomValue::Set(Arc::new(set.item.iter().cloned().collect())),
         _ => return Err("must be a scalar, ranges or a set".to_owned()),
     };
     value.check()?;
@@ -245,7 +254,7 @@ fn custom(resource: &wire::Resource) -> Result<CustomResources, String> {
 
 /// Adds to the custom resources of a list. The limits apply to their sum.
 fn add_custom(all: &mut CustomResources, more: &CustomResources) -> Result<(), String> {
-    if more.iter().any(|(name, value)| all.get(name).is_some_and(|known| !known.has_type_of(value))) {
+    if !all.has_types_of(more) {
         return Err("must have the same type each time".to_owned());
     }
     all.add(more);

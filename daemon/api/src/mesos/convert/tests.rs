@@ -67,6 +67,7 @@ fn custom_resources_are_read_as_they_are_written() {
         (json!([given[0], number("disks")]), "resources.disks must have the same type each time"),
         (json!([number("a b")]), "resources.a b has a name that must have 1 to 64"),
         ((0..40).map(|n| number(&format!("n{n}"))).collect(), "resources.n32 is one too many"),
+        ((0..65).map(|_| number("n")).collect(), "resources must have at most 64 entries"),
     ] {
         assert!(read(list).unwrap_err().starts_with(error), "{error}");
     }

@@ -80,6 +80,7 @@ fn every_app_has_an_instance_before_one_has_two() {
     state.rebuild_indexes();
     let now = clock_at(Timestamp(1_000_000));
     let (mut scheduler, mut ids) = (Scheduler::new(AGENT_TIMEOUT, RESTART_PAUSE, now), 0);
+    scheduler.launch_bytes_max = u64::MAX;
     let mut new_id = || {
         ids += 1;
         format!("id{ids}")

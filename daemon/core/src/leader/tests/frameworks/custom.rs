@@ -2,9 +2,12 @@
 
 use super::*;
 use crate::framework::ReservationRequest;
+use crate::leader::session::{Session, SessionEffect, SessionInput};
 use crate::quota::{Limit, Quota, QuotaResource};
-use crate::reservation::{NamedResources, ReservationAction, ReservationInfo};
+use crate::reservation::{NamedResources, ReservationAction, ReservationChange, ReservationInfo};
+use crate::resources::Pool;
 use crate::role_change::{self, RoleChange};
+use crate::state::ClusterVersion;
 use serde_json::{Value, json};
 
 fn custom(values: Value) -> CustomResources {
@@ -82,6 +85,53 @@ fn reserved_items_are_only_offered_to_their_role() {
     cluster.subscribe(info("g", "ops"));
     cluster.pass(Millis(200));
     assert_eq!(offered(&cluster, "g"), disks(&["b"]));
+    cluster.disconnect("g");
+    cluster.subscribe(info("h", "eng"));
+    cluster.pass(Millis(200));
+    assert_eq!(offered(&cluster, "h"), disks(&["b", "c"]));
+
+    let changes = vec![ReservationChange::Unreserve {
+        number: 1,
+        scalars: Scalars { custom: disks(&["c"]), ..Scalars::ZERO },
+        ports: Ports::default(),
+    }];
+    let unreserve = Command::ChangeReservation { agent: AgentId::new("a"), changes, by: None, at: START };
+    assert_eq!(unreserve.since(), 10, "earlier releases would ignore the item");
+    cluster.apply(unreserve);
+    assert!(cluster.state.agents["a"].reservations.is_empty());
+}
+
+#[test]
+fn an_item_that_is_used_is_not_offered_after_the_agent_has_reserved_it() {
+    let disk = custom(json!({ "disks": { "set": ["c"] } }));
+    let mut cluster = Cluster::new(&[]);
+    cluster.admit(agent_with("a", disk.clone()));
+    cluster.subscribe(info("f", "eng"));
+    cluster.settle();
+    let offer = cluster.offers_of("f").remove(0);
+    cluster.accept(&offer, vec![task_with("first", disk.clone())], Millis(0));
+    cluster.settle();
+    let mut restarted = agent_with("a", CustomResources::NONE);
+    restarted.resources.scalars.insert(Pool::of_role(Role::new("eng")), Scalars { custom: disk.clone(), ..Scalars::ZERO });
+    cluster.admit(restarted);
+    cluster.pass(Millis(200));
+    assert_eq!((cluster.offers_of("f").is_empty(), offered(&cluster, "f")), (false, CustomResources::NONE));
+    cluster.kill("f", "first", None);
+    cluster.pass(Millis(200));
+    assert_eq!(offered(&cluster, "f"), disk);
+}
+
+#[test]
+fn an_older_cluster_admits_an_agent_without_its_custom_resources() {
+    for (version, expected) in [(9, CustomResources::NONE), (10, licences(1))] {
+        let mut state = ClusterState::default();
+        state.version = ClusterVersion(version);
+        let mut session = Session::new(AgentId::new("a"), Millis(3000), clock_at(START));
+        let effect = session.handle(SessionInput::Hello(Box::new(agent_with("a", licences(1)))), &state, clock_at(START));
+        let Ok(SessionEffect::Propose(commands)) = effect else { panic!("{effect:?}") };
+        assert!(state.apply(&commands[0]).result.is_ok() && commands[0].since() <= version);
+        assert_eq!(state.agents["a"].info.resources.custom(), expected);
+    }
 }
 
 #[test]
