@@ -128,6 +128,7 @@ let
     file:
     (headerOf file).bare or "false" == "true"
     || (headerOf file).nix or "false" == "true"
+    || (headerOf file).images or "false" == "true"
     || lib.hasInfix "run_version(" (builtins.readFile file)
     || lib.hasInfix "make_edges(" (builtins.readFile file);
   scenarios = lib.filter (file: !needsLab file) (filesOf ./scenarios ".*\\.py");

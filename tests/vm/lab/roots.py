@@ -24,6 +24,9 @@ PACKAGES = [
 # Nix with its daemon, from Debian, for the few scenarios that need it.
 NIX_PACKAGES = ["nix-bin", "nix-setup-systemd"]
 
+# The runtime for images, a registry, and what images are made with and of.
+IMAGE_PACKAGES = ["crun", "docker-registry", "umoci", "skopeo", "busybox-static"]
+
 # Units that are useless on a node of a lab. Edges have their own unit for HAProxy.
 MASKED = [
     "apt-daily.timer", "apt-daily-upgrade.timer", "dpkg-db-backup.timer", "e2scrub_all.timer", "e2scrub_reap.service",
@@ -120,12 +123,12 @@ def release_of(systemd: str) -> str:
     return RELEASES[systemd]
 
 
-def node_root(systemd: str, has_nix: bool = False) -> Path:
+def node_root(systemd: str, has_nix: bool = False, has_images: bool = False) -> Path:
     """The root file system of nodes with this version of systemd. Built if it does not exist."""
     release = release_of(systemd)
-    packages = [*PACKAGES, *(NIX_PACKAGES if has_nix else [])]
+    packages = [*PACKAGES, *(NIX_PACKAGES if has_nix else []), *(IMAGE_PACKAGES if has_images else [])]
     recipe = [release, *packages, *MASKED, NETWORK_UNIT, JOURNALD, SHELL_UNIT, SHELL_PROGRAM, "1"]
-    kind = f"nix-{release}" if has_nix else release
+    kind = "nix-" * has_nix + "images-" * has_images + release
     return _cached(f"{kind}-{_digest(recipe)}", lambda target: _build_node_root(release, packages, target))
 
 

@@ -12,10 +12,11 @@ alone             (optional) `true`: other scenarios cannot use the machines bef
 timeout           (optional) maximum duration in seconds, by default 300. Scenarios with a longer one start first
 bare              (optional) `true`: the machines have nothing of drover except its Debian package and README.md in /root
 nix               (optional) `true`: the machines have Nix with its daemon, from Debian's packages
+images            (optional) `true`: the machines have crun, a registry, umoci, skopeo and busybox, from Debian's packages
 systemd           (optional) `252` or `257`: the scenario runs only on this version. `each`: it tests the behaviour of systemd
                   itself, and runs on each version. By default it runs once, on any version
 
-Only the lab supports `bare` and `nix`. Such scenarios are not NixOS VM tests.
+Only the lab supports `bare`, `nix` and `images`. Such scenarios are not NixOS VM tests.
 """
 
 import ast
@@ -33,7 +34,7 @@ from .roots import RELEASES
 
 DIRECTORY = Path(__file__).resolve().parents[1] / "scenarios"
 STORY = Path(__file__).resolve().parents[1] / "story.py"
-KEYS = {"masters": int, "agents": int, "timeout": int, "systemd": str, "vm": bool, "alone": bool, "bare": bool, "nix": bool}
+KEYS = {"masters": int, "agents": int, "timeout": int, "systemd": str} | dict.fromkeys(["vm", "alone", "bare", "nix", "images"], bool)
 EACH = "each"
 
 
@@ -46,6 +47,7 @@ class Scenario:
     alone: bool = False
     bare: bool = False
     nix: bool = False
+    images: bool = False
     timeout: int = 300
     systemd: str | None = None
 
@@ -63,7 +65,7 @@ class Scenario:
     @property
     def shape(self) -> tuple:
         """Scenarios with the same shape can run one after the other on the same machines."""
-        return self.vm, self.masters, self.agents, self.bare, self.nix
+        return self.vm, self.masters, self.agents, self.bare, self.nix, self.images
 
     @property
     def promise(self) -> str:

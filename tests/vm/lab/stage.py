@@ -110,7 +110,7 @@ class Stage:
             # An error here is not a failure of the scenario. It stops the lab, and the runner starts another one.
             self.lab.discard_nodes()
             kind = Virtual if scenario.vm else Container
-            self.lab.base = roots.node_root(self.systemd, scenario.nix)
+            self.lab.base = roots.node_root(self.systemd, scenario.nix, scenario.images)
             self.lab.make_nodes(scenario.masters + scenario.agents, kind, is_bare=scenario.bare)
             self._shape = scenario.shape
         signal.signal(signal.SIGALRM, out_of_time)
