@@ -1,0 +1,22 @@
+//! OCI images on a node: [`pull`] fetches one from its registry and unpacks it, and the [`Store`] finds and removes them.
+//! docs/image-store.md describes the layout on disk and the limits.
+//!
+//! Any number of processes may use one store at the same time, and each may be killed at any point. An image is either complete
+//! or absent.
+//!
+//! A pull needs the network, write access to [`Settings::directory`], and `CAP_CHOWN`, `CAP_FOWNER`, `CAP_FSETID` and
+//! `CAP_DAC_OVERRIDE`. It sets the setgid bit of directories, which systemd's `RestrictSUIDSGID=` forbids.
+
+mod error;
+mod image;
+mod pull;
+mod reference;
+mod settings;
+mod store;
+
+pub use error::Error;
+pub use image::{Config, Image, User};
+pub use pull::{Progress, pull};
+pub use reference::{Digest, Reference};
+pub use settings::{Limits, Registry, Settings};
+pub use store::{Collected, Listed, Policy, Store};
