@@ -91,7 +91,8 @@ impl Image {
         }
         let gid = fields.first().and_then(|gid| gid.parse().ok()).unwrap_or(0);
         let has_user = |members: &&str| members.split(',').any(|member| Some(member) == name);
-        let additional_gids = rows(&groups).filter(|(.., rest)| rest.first().is_some_and(has_user)).map(|(_, id, _)| id).collect();
+        let additional_gids =
+            rows(&groups).filter(|(.., rest)| rest.first().is_some_and(has_user)).map(|(_, id, _)| id).collect();
         Ok(User { uid, gid, additional_gids, home })
     }
 

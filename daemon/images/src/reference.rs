@@ -63,7 +63,8 @@ impl FromStr for Reference {
         let (registry, path) = name.split_once('/').filter(|(first, _)| is_host(first)).unwrap_or((DOCKER_HUB, name));
         let registry = registry.to_ascii_lowercase();
         let registry = if registry == "index.docker.io" { DOCKER_HUB.to_owned() } else { registry };
-        let repository = if registry == DOCKER_HUB && !path.contains('/') { format!("library/{path}") } else { path.to_owned() };
+        let repository =
+            if registry == DOCKER_HUB && !path.contains('/') { format!("library/{path}") } else { path.to_owned() };
 
         let mut faults = Vec::new();
         if !is_registry(&registry) {
@@ -221,7 +222,9 @@ mod tests {
 
     #[test]
     fn malformed_references_are_refused_with_every_fault() {
-        for text in ["", "Nginx", "a:", "a//b", "a/../b", "a b", "a?b", "a..b", "https://h.io/a", "u@h.io/a", "h:99999/a", "a@md5:0"] {
+        for text in
+            ["", "Nginx", "a:", "a//b", "a/../b", "a b", "a?b", "a..b", "https://h.io/a", "u@h.io/a", "h:99999/a", "a@md5:0"]
+        {
             assert!(text.parse::<Reference>().is_err(), "{text}");
         }
         let message = "h_.io/A:-@x".parse::<Reference>().expect_err("four faults").to_string();

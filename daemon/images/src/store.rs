@@ -109,7 +109,9 @@ impl Store {
         if !path.exists() {
             for name in ["images", "references", "files", "work"] {
                 let path = store.directory.join(name);
-                fs::create_dir_all(&path).and_then(|()| fs::set_permissions(&path, PermissionsExt::from_mode(0o700))).at(&path)?;
+                fs::create_dir_all(&path)
+                    .and_then(|()| fs::set_permissions(&path, PermissionsExt::from_mode(0o700)))
+                    .at(&path)?;
             }
             let _lock = store.lock()?;
             if !path.exists() {
@@ -237,7 +239,10 @@ impl Store {
         fs::create_dir(&draft).at(&draft)?;
         let (size, new_files) = write(&draft.join("root"), &self.directory.join("files"))?;
         let record = draft.join("image.json");
-        serde_json::to_vec(&ImageRecord { size, config }).map_err(io::Error::from).and_then(|json| fs::write(&record, json)).at(&record)?;
+        serde_json::to_vec(&ImageRecord { size, config })
+            .map_err(io::Error::from)
+            .and_then(|json| fs::write(&record, json))
+            .at(&record)?;
         // No file is shared or published before its content is on the disk.
         rustix::fs::syncfs(&lock).at(&self.directory)?;
         let result = new_files
@@ -265,7 +270,8 @@ impl Store {
 
     fn load(&self, digest: &Digest) -> Result<Option<Image>, Error> {
         let path = self.record_path(digest);
-        let image = |ImageRecord { size, config }| Image { digest: digest.clone(), root: path.with_file_name("root"), size, config };
+        let image =
+            |ImageRecord { size, config }| Image { digest: digest.clone(), root: path.with_file_name("root"), size, config };
         Ok(read(&path)?.map(image))
     }
 
