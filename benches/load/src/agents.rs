@@ -120,6 +120,7 @@ pub(crate) fn node(id: AgentId, host: String) -> AgentInfo {
         runs_framework_tasks: true,
         supports_volumes: true,
         runs_executors: false,
+        runs_images: false,
         address: None,
     }
 }

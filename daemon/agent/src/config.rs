@@ -1,5 +1,6 @@
 //! The agent's configuration, filled in by `droverd`. The defaults are defined here.
 
+use crate::images::ImagesConfig;
 use drover_core::agent::TASKS_MAX;
 use drover_core::ids::Role;
 use drover_core::permissions::Permissions;
@@ -33,6 +34,8 @@ pub struct AgentConfig {
     pub task_slice: String,
     /// What tasks may use beyond the defaults of the sandbox.
     pub permissions: Permissions,
+    /// `None`: it runs no images, even if crun is installed.
+    pub images: Option<ImagesConfig>,
     /// How long tasks count as running after the agent was stopped. They are replaced after that.
     pub absence: Millis,
     /// Address of the metrics listener.
@@ -115,6 +118,7 @@ impl AgentConfig {
             manager: Manager::System,
             task_slice: "drover.slice".to_owned(),
             permissions: Permissions::default(),
+            images: Some(ImagesConfig::default()),
             absence: Millis::from_secs(600),
             metrics_listen: MetricsListen::Default(SocketAddr::from(([127, 0, 0, 1], 7072))),
             // The port of the masters, so that clients find the API at the same address on every machine.

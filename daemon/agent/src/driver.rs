@@ -15,6 +15,7 @@ use crate::config::AgentConfig;
 use crate::executor_listener::ExecutorRequest;
 use crate::executors::Executors;
 use crate::facts::manager_cgroup;
+use crate::images::Images;
 use crate::last_contact::{LastContact, since_boot};
 use crate::ledger::LedgerFile;
 use crate::logs::Logs;
@@ -120,14 +121,14 @@ impl Driver {
     pub(crate) fn new(
         (ledger, recorded): (LedgerFile, Ledger),
         (last_contact, last_contact_at): (LastContact, Option<Duration>),
-        (facts, store): (NodeFacts, Option<Store>),
+        (facts, store, images): (NodeFacts, Option<Store>, Option<Images>),
         session: SessionHandles,
         address: watch::Receiver<IpAddr>,
         ready: watch::Sender<bool>,
         config: &AgentConfig,
     ) -> Self {
         let info = session.hello.borrow().info.clone();
-        let (operations, results) = Operations::new(facts.manager, store.clone());
+        let (operations, results) = Operations::new(facts.manager, store.clone(), images);
         let logs = Logs::new(info.host.clone(), session.streams.clone(), config.limits.log_streams);
         let tree = Tree::find();
         let queries = NodeQueries::new(session.streams.clone(), tree.clone(), &facts.state_root);
@@ -408,6 +409,7 @@ impl Driver {
             self.update_address();
             self.remove_environments();
             self.keep_store_paths();
+            self.operations.collect_images(self.state.ledger());
             self.measure_usage();
             let ended = self.executors.take_ended();
             self.handle_executors(ended);
@@ -631,7 +633,8 @@ mod tests {
         let address = watch::channel(IpAddr::from([127, 0, 0, 1])).1;
         let config = AgentConfig::new("a", directory.to_owned(), Vec::new());
         let ready = watch::channel(false).0;
-        let driver = Driver::new((ledger, recorded), last_contact, (prober::facts(), None), session, address, ready, &config);
+        let driver =
+            Driver::new((ledger, recorded), last_contact, (prober::facts(), None, None), session, address, ready, &config);
         (driver, to_driver, sent)
     }
 

@@ -16,6 +16,7 @@
 //! * An operation (`operations`) is one call to systemd or one query of the journal. At most 8 starts and 512 other
 //!   calls run at a time.
 //! * `store` looks up the Nix store paths that a task names, and fetches missing ones in a unit, 8 at a time.
+//! * `images` pulls the image of a task in a unit, 8 at a time, and removes unused ones in another.
 //! * A probe (`prober`) is one request, connection or command of a health or readiness check. At most 256 run at a
 //!   time, 8 of them commands. The driver starts due probes and collects results in batches, at most 50 times a second.
 //! * `api_listener` forwards the connections of local clients to the API of the leader, at most 64, each in a Tokio task.
@@ -39,6 +40,7 @@ mod executor_listener;
 mod executors;
 mod facts;
 mod files;
+mod images;
 mod last_contact;
 mod ledger;
 mod logs;
@@ -62,6 +64,7 @@ pub use api_listener::API_SOCKET;
 pub use config::{AgentConfig, ApiListen, Limits, MetricsListen, ResourceOverrides};
 pub use drover_core::sandbox::Manager;
 pub use executor_listener::EXECUTOR_SOCKET;
+pub use images::{IMAGES_FILE, ImagesConfig, NodeImages};
 pub use logs::{to_line, to_query};
 pub use metrics::AGENT as METRICS;
 pub use ports::listening_tcp_ports;
@@ -125,7 +128,7 @@ pub async fn run(
     let Some(systemd) = find_systemd(config.manager, &shutdown).await else { return Ok(()) };
     let (store, nix_store) = store::find(config.manager).unzip();
     let runtime_dir = last_contact::directory(config.data_dir.join("agent"));
-    let facts = NodeFacts {
+    let mut facts = NodeFacts {
         // Set once systemd is connected. Nothing is decided before that.
         manager_run: String::new(),
         systemd,
@@ -137,10 +140,12 @@ pub async fn run(
         enforces: cgroup::enforced_controllers(facts::manager_cgroup(config.manager).as_deref()),
         permissions: config.permissions.clone(),
         nix_store,
+        images: None,
         api: api.map(|address| address.to_string()),
         executor_api: executor_api.map(|address| address.to_string()),
     };
     runtime::prepare(&facts).context("cannot prepare the directory that hides systemd's sockets from tasks")?;
+    let images = images::Images::open(config.images.as_ref(), &mut facts);
     // Cancelled after the driver has stopped, because the driver still informs the leader of the shutdown.
     let stop_helpers = CancellationToken::new();
     let helpers_guard = stop_helpers.clone().drop_guard();
@@ -166,6 +171,7 @@ pub async fn run(
         runs_framework_tasks: true,
         supports_volumes: true,
         runs_executors: executor_api.is_some(),
+        runs_images: images.is_some(),
     };
     // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
     let span = info_span!("agent", agent_id = %info.id);
@@ -184,7 +190,7 @@ pub async fn run(
     if let Some(listener) = api_socket {
         tokio::spawn(api_listener::run(listener, session.streams.clone(), stop_helpers.clone()));
     }
-    let mut driver = Driver::new(ledger, last_contact, (facts, store), session, address, ready, &config);
+    let mut driver = Driver::new(ledger, last_contact, (facts, store, images), session, address, ready, &config);
     if let Some(listener) = executor_socket {
         let (to_driver, requests) = mpsc::channel(64);
         driver.serve_executors(requests);

@@ -1,6 +1,7 @@
 //! Executes the effects of [`drover_core::node`]: calls to systemd and queries of the journal. Each runs in its own
 //! Tokio task and reports its result as one [`OperationResult`]. Errors are logged here.
 
+use crate::images::Images;
 use crate::store::Store;
 use crate::{metrics, task_credentials};
 use drover_core::ids::TaskId;
@@ -10,7 +11,8 @@ use drover_core::resources::Scalars;
 use drover_core::sandbox::Manager;
 use drover_core::task::{Usage, Workload};
 use drover_core::unit::{
-    FetchPlan, Ledger, ListedUnit, ObservedUnit, UnitPlan, is_unit_of_a_task, limits, sandbox_directory, volume_directory,
+    FetchPlan, Ledger, ListedUnit, ObservedUnit, PullPlan, UnitPlan, is_unit_of_a_task, limits, sandbox_directory,
+    volume_directory,
 };
 use drover_pki::client::error_chain;
 use drover_systemd::{Error, LogFieldFiles, StartResult, Systemd, UnitChangeReceiver, journal};
@@ -74,19 +76,25 @@ pub(crate) struct Operations {
     log_field_files: Arc<Mutex<LogFieldFiles>>,
     /// `None` on a node without Nix.
     store: Option<Store>,
+    /// `None` on a node that runs no images.
+    images: Option<Images>,
     /// The newest connection. It stays here when it breaks: calls then fail and are repeated.
     systemd: Option<Systemd>,
 }
 
 impl Operations {
     /// The receiver belongs to the driver.
-    pub(crate) fn new(manager: Manager, store: Option<Store>) -> (Self, mpsc::Receiver<OperationResult>) {
+    pub(crate) fn new(
+        manager: Manager,
+        store: Option<Store>,
+        images: Option<Images>,
+    ) -> (Self, mpsc::Receiver<OperationResult>) {
         let (results, receiver) = mpsc::channel(256);
         let starts = Arc::new(Semaphore::new(STARTS_MAX));
         let calls = Arc::new(Semaphore::new(CALLS_MAX));
         let journal_queries = Arc::new(Semaphore::new(JOURNAL_QUERIES_MAX));
         let log_field_files = Arc::new(Mutex::new(LogFieldFiles::new(manager)));
-        (Self { results, starts, calls, journal_queries, manager, log_field_files, store, systemd: None }, receiver)
+        (Self { results, starts, calls, journal_queries, manager, log_field_files, store, images, systemd: None }, receiver)
     }
 
     /// Uses this connection for all further calls.
@@ -118,7 +126,7 @@ impl Operations {
         }
     }
 
-    /// Starts the operation of an effect. `ledger` is only used to log which app or run the task belongs to.
+    /// Starts the operation of an effect. `ledger` has the app or run that the task belongs to, and its image.
     pub(crate) fn execute(&self, effect: Effect, ledger: &Ledger) {
         match effect {
             Effect::Connect => self.connect(),
@@ -130,7 +138,8 @@ impl Operations {
                 if !plan.unenforced.is_empty() {
                     debug!(task_id = %task, "the kernel here does not enforce its limits on {}", plan.unenforced.join(", "));
                 }
-                self.start(task, *plan);
+                let image = ledger.tasks.get(&task).and_then(|known| known.spec.image.as_ref());
+                self.start(task, *plan, image.map(|image| image.source.reference.clone()));
             }
             Effect::Stop { task, unit, reason, kill_after } => {
                 match &task {
@@ -152,6 +161,7 @@ impl Operations {
             }
             Effect::CollectGarbage { unit, slice, tasks, volumes } => self.collect_garbage(unit, slice, tasks, volumes),
             Effect::Fetch { task, plan } => self.fetch(task, *plan),
+            Effect::Pull { plan, task: _ } => self.pull(*plan),
         }
     }
 
@@ -159,12 +169,15 @@ impl Operations {
         self.systemd.clone().expect("no call to systemd is decided before it is connected")
     }
 
-    fn start(&self, task: TaskId, plan: UnitPlan) {
-        let systemd = self.systemd();
+    fn start(&self, task: TaskId, mut plan: UnitPlan, image: Option<String>) {
+        let (systemd, image) = (self.systemd(), self.images.clone().zip(image));
         self.run(self.starts.clone(), async move {
             let _guard = metrics::STARTING.inc_until_dropped([]);
             let started = Instant::now();
             let unit = plan.name.clone();
+            if let Some((images, reference)) = image {
+                images.add_stop_signal(&reference, &mut plan).await;
+            }
             let outcome = match task_credentials::check(&plan.properties).await {
                 Ok(()) => start_unit(&systemd, &task, &plan).await,
                 Err(error) => StartOutcome::Rejected(error),
@@ -297,6 +310,26 @@ impl Operations {
                 debug!("a store path fetch finished after the driver had stopped");
             }
         });
+    }
+
+    /// As [`Operations::fetch`].
+    fn pull(&self, plan: PullPlan) {
+        let (results, systemd) = (self.results.clone(), self.systemd());
+        let images = self.images.clone().expect("pulls are only decided on nodes that run images");
+        tokio::spawn(async move {
+            let source = plan.source.clone();
+            let outcome = images.pull(plan, systemd).await;
+            if results.send(OperationResult::Completed(Completion::Pulled { source, outcome })).await.is_err() {
+                debug!("a pull finished after the driver had stopped");
+            }
+        });
+    }
+
+    /// Removes unused images and layers, if that is due.
+    pub(crate) fn collect_images(&self, ledger: &Ledger) {
+        if let (Some(images), Some(systemd)) = (&self.images, &self.systemd) {
+            images.collect_if_due(ledger, systemd);
+        }
     }
 
     /// Connects to systemd, however many attempts that takes.

@@ -486,6 +486,7 @@ pub(crate) mod tests {
             runs_framework_tasks: false,
             supports_volumes: false,
             runs_executors: false,
+            runs_images: false,
             address: None,
         }
     }

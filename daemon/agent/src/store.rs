@@ -17,7 +17,7 @@ use drover_core::ids::TaskId;
 use drover_core::node::FetchOutcome;
 use drover_core::sandbox::Manager;
 use drover_core::store_paths::{FETCH_TIMEOUT, StorePath};
-use drover_core::unit::{FetchPlan, ObservedUnit, StartError};
+use drover_core::unit::{FetchPlan, ObservedUnit, PropertyValue, StartError};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd, journal, journald};
 use std::collections::{BTreeMap, BTreeSet};
@@ -174,7 +174,7 @@ impl Store {
         let _guard = metrics::FETCHING.inc_until_dropped([]);
         debug!(task_id = %task, unit = plan.unit, "asking nix for the store paths of {task}");
         let started = Instant::now();
-        let outcome = run(&plan, &systemd).await;
+        let outcome = run(&plan.unit, &plan.properties, &systemd, summarize).await;
         if outcome == FetchOutcome::Present {
             let (count, seconds) = (plan.paths.len(), started.elapsed().as_secs());
             info!(task_id = %task, unit = plan.unit, count, seconds, "fetched the store paths of {task}");
@@ -190,7 +190,7 @@ impl Store {
 
 /// Limits the fetches. Clones share the limits.
 #[derive(Debug, Clone)]
-struct FetchLimits {
+pub(crate) struct FetchLimits {
     all: Arc<Semaphore>,
     /// Limits by the slice of an app or a job, for those that have a fetch running or waiting.
     shares: Arc<Mutex<BTreeMap<String, Weak<Semaphore>>>>,
@@ -204,7 +204,7 @@ impl Default for FetchLimits {
 
 impl FetchLimits {
     /// Waits for a permit. Fetches of one app or job wait for its own limit first, and so leave permits to others.
-    async fn acquire(&self, workload_slice: &str) -> [OwnedSemaphorePermit; 2] {
+    pub(crate) async fn acquire(&self, workload_slice: &str) -> [OwnedSemaphorePermit; 2] {
         let own = acquire(self.share_of(workload_slice)).await;
         [own, acquire(Arc::clone(&self.all)).await]
     }
@@ -237,37 +237,43 @@ fn is_complete(metadata: &std::fs::Metadata) -> bool {
     metadata.mtime() == 1 && (metadata.is_symlink() || metadata.mode() & 0o222 == 0)
 }
 
-async fn run(plan: &FetchPlan, systemd: &Systemd) -> FetchOutcome {
-    match systemd.run(&plan.unit, &plan.properties).await {
+/// Runs the unit of a fetch or a pull. `summarize` finds the reason of a failure in the last lines of its output.
+pub(crate) async fn run(
+    unit: &str,
+    properties: &[(String, PropertyValue)],
+    systemd: &Systemd,
+    summarize: fn(&[String]) -> String,
+) -> FetchOutcome {
+    match systemd.run(unit, properties).await {
         Ok(RunResult::Succeeded) => FetchOutcome::Present,
-        Ok(RunResult::Failed(unit)) => FetchOutcome::Failed(failure_reason(*unit).await),
+        Ok(RunResult::Failed(unit)) => FetchOutcome::Failed(failure_reason(*unit, summarize).await),
         // A unit of the previous agent exists, or the fetch was stopped.
         Ok(RunResult::Exists | RunResult::Cancelled(_)) => FetchOutcome::NotRun,
         Err(error) => match error.start_error() {
             Some(StartError::BadUnit(why) | StartError::Resources(why) | StartError::Missing(why)) => FetchOutcome::Failed(why),
             None => {
-                warn!(unit = plan.unit, "cannot fetch store paths, trying again: {}", error_chain(&error));
+                warn!(unit, "cannot run {unit}, trying again: {}", error_chain(&error));
                 FetchOutcome::NotRun
             }
         },
     }
 }
 
-async fn failure_reason(unit: ObservedUnit) -> String {
+async fn failure_reason(unit: ObservedUnit, summarize: fn(&[String]) -> String) -> String {
     if unit.result == "timeout" {
         return format!("it took longer than {} min", FETCH_TIMEOUT.0 / 60_000);
     }
     let (name, invocation) = (unit.name.clone(), unit.invocation.unwrap_or_default());
     let read = move || {
         if let Err(error) = journald::synchronize(JOURNAL_TIMEOUT) {
-            debug!(%error, "the journal may not have all lines of nix-store");
+            debug!(%error, "the journal may not have all lines of the unit");
         }
         journal::last_lines(&name, &invocation, LINES_SEARCHED)
     };
     let lines = tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| Err(io::Error::other(error)));
     match lines {
         Ok(lines) if !lines.is_empty() => summarize(&lines),
-        _ => format!("nix-store failed with result '{}', and the journal has no output of it", unit.result),
+        _ => format!("{} failed with result '{}', and the journal has no output of it", unit.name, unit.result),
     }
 }
 

@@ -67,6 +67,9 @@ pub struct AgentInfo {
     /// [version](crate::state::ClusterVersion) 8.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub runs_executors: bool,
+    /// Whether it runs tasks with [images](crate::image). Replicated since [version](crate::state::ClusterVersion) 10.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub runs_images: bool,
 }
 
 /// Ports on which programs listen that are not tasks of drover.
@@ -279,5 +282,6 @@ pub(crate) fn test_agent(host: &str) -> AgentInfo {
         runs_framework_tasks: false,
         supports_volumes: false,
         runs_executors: false,
+        runs_images: false,
     }
 }

@@ -3,6 +3,7 @@
 
 use crate::health::Checks;
 use crate::ids::{AppId, Role};
+use crate::image::Container;
 use crate::resources::Scalars;
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -134,6 +135,9 @@ pub struct App {
     pub program: Program,
     /// The user account; `None`: a dynamic user.
     pub user: Option<String>,
+    /// The image in which the program runs; then `user` is one of the image. Since cluster version 10.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub container: Option<Box<Container>>,
     /// Desired number of instances.
     pub instances: u32,
     /// Resources of each instance.
@@ -192,6 +196,7 @@ impl App {
             id,
             program,
             user: None,
+            container: None,
             instances: 1,
             resources: Scalars { cpus_milli: 1000, mem_bytes: 128 << 20, disk_bytes: 0, gpus: 0 },
             env: BTreeMap::new(),

@@ -4,7 +4,7 @@
 use crate::agent::HOST_BYTES_MAX;
 use crate::app::{App, KILL_GRACE_DEFAULT};
 use crate::ids::TaskId;
-use crate::task::{TaskSpec, Workload};
+use crate::task::{Program, TaskSpec, Workload};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -32,7 +32,9 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         checks: app.checks.of_instance(ports),
         volumes: Vec::new(),
         executor: None,
+        image: None,
     }
+    .in_container(app.container.as_deref(), matches!(app.program, Program::Shell(_)))
 }
 
 /// Whether a label is part of the environment.
@@ -75,6 +77,9 @@ fn app_variables<'a>(app: &'a App, env: &mut Environment<'a>) {
     set("MARATHON_APP_ID", app.id.to_string());
     set("MARATHON_APP_VERSION", app.version.to_string());
     set("MARATHON_APP_ENFORCE_GROUP_ROLE", "FALSE".to_owned());
+    if let Some(container) = &app.container {
+        set("MARATHON_APP_DOCKER_IMAGE", container.source.reference.clone());
+    }
     let resources = app.resources;
     set("MARATHON_APP_RESOURCE_CPUS", format!("{:?}", resources.cpus_milli as f64 / 1000.0));
     set("MARATHON_APP_RESOURCE_MEM", mebibytes(resources.mem_bytes));
@@ -120,7 +125,6 @@ mod tests {
     use super::*;
     use crate::app::PortDefinition;
     use crate::ids::AppId;
-    use crate::task::Program;
     use crate::time::Timestamp;
 
     fn app(id: &str) -> App {

@@ -42,6 +42,7 @@ pub fn task_spec(info: &TaskInfo, framework: &FrameworkId, role: &Role, user: &s
         checks: info.checks.clone(),
         volumes: Vec::new(),
         executor: None,
+        image: None,
     }
 }
 
@@ -97,5 +98,6 @@ pub fn spec_in_executor(
         checks: Default::default(),
         volumes: Vec::new(),
         executor: Some(Box::new(task)),
+        image: None,
     }
 }

@@ -4,6 +4,7 @@
 use crate::app::Constraint;
 use crate::failures_by_agent::FailuresByAgent;
 use crate::ids::{JobName, RunId, TaskId};
+use crate::image::Container;
 use crate::ownership::Ownership;
 use crate::resources::Scalars;
 use crate::schedule::Schedule;
@@ -54,6 +55,9 @@ pub struct Job {
     pub high_priority: bool,
     /// The user account; `None`: a dynamic user.
     pub user: Option<String>,
+    /// The image in which the program runs; then `user` is one of the image. Since cluster version 10.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub container: Option<Box<Container>>,
     /// Environment variables. Built-in variables take precedence.
     pub env: BTreeMap<String, String>,
     /// Rules about the nodes that it may run on.
@@ -77,6 +81,17 @@ pub struct Job {
     pub lease: Option<Millis>,
     /// Time of the last change of the definition, which is also its version.
     pub changed_at: Timestamp,
+}
+
+impl Job {
+    /// Whether a shell runs its command.
+    pub fn is_shell(&self) -> bool {
+        match &self.program {
+            Program::Shell(_) => true,
+            // A program without a shell has at most one word more than `arguments`, a shell command has four more.
+            Program::Argv(words) => words.len() > self.arguments.len() + 1,
+        }
+    }
 }
 
 /// The state of a job, without its definition.

@@ -19,6 +19,7 @@ pub mod event;
 pub mod failures_by_agent;
 pub mod framework;
 pub mod health;
+pub mod image;
 pub mod job;
 pub mod join_token;
 pub mod ownership;

@@ -56,6 +56,8 @@ pub struct Requirements {
     pub privileges: Vec<Privilege>,
     /// Whether its agent must support health checks.
     pub has_checks: bool,
+    /// Whether its agent must run images.
+    pub has_image: bool,
     /// Paths of the Nix store in its definition.
     pub store_paths: BTreeSet<StorePath>,
     /// Agents that probably have these paths. Others have to fetch them.
@@ -84,9 +86,14 @@ impl Requirements {
             constraints: app.constraints.iter().map(CompiledConstraint::new).collect(),
             accepted_roles: app.accepted_roles.clone(),
             systemd_min: sandbox::systemd_needed(&app.properties),
-            privileges: sandbox::privileges(app.id.as_str(), app.user.as_deref(), &app.properties),
+            privileges: sandbox::privileges(
+                app.id.as_str(),
+                app.user.as_deref().filter(|_| app.container.is_none()),
+                &app.properties,
+            ),
             // Agents without support for health checks also reject units that may notify systemd.
             has_checks: !app.checks.is_empty() || sandbox::may_notify(&app.properties),
+            has_image: app.container.is_some(),
             store_paths: store_paths::of_app(app),
             agents_with_paths: BTreeSet::new(),
         }
@@ -102,8 +109,13 @@ impl Requirements {
             constraints: job.constraints.iter().map(CompiledConstraint::new).collect(),
             accepted_roles: BTreeSet::new(),
             systemd_min: sandbox::systemd_needed(&job.properties),
-            privileges: sandbox::privileges(job.name.as_str(), job.user.as_deref(), &job.properties),
+            privileges: sandbox::privileges(
+                job.name.as_str(),
+                job.user.as_deref().filter(|_| job.container.is_none()),
+                &job.properties,
+            ),
             has_checks: false,
+            has_image: job.container.is_some(),
             store_paths: store_paths::of_run(job, arguments),
             agents_with_paths: BTreeSet::new(),
         }
@@ -198,6 +210,8 @@ pub enum NoMatchReason {
     HealthChecks,
     /// The node has no Nix, so it cannot fetch store paths.
     Nix,
+    /// The node does not run images.
+    Images,
     /// The agent has its maximum number of tasks.
     Tasks {
         /// The maximum.
@@ -291,6 +305,9 @@ fn missing_resources(requirements: &Requirements, agent: &Agent, free: &Pools) -
     }
     if !requirements.store_paths.is_empty() && agent.info.has_nix == Some(false) {
         reasons.push(NoMatchReason::Nix);
+    }
+    if requirements.has_image && !agent.info.runs_images {
+        reasons.push(NoMatchReason::Images);
     }
     let accepted = accepted(requirements, free);
     let (total, wanted) = (accepted.total(), requirements.scalars);
@@ -462,6 +479,11 @@ impl std::fmt::Display for NoMatchReason {
             Self::Nix => {
                 write!(f, "store paths: there is no nix with a daemon; install it there, and restart droverd-agent")
             }
+            Self::Images => write!(
+                f,
+                "images: it does not run them; it needs crun, a drover that supports images, and no `enable = false` in \
+                 [agent.images]; then restart droverd-agent"
+            ),
             Self::Tasks { most } => write!(f, "tasks: it has {most} already, the most it takes"),
             Self::Quota { why } => write!(f, "{why}"),
         }

@@ -50,7 +50,9 @@ pub fn task_spec(job: &Job, run: &Run, lease: Option<Millis>, host: &str) -> Tas
         checks: Checks::default(),
         volumes: Vec::new(),
         executor: None,
+        image: None,
     }
+    .in_container(job.container.as_deref(), job.is_shell())
 }
 
 /// The largest possible description of a run, for checking a definition.

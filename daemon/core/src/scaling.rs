@@ -295,9 +295,9 @@ impl<'a> Instances<'a> {
                 // A task that notifies systemd when it is ready has its own start timeout.
                 let own = Some(&task.spec.properties).filter(|properties| sandbox::notifies_ready(properties));
                 let own = own.and_then(sandbox::start_timeout).unwrap_or_default();
-                // The task gets more time if its agent has reported a slow fetch of Nix store paths. That is an additional
-                // status before `Starting`, which otherwise is the first one and has `seq` 1. Changes of the `STATUS=` text
-                // also raise `seq`, but only tasks that name store paths have a fetch time.
+                // The task gets more time if its agent has reported a slow fetch of store paths or an image. That is an
+                // additional status before `Starting`, which otherwise is the first one and has `seq` 1. Changes of the `STATUS=` text
+                // also raise `seq`, but only tasks that name one of these have a fetch time.
                 let has_slow_fetch = task.seq > u64::from(task.state == TaskState::Starting);
                 let fetches = if has_slow_fetch { store_paths::fetch_time(&task.spec) } else { Millis(0) };
                 let due = task.staged_at + LAUNCH_TIMEOUT + own + fetches;

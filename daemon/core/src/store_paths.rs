@@ -68,14 +68,20 @@ fn is_path(name: &str) -> bool {
     is_hash && (2..=NAME_BYTES_MAX + 1).contains(&name.len()) && name[0] == b'-' && !name.ends_with(b".drv")
 }
 
-/// Returns the store paths that a task names.
+/// Returns the store paths that a task names. A task with an image has none: its paths are those of the image.
 pub fn of_task(spec: &TaskSpec) -> BTreeSet<StorePath> {
+    if spec.image.is_some() {
+        return BTreeSet::new();
+    }
     let texts = of_program(&spec.program).chain(of_checks(&spec.checks));
     collect(texts.chain(spec.properties.values()).map(String::as_str).chain(spec.env.iter().map(|(_, value)| value)))
 }
 
 /// Returns the store paths that the instances of an app name. Its labels are part of their environment.
 pub fn of_app(app: &App) -> BTreeSet<StorePath> {
+    if app.container.is_some() {
+        return BTreeSet::new();
+    }
     let labels = app.labels.iter().filter(|(key, value)| app_spec::reaches_instances(key, value)).map(|(_, value)| value);
     let texts = of_program(&app.program).chain(of_checks(&app.checks));
     collect(texts.chain(app.env.values()).chain(labels).chain(app.properties.values()).map(String::as_str))
@@ -83,13 +89,16 @@ pub fn of_app(app: &App) -> BTreeSet<StorePath> {
 
 /// Returns the store paths that a run of a job with these additional `arguments` names.
 pub fn of_run(job: &Job, arguments: &[String]) -> BTreeSet<StorePath> {
+    if job.container.is_some() {
+        return BTreeSet::new();
+    }
     let texts = of_program(&job.program).chain(arguments).chain([&job.contact]);
     collect(texts.chain(job.env.values()).chain(job.properties.values()).map(String::as_str))
 }
 
-/// Additional time that a task may take to start.
+/// Additional time that a task may take to start, to fetch its store paths or to pull its image.
 pub fn fetch_time(spec: &TaskSpec) -> Millis {
-    if of_task(spec).is_empty() { Millis(0) } else { FETCH_TIMEOUT }
+    if spec.image.is_none() && of_task(spec).is_empty() { Millis(0) } else { FETCH_TIMEOUT }
 }
 
 /// Returns an error if a task names too many paths.

@@ -9,6 +9,7 @@
 
 use crate::health::{Checks, Health, Verdict};
 use crate::ids::{AgentId, AppId, FrameworkId, FrameworkTaskId, JobName, Role, RunId, TaskId};
+use crate::image::{Container, TaskImage};
 use crate::reservation::VolumeKey;
 use crate::resources::{Allocation, Scalars};
 use crate::time::{Millis, Timestamp};
@@ -264,7 +265,8 @@ impl Workload {
 pub enum Program {
     /// A command line for `/bin/sh -c`.
     Shell(String),
-    /// A program and its arguments, started without a shell. Only empty if an [executor](ExecutorPart::Task) runs the task.
+    /// A program and its arguments, started without a shell. Only empty with an [image](crate::image), or if an
+    /// [executor](ExecutorPart::Task) runs the task.
     Argv(Vec<String>),
 }
 
@@ -301,6 +303,9 @@ pub struct TaskSpec {
     /// Set if it is an executor, or if one runs it. Since cluster version 8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub executor: Option<Box<ExecutorPart>>,
+    /// Set if it runs in an image. Then `program` is empty and `user` is `None`. Since cluster version 10.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<Box<TaskImage>>,
 }
 
 /// What a task has to do with an executor. An executor is a program that runs tasks of its framework itself (Mesos). It has a
@@ -329,6 +334,18 @@ pub enum ExecutorPart {
 }
 
 impl TaskSpec {
+    /// Moves its program and its user into the image of `container`, if there is one. `is_shell`: the program is a shell
+    /// command, with or without arguments.
+    pub(crate) fn in_container(mut self, container: Option<&Container>, is_shell: bool) -> Self {
+        let Some(Container { source, .. }) = container else { return self };
+        let arguments = match std::mem::replace(&mut self.program, Program::Argv(Vec::new())) {
+            Program::Shell(line) => vec!["/bin/sh".to_owned(), "-c".to_owned(), line],
+            Program::Argv(words) => words,
+        };
+        let image = TaskImage { source: source.clone(), arguments, replaces_entrypoint: is_shell, user: self.user.take() };
+        Self { image: Some(Box::new(image)), ..self }
+    }
+
     /// Whether it is an executor.
     pub fn is_executor(&self) -> bool {
         matches!(self.executor.as_deref(), Some(ExecutorPart::Process { .. }))

@@ -15,6 +15,7 @@
 //!
 //! Start-up, restart and normal operation use the same call of [`reconcile`].
 
+mod container;
 mod environment;
 mod facts;
 mod fetch;
@@ -25,16 +26,19 @@ mod plan;
 mod reconcile;
 mod status;
 
+pub use container::{CONTAINERS, ContainerPlan, EXIT_NOT_STARTED};
 pub(crate) use environment::Environment;
 pub use environment::{ENVIRONMENTS, EnvironmentFile, environment_file_name};
-pub use facts::NodeFacts;
-pub use fetch::{Fetch, FetchPlan, plan_fetch};
+pub use facts::{ImageFacts, NodeFacts};
+pub use fetch::{Fetch, FetchPlan, PullPlan, plan_fetch, plan_pull};
 pub(crate) use ledger::GENERATIONS_LOST;
 pub use ledger::{
     Assignment, CorruptLedger, FORMAT, Ledger, LedgerTask, LedgerText, Phase, Record, TaskAssignment, ledger_text, read_ledger,
 };
-pub(crate) use name::fetch_unit_name;
-pub use name::{check_unit_name, is_fetch_unit, is_unit_of_a_task, sandbox_directory, unit_name, volume_directory};
+pub use name::{
+    check_unit_name, container_name, is_fetch_unit, is_unit_of_a_task, sandbox_directory, unit_name, volume_directory,
+};
+pub(crate) use name::{fetch_unit_name, pull_unit_name};
 pub use observed::{ActiveState, JournalResult, LEFTOVER_PROCESSES_GRACE, ListedUnit, ObservedUnit, UnitPatch};
 pub(crate) use plan::command_line;
 pub use plan::{SKELETON, SLICE_UNITS_MAX, UnitPlan, UnitsPerSlice, limits, plan};

@@ -1,5 +1,6 @@
 //! The drover daemon. It reads the configuration, starts the roles, notifies systemd, waits, and stops the roles.
 
+mod image;
 mod logging;
 mod standalone;
 mod supervise;
@@ -47,6 +48,9 @@ enum RoleCommand {
     Agent,
     /// Run a master and an agent in this process, for a cluster of one machine. Needs no configuration.
     Standalone(standalone::Options),
+    /// Pull, run or remove images, in a unit that the agent has started.
+    #[command(hide = true)]
+    Image(image::Options),
 }
 
 fn main() -> ExitCode {
@@ -62,6 +66,9 @@ fn main() -> ExitCode {
         drover_core::state::play_next_release();
     }
     let arguments = Arguments::parse();
+    if let Some(RoleCommand::Image(options)) = arguments.command {
+        return image::main(options);
+    }
     logging::start();
     drover_pki::install_crypto_provider();
     let roles = match resolve(&arguments) {
@@ -112,7 +119,7 @@ fn resolve(arguments: &Arguments) -> anyhow::Result<Config> {
             roles.master = None;
             Role::Agent
         }
-        Some(RoleCommand::Standalone(_)) | None => Role::Master,
+        Some(RoleCommand::Standalone(_) | RoleCommand::Image(_)) | None => Role::Master,
     };
     if roles.master.is_none() && roles.agent.is_none() && !arguments.check_config {
         // The error explains why there is no valid identity.

@@ -46,6 +46,7 @@ pub(crate) fn info() -> AgentInfo {
         runs_framework_tasks: true,
         supports_volumes: true,
         runs_executors: true,
+        runs_images: false,
         address: None,
     }
 }

@@ -167,6 +167,7 @@ impl Machine {
             runs_framework_tasks: true,
             supports_volumes: true,
             runs_executors: false,
+            runs_images: false,
             address: None,
         }
     }

@@ -210,6 +210,7 @@ fn define_job(request: &Request, now: Timestamp) -> Job {
         properties: BTreeMap::new(),
         contact: String::new(),
         contact_name: String::new(),
+        container: None,
         description: String::new(),
         lease: Some(LEASE),
         changed_at: now,

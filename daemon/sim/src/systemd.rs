@@ -191,7 +191,7 @@ impl Systemd {
             Effect::CollectGarbage { tasks, volumes, .. } => {
                 output.replies.push((call, Completion::GarbageCollected { tasks, volumes, succeeded: true }))
             }
-            Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. } => {
+            Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. } | Effect::Pull { .. } => {
                 unreachable!("these effects do not call systemd")
             }
         }

@@ -25,6 +25,7 @@ pub mod fuzzing;
 pub mod journal;
 pub mod journald;
 pub mod kept_sockets;
+pub mod main_process;
 pub mod runtime;
 
 pub use bus::{Error, JobResult, RunResult, StartResult, Systemd, UnitDetails};

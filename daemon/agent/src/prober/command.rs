@@ -7,7 +7,8 @@ use drover_core::node::ProbeRequest;
 use drover_core::task::{Program, TaskSpec};
 use drover_core::time::{Millis, Timestamp};
 use drover_core::unit::{
-    EXIT_CREDENTIALS, NodeFacts, ObservedUnit, PropertyValue, StartError, UnitsPerSlice, check_unit_name, plan, unit_name,
+    EXIT_CREDENTIALS, NodeFacts, ObservedUnit, PropertyValue, StartError, UnitsPerSlice, check_unit_name, container_name, plan,
+    unit_name,
 };
 use drover_pki::client::error_chain;
 use drover_systemd::{Error, RunResult, Systemd};
@@ -21,12 +22,13 @@ const OVERHEAD: Duration = Duration::from_secs(2);
 
 /// Task properties that a oneshot unit cannot have or that concern the task's exit. `LogExtraFields=` is excluded
 /// because systemd keeps its files after the unit is gone (`drover_systemd::LogFieldFiles`). The links to volumes exist
-/// already, unless the task has removed them.
+/// already, unless the task has removed them. systemd would remove the runtime directory of a container with this unit.
 const EXCLUDED_PROPERTIES: &[&str] = &[
     "ExitType",
     "LogExtraFields",
     "NotifyAccess",
     "RemainAfterExit",
+    "RuntimeDirectory",
     "RuntimeMaxUSec",
     "StateDirectorySymlink",
     "SuccessExitStatus",
@@ -85,6 +87,13 @@ impl Command {
         let mut properties: BTreeMap<String, V> = planned.properties.into_iter().collect();
         properties.retain(|name, _| !EXCLUDED_PROPERTIES.contains(&name.as_str()));
         properties.extend(own.map(|(name, value)| (name.to_owned(), value)));
+        if let (Some(_), Some(images)) = (&spec.image, &facts.images) {
+            let (container, check) = (container_name(&request.task), request.check.to_string());
+            let words =
+                [images.droverd.as_str(), "image", "--runtime", &facts.runtime, "check", "--", &container, &check, line];
+            let argv = words.map(|word| word.replace('$', "$$")).into();
+            properties.insert("ExecStart".to_owned(), V::Exec { path: images.droverd.clone(), argv });
+        }
         Ok(Self { unit: check_unit_name(&request.task, request.check), properties, task_unit, timeout: request.timeout })
     }
 

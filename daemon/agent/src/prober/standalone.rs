@@ -45,6 +45,7 @@ pub(crate) fn spec() -> TaskSpec {
         checks: Checks::default(),
         volumes: Vec::new(),
         executor: None,
+        image: None,
     }
 }
 

@@ -6,6 +6,7 @@ use crate::members::Known;
 use drover_core::app::{Constraint, Operator};
 use drover_core::exec::{self, TooLarge};
 use drover_core::ids::JobName;
+use drover_core::image::{Container, ContainerKind, ImageSource, check_reference};
 use drover_core::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger};
 use drover_core::resources::Scalars;
 use drover_core::run_spec::{largest_spec, with_arguments};
@@ -47,8 +48,7 @@ pub enum Kind {
 }
 
 /// Members of Chronos that drover does not support. They are accepted if they are blank.
-const UNSUPPORTED: [(&str, &str); 8] = [
-    ("container", "drover runs jobs as systemd units, not in containers"),
+const UNSUPPORTED: [(&str, &str); 7] = [
     ("executor", "drover has no custom executors"),
     ("executorFlags", "drover has no custom executors"),
     ("taskInfoData", "drover has no custom executors"),
@@ -56,6 +56,14 @@ const UNSUPPORTED: [(&str, &str); 8] = [
     ("fetch", "drover does not download files for a job; download them in the command"),
     ("async", "a run finishes when its process exits; callbacks are not supported"),
     ("dataProcessingJobType", "drover does not count processed elements"),
+];
+
+/// Members of `container` that drover does not support. They are accepted if they are blank.
+const UNSUPPORTED_IN_CONTAINER: [(&str, &str); 4] = [
+    ("networkInfos", "a container uses the network of its node"),
+    ("networkName", "a container uses the network of its node"),
+    ("parameters", "drover does not start Docker; use `runAsUser`, `environmentVariables` and `unit` of the job"),
+    ("volumes", "this version of drover mounts nothing of a node in a container"),
 ];
 
 /// The members of a job. The API adds the last row to its responses and ignores it in requests.
@@ -89,7 +97,10 @@ pub const KNOWN: Known = Known {
         &["scheduleTimeZone", "shell", "softError", "taskInfoData", "unit", "uris"],
         &["errorCount", "errorsSinceLastSuccess", "lastError", "lastSuccess", "successCount"],
     ],
-    inside: &[("environmentVariables", &["name", "value"])],
+    inside: &[
+        ("container", &["forcePullImage", "image", "network", "networkInfos", "networkName", "parameters", "type", "volumes"]),
+        ("environmentVariables", &["name", "value"]),
+    ],
 };
 
 /// Parses the body of a request.
@@ -134,9 +145,10 @@ impl<'a> Reader<'a, '_> {
             Kind::Dependent => self.parents(name.as_ref()),
         };
         let arguments = self.member("arguments").and_then(|at| at.words(self.errors)).unwrap_or_default();
-        let program = self.program(&arguments);
+        let container = self.container();
+        let program = self.program(&arguments, container.is_some());
         let user = self.text("runAsUser").filter(|user| !user.is_empty());
-        let properties = self.properties(user.as_deref());
+        let properties = self.properties(user.as_deref(), container.is_some());
         let retries = self.member("retries").and_then(|at| at.whole(self.errors, RETRIES_MAX)).unwrap_or(RETRIES_DEFAULT);
         let retry_delay = self.duration("retryDelay").unwrap_or(RETRY_DELAY_DEFAULT);
         let epsilon = self.duration("epsilon").unwrap_or(EPSILON_DEFAULT);
@@ -164,6 +176,7 @@ impl<'a> Reader<'a, '_> {
             soft_error,
             high_priority,
             user,
+            container,
             env,
             constraints,
             run_time_max,
@@ -272,8 +285,41 @@ impl<'a> Reader<'a, '_> {
         Some(Trigger::Parents(parents))
     }
 
-    fn program(&mut self, arguments: &[String]) -> Option<Program> {
+    fn container(&mut self) -> Option<Box<Container>> {
+        let at = self.member("container").filter(|at| !at.is_blank())?;
+        let object = at.object(self.errors)?;
+        let get = |name| member(object, &at.path, name).filter(|value| !value.is_blank());
+        for (name, why) in UNSUPPORTED_IN_CONTAINER {
+            if let Some(value) = get(name) {
+                value.error(self.errors, format!("is not supported: {why}"));
+            }
+        }
+        let [kind, network, reference] = ["type", "network", "image"].map(|name| get(name).and_then(|at| at.text(self.errors)));
+        let kind = match kind.map(|kind| kind.to_ascii_uppercase()).as_deref() {
+            None | Some("DOCKER") => ContainerKind::Docker,
+            Some("MESOS") => ContainerKind::Mesos,
+            Some(_) => {
+                self.errors.push("/container/type", "must be DOCKER or MESOS");
+                ContainerKind::Docker
+            }
+        };
+        if network.is_some_and(|network| !network.eq_ignore_ascii_case("HOST")) {
+            self.errors.push("/container/network", "must be HOST: a container uses the network of its node");
+        }
+        let force_pull = get("forcePullImage").and_then(|at| at.boolean(self.errors)).unwrap_or(false);
+        // Chronos ignores a container without an image, and runs the command on the node.
+        let reference = reference.unwrap_or_default();
+        if let Err(why) = check_reference(&reference) {
+            self.errors.push("/container/image", why);
+        }
+        Some(Box::new(Container { source: ImageSource { reference, force_pull }, kind }))
+    }
+
+    fn program(&mut self, arguments: &[String], has_image: bool) -> Option<Program> {
         let shell = self.boolean("shell", true);
+        if has_image && self.member("command").is_none_or(|at| at.is_empty_text()) {
+            return Some(Program::Argv(arguments.to_vec()));
+        }
         let Some(at) = self.member("command") else {
             self.errors.push("/command", "must be given");
             return None;
@@ -383,9 +429,10 @@ impl<'a> Reader<'a, '_> {
         Some(Constraint { field: field.clone(), operator, value: Some(value.clone()) })
     }
 
-    fn properties(&mut self, user: Option<&str>) -> BTreeMap<String, String> {
+    fn properties(&mut self, user: Option<&str>, has_image: bool) -> BTreeMap<String, String> {
         let properties = self.member("unit").and_then(|at| at.text_map(self.errors)).unwrap_or_default();
-        for error in sandbox::check_of_job(&properties, user) {
+        let check = if has_image { sandbox::check_with_image } else { sandbox::check_of_job };
+        for error in check(&properties, user) {
             let is_user = !properties.contains_key(&error.property);
             let path = if is_user { "/runAsUser".to_owned() } else { format!("/unit/{}", error.property) };
             self.errors.push(&path, error.why);

@@ -25,6 +25,10 @@ impl<'a> JsonField<'a> {
         is_blank(self.value)
     }
 
+    pub(super) fn is_empty_text(&self) -> bool {
+        self.value.as_str().is_some_and(str::is_empty)
+    }
+
     pub(super) fn text(&self, errors: &mut ValidationErrors) -> Option<String> {
         let text = self.expect_type(self.value.as_str(), errors, "text")?;
         self.check_no_zero_byte(text.to_owned(), errors)

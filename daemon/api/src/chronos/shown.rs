@@ -1,6 +1,7 @@
 //! Job definitions in responses: the keys of Chronos in Chronos' order, none left out.
 
 use drover_core::app::Operator;
+use drover_core::image::ContainerKind;
 use drover_core::job::{EPSILON_DEFAULT, Job, RETRY_DELAY_DEFAULT, Trigger};
 use drover_core::run_spec::without_arguments;
 use drover_core::runs::rewritten_schedule;
@@ -52,6 +53,8 @@ pub struct JobView<'a> {
     run_as_user: &'a str,
     concurrent: bool,
     max_completion_time: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    container: Option<ContainerView<'a>>,
     constraints: Vec<[&'a str; 3]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     epsilon: Option<String>,
@@ -69,6 +72,18 @@ pub struct JobView<'a> {
     schedule: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     schedule_time_zone: Option<&'a str>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ContainerView<'a> {
+    r#type: ContainerKind,
+    image: &'a str,
+    network: &'static str,
+    network_infos: [(); 0],
+    volumes: [(); 0],
+    force_pull_image: bool,
+    parameters: [(); 0],
 }
 
 #[derive(Debug, Serialize)]
@@ -118,6 +133,15 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
         run_as_user: job.user.as_deref().unwrap_or_default(),
         concurrent: job.concurrent,
         max_completion_time: job.run_time_max.map_or(0, |limit| limit.0 / 1000),
+        container: job.container.as_deref().map(|container| ContainerView {
+            r#type: container.kind,
+            image: &container.source.reference,
+            network: "HOST",
+            network_infos: [],
+            volumes: [],
+            force_pull_image: container.source.force_pull,
+            parameters: [],
+        }),
         constraints: job
             .constraints
             .iter()
@@ -178,10 +202,9 @@ pub fn search<'a>(
 /// The command as the client defined it, without the arguments that were appended to the program; and whether a shell runs it.
 fn command(job: &Job) -> (&str, bool) {
     match &job.program {
-        // A program without a shell has one word more than `arguments`, a shell command has four more.
-        Program::Argv(words) if words.len() > job.arguments.len() + 1 => {
-            (without_arguments(words, &job.arguments).unwrap_or_default(), true)
-        }
+        Program::Argv(words) if job.is_shell() => (without_arguments(words, &job.arguments).unwrap_or_default(), true),
+        // The image has the program.
+        Program::Argv(words) if words.len() == job.arguments.len() => ("", false),
         Program::Argv(words) => (words.first().map_or("", String::as_str), false),
         Program::Shell(line) if job.arguments.is_empty() => (line, true),
         // Up to version 1 of the replicated format, arguments were part of the text.

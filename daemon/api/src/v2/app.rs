@@ -1,6 +1,7 @@
 //! Apps in responses: the definition in canonical form, and the parts that clients request in addition.
 
 use super::checks::{self, ReadinessCheckResult};
+use super::container::ContainerView;
 use super::embed::Embed;
 use super::task::Task;
 use super::{Decimal, Time};
@@ -112,6 +113,8 @@ struct Definition<'a> {
     args: Option<&'a [String]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     user: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    container: Option<ContainerView<'a>>,
     instances: u32,
     cpus: Decimal,
     mem: Decimal,
@@ -192,7 +195,7 @@ impl<'a> Definition<'a> {
         let seconds = |span: Millis| Decimal::milli(span.0);
         let (cmd, args) = match &app.program {
             Program::Shell(line) => (Some(line.as_str()), None),
-            Program::Argv(args) => (None, Some(args.as_slice())),
+            Program::Argv(args) => (None, Some(args.as_slice()).filter(|args| !args.is_empty())),
         };
         let constraint = |c: &'a app::Constraint| {
             [Some(c.field.as_str()), Some(c.operator.as_str()), c.value.as_deref()].into_iter().flatten().collect()
@@ -209,6 +212,7 @@ impl<'a> Definition<'a> {
             cmd,
             args,
             user: app.user.as_deref(),
+            container: app.container.as_deref().map(ContainerView::of),
             instances: app.instances,
             cpus: Decimal::milli(app.resources.cpus_milli),
             mem: Decimal::mebibytes(app.resources.mem_bytes),

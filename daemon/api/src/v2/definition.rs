@@ -3,12 +3,13 @@
 
 use super::error::{Error, ValidationErrors};
 use super::read::JsonField;
-use super::{checks, fields};
+use super::{checks, container, fields};
 use crate::members::Known;
 use drover_core::app::{App, Backoff, Constraint, KillSelection, PortDefinition, UnreachableStrategy, UpgradeStrategy};
 use drover_core::exec::TooLarge;
 use drover_core::health::{HealthCheck, ReadinessCheck};
 use drover_core::ids::{AppId, GroupId, Role};
+use drover_core::image::Container;
 use drover_core::services::ServiceDefinition;
 use drover_core::services::labels::{self, Labels};
 use drover_core::task::Program;
@@ -43,6 +44,7 @@ pub enum Mode {
 pub const KNOWN: Known = Known {
     members: &[&MEMBERS, &READ_ONLY],
     inside: &[
+        ("container", &container::MEMBERS),
         ("healthChecks", &checks::HEALTH_MEMBERS),
         ("networks", &["mode", "name", "labels"]),
         ("portDefinitions", &["port", "protocol", "name", "labels"]),
@@ -229,6 +231,7 @@ struct AppMembers {
     has_program: bool,
     program: Option<Program>,
     user: Option<String>,
+    container: Option<Option<Container>>,
     instances: Option<u32>,
     cpus_milli: Option<u64>,
     mem_bytes: Option<u64>,
@@ -338,6 +341,7 @@ impl AppMembers {
             has_program: at.get("cmd").or(at.get("args")).is_some(),
             program: read_program(at, errors),
             user: given("user").and_then(|user| user.text(errors)).map(str::to_owned),
+            container: at.get("container").map(|value| container::read(&value, errors)),
             instances: at.get("instances").and_then(|value| value.whole(errors, 0..=INSTANCES_MAX)),
             cpus_milli: at.get("cpus").and_then(|value| read_cpus(&value, errors)),
             mem_bytes: mebibytes("mem", errors).map(|bytes| if bytes == 0 { MEM_BYTES_WITHOUT_LIMIT } else { bytes }),
@@ -374,7 +378,14 @@ impl AppMembers {
         path: &str,
         errors: &mut ValidationErrors,
     ) -> Option<App> {
+        let container = self.container.map_or_else(|| current.and_then(|app| app.container.clone()), |new| new.map(Box::new));
+        let none = Program::Argv(Vec::new());
+        if container.is_none() && self.program.as_ref() == Some(&none) {
+            errors.push(&format!("{path}/args"), "must not be empty");
+        }
         let program = self.program.or_else(|| current.map(|app| app.program.clone()));
+        // An image has a program of its own.
+        let program = if container.is_some() { program.or(Some(none)) } else { program.filter(|program| *program != none) };
         if program.is_none() && !self.has_program {
             errors.push(path, "AppDefinition must either contain one of 'cmd' or 'args', and/or a 'container'.");
         }
@@ -382,8 +393,8 @@ impl AppMembers {
         let is_app = program.is_some();
         let program = program.unwrap_or_else(|| Program::Argv(Vec::new()));
         let mut app = match current {
-            Some(current) => App { program, ..current.clone() },
-            None => App { ports: vec![fields::default_port()], ..App::new(id, program) },
+            Some(current) => App { program, container, ..current.clone() },
+            None => App { ports: vec![fields::default_port()], container, ..App::new(id, program) },
         };
         fn set<T>(field: &mut T, new: Option<T>) {
             if let Some(new) = new {
@@ -445,7 +456,8 @@ fn check_combinations(app: &App, path: &str, errors: &mut ValidationErrors) {
             errors.push(&format!("{path}/upgradeStrategy"), why);
         }
     }
-    for error in sandbox::check_with_user(&app.properties, app.user.as_deref()) {
+    let check_sandbox = if app.container.is_some() { sandbox::check_with_image } else { sandbox::check_with_user };
+    for error in check_sandbox(&app.properties, app.user.as_deref()) {
         let parent = if app.properties.contains_key(&error.property) { "/unit" } else { "" };
         errors.push(&format!("{path}{parent}/{}", error.property), error.why);
     }
@@ -501,10 +513,7 @@ fn read_program(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Pro
     for (index, item) in items.iter().enumerate() {
         argv.extend(read_argument(item, errors, index == 0));
     }
-    if items.is_empty() {
-        args.error(errors, "must not be empty");
-    }
-    (!argv.is_empty()).then_some(Program::Argv(argv))
+    (items.is_empty() || !argv.is_empty()).then_some(Program::Argv(argv))
 }
 
 fn read_argument(at: &JsonField<'_>, errors: &mut ValidationErrors, is_program: bool) -> Option<String> {

@@ -9,19 +9,8 @@ use drover_core::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Members that drover does not support yet. They are accepted if they are blank.
-const UNSUPPORTED: [&str; 11] = [
-    "check",
-    "container",
-    "executorResources",
-    "fetch",
-    "gpus",
-    "ipAddress",
-    "residency",
-    "resourceLimits",
-    "secrets",
-    "tty",
-    "uris",
-];
+const UNSUPPORTED: [&str; 10] =
+    ["check", "executorResources", "fetch", "gpus", "ipAddress", "residency", "resourceLimits", "secrets", "tty", "uris"];
 
 const NOT_YET: &str = "is not supported by this version of drover yet";
 

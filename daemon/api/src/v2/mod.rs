@@ -9,7 +9,8 @@ pub mod error;
 mod read;
 
 mod checks;
-pub mod definition;
+pub mod container;
+mod definition;
 mod fields;
 
 pub mod app;

@@ -167,6 +167,7 @@ fn reasons(why: &[NoMatchReason]) -> Vec<&'static str> {
         | NoMatchReason::Systemd { .. }
         | NoMatchReason::Privilege { .. }
         | NoMatchReason::HealthChecks
+        | NoMatchReason::Images
         | NoMatchReason::Nix => "UnfulfilledConstraint",
         NoMatchReason::Cpus { .. } => "InsufficientCpus",
         NoMatchReason::Memory { .. } => "InsufficientMemory",

@@ -164,6 +164,7 @@ mod tests {
             runs_framework_tasks: false,
             supports_volumes: false,
             runs_executors: false,
+            runs_images: false,
         }
     }
 

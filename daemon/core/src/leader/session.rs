@@ -179,6 +179,9 @@ impl Session {
                     info.supports_volumes = false;
                     info.runs_executors = false;
                 }
+                if state.version < ClusterVersion(10) {
+                    info.runs_images = false;
+                }
                 let is_known = state.agents.get(&info.id).is_some_and(|agent| agent.is_up() && *agent.info == *info);
                 if is_known || self.is_removed(state) {
                     (Pending::Admission, Vec::new())

@@ -417,6 +417,7 @@ fn job(name: &str, schedule_text: &str, now: Timestamp) -> Job {
         properties: BTreeMap::new(),
         contact: String::new(),
         contact_name: String::new(),
+        container: None,
         description: String::new(),
         lease: None,
         changed_at: now,

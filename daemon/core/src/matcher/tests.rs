@@ -29,6 +29,7 @@ fn agent(host: &str, rack: Option<&str>) -> Agent {
             runs_framework_tasks: false,
             supports_volumes: false,
             runs_executors: false,
+            runs_images: false,
             address: None,
         }),
         reachability: Reachability::Up,
@@ -55,6 +56,7 @@ fn needs(constraints: Vec<CompiledConstraint>) -> Requirements {
         systemd_min: 252,
         privileges: vec![],
         has_checks: false,
+        has_image: false,
         store_paths: BTreeSet::new(),
         agents_with_paths: BTreeSet::new(),
     }

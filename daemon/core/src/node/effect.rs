@@ -3,7 +3,7 @@
 use crate::ids::{FrameworkTaskId, TaskId};
 use crate::reservation::VolumeKey;
 use crate::resources::Scalars;
-use crate::unit::{FetchPlan, UnitPlan};
+use crate::unit::{FetchPlan, PullPlan, UnitPlan};
 use std::time::Duration;
 
 /// An operation to execute. Each results in one [`Completion`](super::Completion) and may be repeated.
@@ -82,6 +82,13 @@ pub enum Effect {
         task: TaskId,
         /// The unit that fetches them.
         plan: Box<FetchPlan>,
+    },
+    /// Make sure that an image is present.
+    Pull {
+        /// The first task that needs it.
+        task: TaskId,
+        /// The unit that pulls it.
+        plan: Box<PullPlan>,
     },
 }
 

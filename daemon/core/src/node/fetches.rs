@@ -1,5 +1,5 @@
 //! The Nix store paths that this node's tasks name. Missing paths are fetched before a task starts, and all are kept
-//! for as long as a task names them.
+//! for as long as a task names them. The image of a task takes the same way, with `Effect::Pull`.
 //!
 //! ```text
 //!  a task is to start ─▶ Wanted ─▶ Effect::Fetch ─▶ Present ──▶ the task starts
@@ -9,8 +9,10 @@
 
 use super::effect::Effect;
 use crate::ids::TaskId;
+use crate::image::ImageSource;
 use crate::store_paths::{self, StorePath};
-use crate::unit::{Fetch, Ledger, NodeFacts, Phase, fetch_unit_name, plan_fetch};
+use crate::task::TaskSpec;
+use crate::unit::{Fetch, Ledger, NodeFacts, Phase, fetch_unit_name, plan_fetch, plan_pull, pull_unit_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +23,7 @@ const SLOW: Duration = Duration::from_secs(2);
 /// Ticks after which a fetch that no task needs is stopped again. It may have waited for its turn and started since.
 const STOP_RETRY_TICKS: u32 = 30;
 
-/// Result of fetching store paths.
+/// Result of fetching store paths or an image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FetchOutcome {
     /// All paths are present and protected from garbage collection.
@@ -32,15 +34,38 @@ pub enum FetchOutcome {
     NotRun,
 }
 
-type Paths = Arc<BTreeSet<StorePath>>;
+/// What must be on the node before a task starts.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Needs {
+    Paths(Arc<BTreeSet<StorePath>>),
+    Image(ImageSource),
+}
 
-/// The store paths of tasks, and their fetches.
+impl Needs {
+    /// Leaves out what this node cannot fetch.
+    fn of(spec: &TaskSpec, facts: &NodeFacts) -> Self {
+        match &spec.image {
+            Some(image) if facts.images.is_some() => Self::Image(image.source.clone()),
+            None if facts.nix_store.is_some() => Self::Paths(Arc::new(store_paths::of_task(spec))),
+            _ => Self::Paths(Arc::default()),
+        }
+    }
+
+    fn count(&self) -> usize {
+        match self {
+            Self::Paths(paths) => paths.len(),
+            Self::Image(_) => 1,
+        }
+    }
+}
+
+/// The store paths and images of tasks, and their fetches.
 #[derive(Debug, Default)]
-pub(super) struct StorePathFetches {
-    /// The paths that each task names, for tasks that have not terminated.
-    named: BTreeMap<TaskId, Paths>,
+pub(super) struct Fetches {
+    /// What each task names, for tasks that have not terminated.
+    named: BTreeMap<TaskId, Needs>,
     /// Fetches in progress.
-    running: BTreeMap<Paths, RunningFetch>,
+    running: BTreeMap<Needs, RunningFetch>,
     /// Results, for the tasks that waited for them.
     outcomes: BTreeMap<TaskId, Fetch>,
     /// Number of changes of `named`.
@@ -56,9 +81,9 @@ struct RunningFetch {
     unneeded_ticks: u32,
 }
 
-impl StorePathFetches {
+impl Fetches {
     /// Applies changes of the ledger. Each task is searched for paths only once, because its environment may be long.
-    pub(super) fn update(&mut self, ledger: &Ledger) {
+    pub(super) fn update(&mut self, ledger: &Ledger, facts: &NodeFacts) {
         let is_live = |id: &TaskId| ledger.tasks.get(id).is_some_and(|task| !task.is_terminal());
         let before = self.named.len();
         self.named.retain(|id, _| is_live(id));
@@ -66,47 +91,47 @@ impl StorePathFetches {
         self.outcomes.retain(|id, _| is_live(id));
         for (id, task) in ledger.tasks.iter().filter(|(_, task)| !task.is_terminal()) {
             if !self.named.contains_key(id) {
-                self.named.insert(id.clone(), Arc::new(store_paths::of_task(&task.spec)));
+                self.named.insert(id.clone(), Needs::of(&task.spec, facts));
                 is_changed = true;
             }
         }
         self.revision += u64::from(is_changed);
     }
 
-    /// Progress of the fetch for each task that is to start and names store paths.
+    /// Progress of the fetch for each task that is to start and names store paths or an image.
     pub(super) fn of_waiting(&self, ledger: &Ledger, now: Duration) -> BTreeMap<TaskId, Fetch> {
         let is_waiting = |id: &TaskId| ledger.tasks.get(id).is_some_and(|task| task.phase == Phase::NotStarted);
-        let waiting = self.named.iter().filter(|(id, paths)| !paths.is_empty() && is_waiting(id));
-        let state = |id, paths: &Paths| match (self.outcomes.get(id), self.running.get(paths)) {
+        let waiting = self.named.iter().filter(|(id, needs)| needs.count() > 0 && is_waiting(id));
+        let state = |id, needs: &Needs| match (self.outcomes.get(id), self.running.get(needs)) {
             (Some(outcome), _) => outcome.clone(),
             (None, None) => Fetch::Wanted,
             (None, Some(fetch)) if now.saturating_sub(fetch.since) < SLOW => Fetch::Started,
-            (None, Some(_)) => Fetch::Slow { count: paths.len() },
+            (None, Some(_)) => Fetch::Slow { count: needs.count() },
         };
-        waiting.map(|(id, paths)| (id.clone(), state(id, paths))).collect()
+        waiting.map(|(id, needs)| (id.clone(), state(id, needs))).collect()
     }
 
     /// Records the result of a fetch.
-    pub(super) fn finish(&mut self, paths: &Paths, outcome: FetchOutcome) {
+    pub(super) fn finish(&mut self, needs: &Needs, outcome: FetchOutcome) {
         let outcome = match outcome {
             FetchOutcome::Present => Fetch::Present,
             FetchOutcome::Failed(reason) => Fetch::Failed { reason },
             FetchOutcome::NotRun => {
-                if let Some(fetch) = self.running.get_mut(paths) {
+                if let Some(fetch) = self.running.get_mut(needs) {
                     fetch.is_backing_off = true;
                 }
                 return;
             }
         };
-        self.running.remove(paths);
-        for (id, _) in self.named.iter().filter(|(_, named)| *named == paths) {
+        self.running.remove(needs);
+        for (id, _) in self.named.iter().filter(|(_, named)| *named == needs) {
             self.outcomes.insert(id.clone(), outcome.clone());
         }
     }
 
     /// Returns a task that waits for these paths.
-    fn waiting_for(&self, paths: &Paths) -> Option<TaskId> {
-        self.named.iter().find(|(_, named)| *named == paths).map(|(id, _)| id.clone())
+    fn waiting_for(&self, needs: &Needs) -> Option<TaskId> {
+        self.named.iter().find(|(_, named)| *named == needs).map(|(id, _)| id.clone())
     }
 
     /// Changes whenever [`paths`](Self::paths) changes.
@@ -116,35 +141,40 @@ impl StorePathFetches {
 
     /// All store paths that tasks name.
     pub(super) fn paths(&self) -> BTreeSet<&StorePath> {
-        self.named.values().flat_map(|paths| paths.iter()).collect()
+        let all =
+            self.named.values().filter_map(|named| if let Needs::Paths(paths) = named { Some(paths.iter()) } else { None });
+        all.flatten().collect()
     }
 
     /// Fetches the paths of a task, unless they are being fetched for another.
     pub(super) fn start(&mut self, task: &TaskId, ledger: &Ledger, facts: &NodeFacts, now: Duration) -> Option<Effect> {
-        let paths = self.named.get(task).filter(|paths| !self.running.contains_key(*paths))?.clone();
-        self.running.insert(Arc::clone(&paths), RunningFetch { since: now, is_backing_off: false, unneeded_ticks: 0 });
-        fetch(task, paths, ledger, facts)
+        let needs = self.named.get(task).filter(|needs| !self.running.contains_key(*needs))?.clone();
+        self.running.insert(needs.clone(), RunningFetch { since: now, is_backing_off: false, unneeded_ticks: 0 });
+        fetch(task, needs, ledger, facts)
     }
 
     /// Repeats fetches that were not completed and stops those that no task needs.
     pub(super) fn tick(&mut self, ledger: &Ledger, facts: &NodeFacts) -> Vec<Effect> {
-        self.update(ledger);
+        self.update(ledger, facts);
         let mut effects = Vec::new();
-        let running: Vec<Paths> = self.running.keys().cloned().collect();
-        for paths in running {
-            let waiting = self.waiting_for(&paths);
-            let running = self.running.get_mut(&paths).expect("it was just there");
+        let running: Vec<Needs> = self.running.keys().cloned().collect();
+        for needs in running {
+            let waiting = self.waiting_for(&needs);
+            let running = self.running.get_mut(&needs).expect("it was just there");
             match (waiting, running.is_backing_off) {
-                (None, true) => drop(self.running.remove(&paths)),
+                (None, true) => drop(self.running.remove(&needs)),
                 (None, false) if !running.unneeded_ticks.is_multiple_of(STOP_RETRY_TICKS) => running.unneeded_ticks += 1,
                 (None, false) => {
                     running.unneeded_ticks += 1;
-                    let (unit, reason) = (fetch_unit_name(&paths), "no task needs these store paths any more".into());
+                    let (unit, reason) = match &needs {
+                        Needs::Paths(paths) => (fetch_unit_name(paths), "no task needs these store paths any more".into()),
+                        Needs::Image(source) => (pull_unit_name(source), "no task needs this image any more".into()),
+                    };
                     effects.push(Effect::Stop { task: None, unit, reason, kill_after: None });
                 }
                 (Some(task), true) => {
                     running.is_backing_off = false;
-                    effects.extend(fetch(&task, paths, ledger, facts));
+                    effects.extend(fetch(&task, needs, ledger, facts));
                 }
                 (Some(_), false) => running.unneeded_ticks = 0,
             }
@@ -153,8 +183,13 @@ impl StorePathFetches {
     }
 }
 
-fn fetch(task: &TaskId, paths: Paths, ledger: &Ledger, facts: &NodeFacts) -> Option<Effect> {
-    let (nix_store, known) = (facts.nix_store.as_ref()?, ledger.tasks.get(task)?);
-    let plan = plan_fetch(task, &known.spec.workload, paths, nix_store, facts);
-    Some(Effect::Fetch { task: task.clone(), plan: Box::new(plan) })
+fn fetch(task: &TaskId, needs: Needs, ledger: &Ledger, facts: &NodeFacts) -> Option<Effect> {
+    let workload = &ledger.tasks.get(task)?.spec.workload;
+    Some(match needs {
+        Needs::Paths(paths) => {
+            let plan = plan_fetch(task, workload, paths, facts.nix_store.as_ref()?, facts);
+            Effect::Fetch { task: task.clone(), plan: Box::new(plan) }
+        }
+        Needs::Image(source) => Effect::Pull { task: task.clone(), plan: Box::new(plan_pull(task, workload, source, facts)) },
+    })
 }

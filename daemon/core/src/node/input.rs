@@ -3,6 +3,7 @@
 use super::fetches::FetchOutcome;
 use crate::health::Health;
 use crate::ids::{FrameworkTaskId, TaskId};
+use crate::image::ImageSource;
 use crate::reservation::VolumeKey;
 use crate::store_paths::StorePath;
 use crate::task::{ExecutorUpdate, TaskState, Usage};
@@ -158,6 +159,13 @@ pub enum Completion {
     LimitsAdjusted {
         /// The task that is the executor.
         executor: TaskId,
+    },
+    /// A pull of an image has finished.
+    Pulled {
+        /// The image.
+        source: ImageSource,
+        /// The result.
+        outcome: FetchOutcome,
     },
     /// A fetch of store paths has finished.
     Fetched {

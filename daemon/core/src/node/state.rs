@@ -2,7 +2,7 @@
 
 use super::effect::{Effect, ExecutorEffect};
 use super::executors::{Decision, Executors};
-use super::fetches::StorePathFetches;
+use super::fetches::{Fetches, Needs};
 use super::input::{Completion, Ignored, Input, StartOutcome};
 use super::status_texts::StatusTexts;
 use super::units::Units;
@@ -79,7 +79,7 @@ pub struct AgentState {
     health: BTreeMap<TaskId, Health>,
     /// Rate limits for the `STATUS=` texts of tasks.
     status_texts: StatusTexts,
-    fetches: StorePathFetches,
+    fetches: Fetches,
     executors: Executors,
     has_full_assignment: bool,
     has_leader: bool,
@@ -122,7 +122,7 @@ impl AgentState {
             rejected_starts: BTreeMap::new(),
             health: BTreeMap::new(),
             status_texts: StatusTexts::default(),
-            fetches: StorePathFetches::default(),
+            fetches: Fetches::default(),
             executors: Executors::default(),
             has_full_assignment: false,
             has_leader: false,
@@ -412,7 +412,8 @@ impl AgentState {
                 }
             }
             Completion::LimitsAdjusted { executor } => self.executors.limits_adjusted(&executor),
-            Completion::Fetched { paths, outcome } => self.fetches.finish(&paths, outcome),
+            Completion::Fetched { paths, outcome } => self.fetches.finish(&Needs::Paths(paths), outcome),
+            Completion::Pulled { source, outcome } => self.fetches.finish(&Needs::Image(source), outcome),
         }
     }
 
@@ -449,7 +450,7 @@ impl AgentState {
     fn tick(&mut self, now: Timestamp) {
         self.ticks += 1;
         self.units.retry();
-        if self.units.has_bus() && self.facts.nix_store.is_some() {
+        if self.units.has_bus() && self.facts.can_fetch() {
             let effects = self.fetches.tick(&self.ledger, &self.facts);
             self.pending_effects.extend(effects);
         }
@@ -471,8 +472,8 @@ impl AgentState {
             return;
         }
         self.units.read_usage(&mut self.pending_effects);
-        if self.facts.nix_store.is_some() {
-            self.fetches.update(&self.ledger);
+        if self.facts.can_fetch() {
+            self.fetches.update(&self.ledger, &self.facts);
         }
         let changed_texts = self.changed_texts(now.monotonic);
         for _ in 0..PASSES_MAX {

@@ -47,6 +47,7 @@ fn job(text: &str, trigger: Trigger) -> Job {
         properties: BTreeMap::new(),
         contact: String::new(),
         contact_name: String::new(),
+        container: None,
         description: String::new(),
         lease: None,
         changed_at: Timestamp(0),
@@ -98,6 +99,7 @@ impl TestCluster {
             runs_framework_tasks: false,
             supports_volumes: false,
             runs_executors: false,
+            runs_images: false,
             address: None,
         };
         cluster.apply(Command::AdmitAgent { info: Box::new(info), at: cluster.now });

@@ -9,6 +9,7 @@ use crate::app::App;
 use crate::deployment::Deployment;
 use crate::framework::{FrameworkInfo, StatusUpdates};
 use crate::ids::{AppId, JobName};
+use crate::image::Container;
 use crate::job::{Job, Run};
 use crate::json::json_bytes;
 use crate::reservation::Reservation;
@@ -207,9 +208,15 @@ pub(super) struct JobBytes {
     per_task: u64,
 }
 
+/// What a copy of a container takes. An instance of an app has a second one, in its environment.
+fn container_bytes(container: Option<&Container>) -> u64 {
+    container.map_or(0, json_bytes)
+}
+
 impl JobBytes {
     pub(super) fn of(job: &Job) -> Self {
-        let per_task = json_bytes(&(&job.program, &job.env, &job.properties)) + RECORD_BYTES;
+        let per_task =
+            json_bytes(&(&job.program, &job.env, &job.properties)) + container_bytes(job.container.as_deref()) + RECORD_BYTES;
         Self { total: json_bytes(job), per_task }
     }
 }
@@ -251,7 +258,7 @@ impl Size {
         let labels: BTreeMap<&String, &String> = app.labels.iter().filter(is_copied).collect();
         let copied = (&app.program, &app.env, &app.properties, &app.checks, &app.ports, labels);
         self.definition = json_bytes(app);
-        self.per_task = json_bytes(&copied) + RECORD_BYTES;
+        self.per_task = json_bytes(&copied) + 2 * container_bytes(app.container.as_deref()) + RECORD_BYTES;
         self.tasks_min = app.instances.into();
     }
 

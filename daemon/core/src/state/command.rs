@@ -264,10 +264,15 @@ impl Command {
         let has_calendar = |job: &Job| matches!(&job.trigger, Trigger::Schedule(schedule) if schedule.start().is_none());
         // A program that may notify systemd can send a `STATUS=` text, which is part of the health of its task.
         let has_health = |app: &App| !app.checks.is_empty() || sandbox::may_notify(&app.properties);
+        let has_image = |app: &App| app.container.is_some();
         let has_credentials =
             |info: &AgentInfo| info.permissions.as_ref().is_some_and(|granted| !granted.credentials.is_empty());
         let needs_version_2 = |job: &Job| has_calendar(job) || job.lease.is_some();
         match self {
+            Self::AdmitAgent { info, .. } if info.runs_images => 10,
+            Self::ChangeApps { changes, .. } if changes.iter().filter_map(|change| change.to.as_ref()).any(has_image) => 10,
+            Self::PutJob { job, .. } if job.container.is_some() => 10,
+            Self::LaunchTask { launch, .. } if launch.spec.image.is_some() => 10,
             Self::LaunchGroup { .. } => 9,
             Self::SetQuotas { .. } | Self::CordonAgent { .. } | Self::KillDrained { .. } | Self::ChangeReservation { .. } => 8,
             Self::SubscribeFramework { .. }

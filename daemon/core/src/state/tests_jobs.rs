@@ -43,6 +43,7 @@ pub(crate) fn job(text: &str) -> Job {
         properties: BTreeMap::new(),
         contact: String::new(),
         contact_name: String::new(),
+        container: None,
         description: String::new(),
         lease: None,
         changed_at: Timestamp(0),

@@ -21,6 +21,12 @@ pub struct EnvironmentFile {
     pub content: String,
 }
 
+impl EnvironmentFile {
+    pub(super) fn path_of(task: &TaskId, facts: &NodeFacts) -> String {
+        format!("{}/{ENVIRONMENTS}/{}", facts.runtime, environment_file_name(task))
+    }
+}
+
 /// Prints only the path, because the content may be secret.
 impl std::fmt::Debug for EnvironmentFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -77,7 +83,7 @@ impl<'a> Environment<'a> {
             }
             content.push_str("\"\n");
         }
-        EnvironmentFile { path: format!("{}/{ENVIRONMENTS}/{}", facts.runtime, environment_file_name(task)), content }
+        EnvironmentFile { path: EnvironmentFile::path_of(task, facts), content }
     }
 
     /// Returns one argument for `env -S` that restores the original names, or `None` if none was changed. It contains

@@ -27,13 +27,29 @@ pub struct NodeFacts {
     pub permissions: Permissions,
     /// Path of `nix-store`, if store paths can be fetched on this node.
     pub nix_store: Option<String>,
+    /// `None`: this node does not run images.
+    pub images: Option<ImageFacts>,
     /// Address (`host:port`) at which tasks reach the API of the masters, without TLS.
     pub api: Option<String>,
     /// Address (`host:port`) at which executors reach the agent. `None`: it has no port for them.
     pub executor_api: Option<String>,
 }
 
+/// Facts about a node that runs images.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ImageFacts {
+    /// Path of `droverd`, which units start to pull and to run images.
+    pub droverd: String,
+    /// Directory of the images, and of what tasks write in them.
+    pub directory: String,
+}
+
 impl NodeFacts {
+    /// Whether the node fetches anything before it starts a task.
+    pub(crate) fn can_fetch(&self) -> bool {
+        self.nix_store.is_some() || self.images.is_some()
+    }
+
     /// A node with systemd 252, the usual directories, no permissions and no Nix. For tests, simulations and examples.
     pub fn example() -> Self {
         Self {
@@ -47,6 +63,7 @@ impl NodeFacts {
             enforces: BTreeSet::new(),
             permissions: Permissions::default(),
             nix_store: None,
+            images: None,
             api: None,
             executor_api: None,
         }

@@ -1,14 +1,15 @@
-//! The unit that fetches a task's store paths before the task starts.
+//! The unit that fetches a task's store paths, or pulls its image, before the task starts.
 //!
-//! It only sends a request to the node's Nix daemon. The daemon does the work, and the node's configuration determines
+//! The first only sends a request to the node's Nix daemon. The daemon does the work, and the node's configuration determines
 //! the sources of paths and the accepted signatures. The unit therefore has no network, no capabilities and no writable
 //! directories. An app's definition chooses the paths and nothing else: a store path is not a derivation, so there is
 //! nothing to evaluate or build. Builds are also disabled.
 
 use super::facts::NodeFacts;
-use super::name::{fetch_unit_name, slice_of};
+use super::name::{fetch_unit_name, pull_unit_name, slice_of};
 use super::plan::{describe, identifier, journal_fields, usec};
 use crate::ids::TaskId;
+use crate::image::ImageSource;
 use crate::sandbox::PropertyValue;
 use crate::store_paths::{FETCH_TIMEOUT, StorePath};
 use crate::task::Workload;
@@ -25,7 +26,7 @@ const OPTIONS: &[(&str, &str)] = &[
     ("narinfo-cache-positive-ttl", "0"),
 ];
 
-/// Progress of fetching the store paths of a task.
+/// Progress of fetching the store paths or the image of a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fetch {
     /// The fetch has not started.
@@ -34,7 +35,7 @@ pub enum Fetch {
     Started,
     /// The paths are being fetched, which takes a while.
     Slow {
-        /// Number of paths.
+        /// Number of paths; 1 for an image.
         count: usize,
     },
     /// All paths are present.
@@ -59,6 +60,46 @@ pub struct FetchPlan {
     pub properties: Vec<(String, PropertyValue)>,
 }
 
+/// The image of a task, and the unit that pulls it if that is necessary.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PullPlan {
+    /// As [`FetchPlan::workload_slice`].
+    pub workload_slice: String,
+    /// The image.
+    pub source: ImageSource,
+    /// The unit's name.
+    pub unit: String,
+    /// Arguments of `StartTransientUnit`. The agent adds the program and its sandbox, which follow from its configuration.
+    pub properties: Vec<(String, PropertyValue)>,
+}
+
+/// Plans a pull for a task. Other tasks may need the same image; the unit's output appears in the log of this one.
+pub fn plan_pull(task: &TaskId, workload: &Workload, source: ImageSource, facts: &NodeFacts) -> PullPlan {
+    let properties = base_properties("image", task, workload, facts).map(|(name, value)| (name.to_owned(), value)).into();
+    PullPlan { workload_slice: slice_of(&facts.task_slice, workload), unit: pull_unit_name(&source), source, properties }
+}
+
+fn base_properties(what: &str, task: &TaskId, workload: &Workload, facts: &NodeFacts) -> [(&'static str, PropertyValue); 12] {
+    use PropertyValue as V;
+    let text = |text: &str| V::Text(text.to_owned());
+    [
+        ("Type", text("oneshot")),
+        ("Description", V::Text(format!("{what} of {}", describe(workload)))),
+        ("Slice", V::Text(facts.task_slice.clone())),
+        ("TimeoutStartUSec", V::U64(usec(FETCH_TIMEOUT))),
+        // systemd keeps the unit, and thereby its result, only while the agent's D-Bus connection refers to it.
+        ("CollectMode", text("inactive-or-failed")),
+        ("AddRef", V::Bool(true)),
+        // The standard output of Nix only repeats the paths.
+        ("StandardOutput", text("null")),
+        ("StandardError", text("journal")),
+        ("SyslogIdentifier", V::Text(identifier(workload))),
+        ("LogExtraFields", V::ByteTexts(journal_fields(task, workload))),
+        ("MemoryMax", V::U64(1 << 30)),
+        ("TasksMax", V::U64(64)),
+    ]
+}
+
 /// Plans a fetch for a task. Other tasks may need the same paths; the unit's output appears in the log of this one.
 /// `nix_store` is the path of the program.
 pub fn plan_fetch(
@@ -73,23 +114,9 @@ pub fn plan_fetch(
     let options = OPTIONS.iter().flat_map(|(name, value)| ["--option", name, value]);
     let words = [nix_store, "--realise", "--no-gc-warning"].into_iter().chain(options).map(str::to_owned);
     let argv = words.chain(paths.iter().map(ToString::to_string)).collect();
-    let properties = [
-        ("Type", text("oneshot")),
-        ("Description", V::Text(format!("store paths of {}", describe(workload)))),
-        ("Slice", V::Text(facts.task_slice.clone())),
+    let own = [
         ("ExecStart", V::Exec { path: nix_store.to_owned(), argv }),
         ("Environment", V::Texts(vec!["NIX_REMOTE=daemon".to_owned()])),
-        ("TimeoutStartUSec", V::U64(usec(FETCH_TIMEOUT))),
-        // systemd keeps the unit, and thereby its result, only while the agent's D-Bus connection refers to it.
-        ("CollectMode", text("inactive-or-failed")),
-        ("AddRef", V::Bool(true)),
-        // The standard output only repeats the paths.
-        ("StandardOutput", text("null")),
-        ("StandardError", text("journal")),
-        ("SyslogIdentifier", V::Text(identifier(workload))),
-        ("LogExtraFields", V::ByteTexts(journal_fields(task, workload))),
-        ("MemoryMax", V::U64(1 << 30)),
-        ("TasksMax", V::U64(64)),
         // The unit runs as root, because the daemon accepts the options above only from trusted users.
         ("CapabilityBoundingSet", V::U64(0)),
         ("NoNewPrivileges", V::Bool(true)),
@@ -99,7 +126,8 @@ pub fn plan_fetch(
         ("ProtectHome", text("tmpfs")),
         ("ProtectSystem", text("strict")),
     ];
-    let properties = properties.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+    let properties = base_properties("store paths", task, workload, facts).into_iter().chain(own);
+    let properties = properties.map(|(name, value)| (name.to_owned(), value)).collect();
     FetchPlan { workload_slice: slice_of(&facts.task_slice, workload), unit: fetch_unit_name(&paths), paths, properties }
 }
 

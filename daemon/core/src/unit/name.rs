@@ -2,6 +2,7 @@
 //! computed anywhere.
 
 use crate::ids::{AppId, JobName, TaskId};
+use crate::image::ImageSource;
 use crate::reservation::VolumeKey;
 use crate::store_paths::StorePath;
 use crate::task::Workload;
@@ -36,7 +37,12 @@ pub(crate) fn fetch_unit_name(paths: &BTreeSet<StorePath>) -> String {
     format!("{FETCH_PREFIX}{:016x}{SUFFIX}", hash(&names.join(" ")))
 }
 
-/// Whether a unit fetches store paths. Its output appears in the log of the task that caused the fetch.
+/// Returns the unit that pulls an image. Its name has the form of [`fetch_unit_name`].
+pub(crate) fn pull_unit_name(source: &ImageSource) -> String {
+    format!("{FETCH_PREFIX}{:016x}{SUFFIX}", hash(&format!("{} {}", source.reference, source.force_pull)))
+}
+
+/// Whether a unit fetches store paths or pulls an image. Its output appears in the log of the task that caused the fetch.
 pub fn is_fetch_unit(unit: &str) -> bool {
     unit.starts_with(FETCH_PREFIX) && unit.ends_with(SUFFIX)
 }
@@ -51,12 +57,17 @@ pub fn is_unit_of_a_task(unit: &str) -> bool {
 /// The name has no character that is special to shells, search paths or systemd. `:` becomes `@`, and any other
 /// character except letters, digits, `_`, `.` and `-` becomes `+` and two hexadecimal digits.
 pub fn sandbox_directory(task: &TaskId) -> String {
+    format!("drover/{}", container_name(task))
+}
+
+/// Returns the name of the directories of a task's container, which is also that of its [`sandbox_directory`].
+pub fn container_name(task: &TaskId) -> String {
     let mut name = directory_name(task.as_str());
     // A name of dots only would refer to another directory.
     if name.bytes().all(|b| b == b'.') {
         name = name.replace('.', "+2e");
     }
-    format!("drover/{}", shortened(name, task.as_str(), 0))
+    shortened(name, task.as_str(), 0)
 }
 
 /// Returns the directory of a volume, relative to the service manager's state directory, such as

@@ -1,5 +1,6 @@
 //! Plans the transient unit of a task.
 
+use super::container::run_image;
 use super::environment::{Environment, EnvironmentFile};
 use super::facts::NodeFacts;
 use super::name::{part_of_slice, sandbox_directory, slice_of, unit_name, volume_directory};
@@ -51,14 +52,26 @@ pub fn plan(
     units_per_slice: &UnitsPerSlice,
 ) -> Result<UnitPlan, Vec<PropertyError>> {
     let mut errors = sandbox::check_env(spec.env.iter());
-    let sandbox = sandbox::resolve(&spec.properties, spec.user.as_deref(), facts.manager, facts.systemd);
-    if matches!(&spec.program, Program::Argv(argv) if argv.first().is_none_or(|program| program.is_empty())) {
+    let sandbox = match &spec.image {
+        Some(image) => sandbox::resolve_with_image(&spec.properties, image.user.as_deref()),
+        None => sandbox::resolve(&spec.properties, spec.user.as_deref(), facts.manager, facts.systemd),
+    };
+    if spec.image.is_some() {
+        if facts.images.is_none() {
+            errors.push(PropertyError { property: "container".into(), why: "this node does not run images".into() });
+        }
+        if spec.user.is_some() || !spec.volumes.is_empty() {
+            let why = "cannot be combined with an account or a volume of the node".into();
+            errors.push(PropertyError { property: "container".into(), why });
+        }
+    } else if matches!(&spec.program, Program::Argv(argv) if argv.first().is_none_or(|program| program.is_empty())) {
         errors.push(PropertyError { property: "args".into(), why: "the program is missing".into() });
     }
     let needed = sandbox::privileges(spec.workload.name(), spec.user.as_deref(), &spec.properties).into_iter();
     let missing = needed.filter(|privilege| !facts.permissions.grant(privilege));
     errors.extend(missing.map(|privilege| PropertyError { property: privilege.key().to_owned(), why: privilege.to_string() }));
-    let own = [facts.runtime.as_str(), facts.data_dir.as_str()];
+    let images = facts.images.as_ref().map(|images| &images.directory);
+    let own: Vec<&str> = [&facts.runtime, &facts.data_dir].into_iter().chain(images).map(String::as_str).collect();
     let is_own = |path: &str| own.iter().any(|own| is_within(path, own) || is_within(own, path));
     let of_drover = sandbox::credentials(&spec.properties).into_iter().filter(|(_, path)| is_own(path));
     errors.extend(of_drover.map(|(name, path)| PropertyError {
@@ -76,11 +89,17 @@ pub fn plan(
     let name = unit_name(task);
     let slice = slice_with_space(&slice_of(&facts.task_slice, &spec.workload), units_per_slice);
     let description = describe(&spec.workload);
-    let (argv, environment) = command(task, spec, facts);
     let mut properties = BTreeMap::from(base_properties(task, spec, facts));
-    properties.insert("ExecStart", exec(argv));
+    let environment = match spec.image.as_deref().zip(facts.images.as_ref()) {
+        Some((image, images)) => run_image(&mut properties, task, spec, image, &images.droverd, facts),
+        None => {
+            let (argv, environment) = command(task, spec, facts);
+            properties.insert("ExecStart", exec(argv));
+            properties.insert("EnvironmentFiles", PropertyValue::Files(vec![environment.path.clone()]));
+            environment
+        }
+    };
     properties.insert("Conditions", never_start_from_file());
-    properties.insert("EnvironmentFiles", PropertyValue::Files(vec![environment.path.clone()]));
     properties.insert("Slice", PropertyValue::Text(slice.clone()));
     properties.insert("Description", PropertyValue::Text(description.clone()));
     if !spec.volumes.is_empty() {
@@ -99,7 +118,7 @@ pub fn plan(
     // The task's own properties come last and override the defaults. Those that it must not override are rejected
     // before.
     properties.extend(sandbox);
-    if facts.manager == Manager::System {
+    if facts.manager == Manager::System && spec.image.is_none() {
         sandbox::hide(&mut properties, &spec.properties, &own, &format!("{}/{SKELETON}", facts.runtime));
     }
     let properties = properties.into_iter().collect();
@@ -238,7 +257,7 @@ fn never_start_from_file() -> PropertyValue {
     PropertyValue::Unless("ConditionPathExists", "/ ".to_owned())
 }
 
-fn exec(argv: Vec<String>) -> PropertyValue {
+pub(super) fn exec(argv: Vec<String>) -> PropertyValue {
     // systemd would expand $NAME in the arguments before the shell or the program sees them; `$$` is a literal dollar.
     // `ExecStartEx=` has a flag against that but must not be used: systemd 252 cannot read it back at the next
     // daemon-reload, after which the unit has no slice and is not stopped at shutdown.
@@ -312,6 +331,7 @@ pub(super) mod tests {
             checks: Default::default(),
             volumes: Vec::new(),
             executor: None,
+            image: None,
         }
     }
 

@@ -39,7 +39,7 @@ pub struct ReconcileInput<'a> {
     pub health: &'a BTreeMap<TaskId, Health>,
     /// Tasks whose `STATUS=` text has changed and may be reported for that reason alone.
     pub changed_texts: &'a BTreeSet<TaskId>,
-    /// Progress of fetching Nix store paths, for tasks that are to start and name some.
+    /// Progress of fetching Nix store paths or an image, for tasks that are to start and name some.
     pub fetches: &'a BTreeMap<TaskId, Fetch>,
     /// How many tasks may be started now. The others are not recorded as starting, so that a crash leaves no doubt
     /// about them.
@@ -67,7 +67,7 @@ pub enum UnitAction {
         /// Reason for the log.
         reason: &'static str,
     },
-    /// Fetch the store paths that the task names.
+    /// Fetch the store paths or the image that the task names.
     Fetch {
         /// The task.
         task: TaskId,
@@ -290,8 +290,9 @@ impl<'a> TaskInput<'a> {
         !volumes.is_empty() && others.any(|(id, task)| uses_same(task) && is_running(id, task))
     }
 
-    /// Starts the task once all store paths that it names are present.
+    /// Starts the task once its image, or all store paths that it names, are present.
     fn start_with_paths(&self, starts: &mut Vec<StartCandidate<'a>>, actions: &mut Vec<UnitAction>) {
+        let image = self.task.spec.image.as_ref().map(|image| &image.source.reference);
         match self.input.fetches.get(self.id) {
             None | Some(Fetch::Present) => {
                 starts.push(StartCandidate { task_input: *self, reason: "it is assigned to this node" })
@@ -300,11 +301,17 @@ impl<'a> TaskInput<'a> {
             Some(Fetch::Started) => {}
             Some(Fetch::Slow { count }) => {
                 let what = if *count == 1 { "path with its" } else { "paths with their" };
-                let message = format!("fetching {count} store {what} dependencies");
+                let message = match image {
+                    Some(image) => format!("pulling the image {image}"),
+                    None => format!("fetching {count} store {what} dependencies"),
+                };
                 actions.extend(self.report(&DerivedStatus::new(TaskState::Staging, Reason::Normal, message), None));
             }
             Some(Fetch::Failed { reason }) => {
-                let message = format!("its store paths cannot be fetched: {reason}");
+                let message = match image {
+                    Some(image) => format!("its image {image} cannot be pulled: {reason}"),
+                    None => format!("its store paths cannot be fetched: {reason}"),
+                };
                 actions.extend(self.report(&DerivedStatus::new(TaskState::Failed, Reason::Resources, message), None));
             }
         }

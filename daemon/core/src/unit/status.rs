@@ -7,6 +7,7 @@
 //! * A unit stays active while any of its processes is running (`ExitType=cgroup`). The exit of the main process
 //!   determines the task's status, which is reported only once no process is left.
 
+use super::container::EXIT_NOT_STARTED;
 use super::observed::{ActiveState, JournalResult, ObservedUnit};
 use crate::sandbox::{self, signal_name};
 use crate::task::{Exit, Reason, TaskSpec, TaskState, TaskStatus};
@@ -230,6 +231,11 @@ fn after_failure(unit: &ObservedUnit, spec: &TaskSpec) -> DerivedStatus {
     let (code, signal) = (unit.exec_main_status, signal_name(unit.exec_main_status));
     let failed = |reason, message: String| DerivedStatus::new(TaskState::Failed, reason, message);
     match unit.result.as_str() {
+        // The unit is active before the program in the image is executed.
+        "exit-code" if !unit.was_active && spec.image.is_some() && code == i32::from(EXIT_NOT_STARTED) => {
+            let why = if unit.status_text.is_empty() { "its log has the reason" } else { &unit.status_text };
+            failed(Reason::Exec, format!("its container could not be started: {why}"))
+        }
         "exit-code" if !unit.was_active && code == EXIT_CREDENTIALS => failed(Reason::Exec, unreadable_credentials(spec)),
         "exit-code"
             if !unit.was_active

@@ -47,6 +47,7 @@ pub(super) fn agent(reader: &mut Reader<'_>, name: &str, data_dir: &Path) -> Age
         absence => Ok(absence),
     });
     config.permissions = reader.table("tasks", permissions);
+    config.images = reader.table("images", super::images::images);
     config.limits = reader.table("limits", |reader| agent_limits(reader, config.limits));
     config.resources = reader.table("resources", |reader| resources(reader, config.resources.clone()));
     for (name, part) in reader.tables("reserved", |reader| resources(reader, Default::default())) {

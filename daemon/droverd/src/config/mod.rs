@@ -7,6 +7,7 @@
 mod agent;
 mod dns;
 mod edge;
+mod images;
 mod master;
 mod reader;
 #[cfg(test)]

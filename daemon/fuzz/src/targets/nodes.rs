@@ -126,6 +126,7 @@ fn complete(effect: Effect) -> Option<Completion> {
         Effect::List => Completion::Listed { units: Some(Vec::new()) },
         Effect::QueryJournal { task, unit, .. } => Completion::JournalQueried { task, unit, result: None },
         Effect::CollectGarbage { tasks, volumes, .. } => Completion::GarbageCollected { tasks, volumes, succeeded: true },
+        Effect::Pull { plan, .. } => Completion::Pulled { source: plan.source, outcome: FetchOutcome::Present },
         Effect::Fetch { plan, .. } => Completion::Fetched { paths: plan.paths, outcome: FetchOutcome::Present },
     })
 }

@@ -256,5 +256,6 @@ fn failed(effect: Effect) -> Completion {
         Effect::List => Completion::Listed { units: None },
         Effect::CollectGarbage { tasks, volumes, .. } => Completion::GarbageCollected { tasks, volumes, succeeded: false },
         Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. } => unreachable!("they do not depend on the bus"),
+        Effect::Pull { .. } => unreachable!("no simulated node runs images"),
     }
 }

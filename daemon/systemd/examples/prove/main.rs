@@ -83,6 +83,7 @@ fn spec(program: Program) -> TaskSpec {
         checks: Default::default(),
         volumes: Vec::new(),
         executor: None,
+        image: None,
     }
 }
 

@@ -34,6 +34,7 @@ fn assignment(id: &str, kill: bool) -> TaskAssignment {
         checks: Default::default(),
         volumes: Vec::new(),
         executor: Some(Box::new(executor)),
+        image: None,
     };
     let (id, kill) = (TaskId::new(format!("{id}.1")), kill.then(|| "why".to_owned()));
     TaskAssignment { id, spec: spec.into(), kill, committed_seq: 0, ports: vec![] }

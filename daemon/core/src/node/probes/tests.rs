@@ -42,6 +42,7 @@ fn ledger_of(app: &str, tasks: usize, check: &HealthCheck) -> Ledger {
             checks: Checks { health: vec![check.clone()], readiness: None },
             volumes: Vec::new(),
             executor: None,
+            image: None,
         };
         let status = TaskStatus {
             task: id.clone(),

@@ -27,6 +27,7 @@ fn spec() -> TaskSpec {
         checks: Default::default(),
         volumes: Vec::new(),
         executor: None,
+        image: None,
     }
 }
 

@@ -25,6 +25,7 @@ fn spec() -> TaskSpec {
         checks: Default::default(),
         volumes: Vec::new(),
         executor: None,
+        image: None,
     }
 }
 

@@ -286,6 +286,7 @@ fn to_node_reason(reason: &NoMatchReason) -> NodeReason {
         NoMatchReason::Privilege { .. } => "permission",
         NoMatchReason::HealthChecks => "health-checks",
         NoMatchReason::Nix => "nix",
+        NoMatchReason::Images => "images",
         NoMatchReason::Tasks { .. } => "tasks",
         NoMatchReason::Quota { .. } => "quota",
     };

@@ -79,6 +79,7 @@ impl Cluster {
             runs_framework_tasks: false,
             supports_volumes: false,
             runs_executors: false,
+            runs_images: false,
             address: None,
         };
         assert_eq!(state.apply(&Command::AdmitAgent { info: Box::new(info), at: T0 }).result, Ok(()));

@@ -1,0 +1,315 @@
+//! The node's OCI images (docs/images.md). The agent only reads the store. Units that run `droverd image` write it:
+//!
+//! ```text
+//!  a task is to start ─▶ in the store? ─no─▶ droverd-fetch-….service: `droverd image pull`
+//!  the task's own unit: `droverd image run` adds the task's layer, tasks/<task>
+//!  layers of stopped units, or `collect_interval` ─▶ droverd-images-collect.service: `droverd image collect`
+//! ```
+
+use crate::store::{FetchLimits, run};
+use drover_core::node::FetchOutcome;
+use drover_core::sandbox::{self, Manager};
+use drover_core::unit::{CONTAINERS, ImageFacts, Ledger, NodeFacts, PropertyValue, PullPlan, SKELETON, UnitPlan};
+use drover_images::{Image, Policy, Reference, Settings, Store};
+use drover_pki::client::error_chain;
+use drover_systemd::{RunResult, Systemd};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::Mutex;
+use tracing::{info, warn};
+
+/// Name of the file with the [`NodeImages`]: in the agent's runtime directory, and as a credential of a unit.
+pub const IMAGES_FILE: &str = "images.json";
+
+/// Where programs are looked for: on NixOS, and on other distributions.
+const PROGRAM_DIRECTORIES: &[&str] = &["/run/current-system/sw/bin", "/usr/local/bin", "/usr/bin", "/bin"];
+
+/// Time between two searches for the layers of stopped tasks, and most layers that one unit removes.
+const LAYERS_INTERVAL: Duration = Duration::from_secs(3);
+const LAYERS_PER_COLLECTION_MAX: usize = 256;
+
+/// How long one collection may take, and the delay after one that has failed.
+const COLLECT_TIMEOUT: Duration = Duration::from_secs(3600);
+const COLLECT_RETRY_DELAY: Duration = Duration::from_secs(60);
+
+/// `[agent.images]`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImagesConfig {
+    /// Path of crun; `None`: it is looked for in the usual directories.
+    pub crun: Option<PathBuf>,
+    /// The store and the registries.
+    pub settings: Settings,
+    /// Which unused images are removed.
+    pub policy: Policy,
+    /// Time between two applications of the policy.
+    pub collect_interval: Duration,
+}
+
+impl Default for ImagesConfig {
+    fn default() -> Self {
+        Self {
+            crun: None,
+            settings: Settings::default(),
+            policy: Policy::default(),
+            collect_interval: Duration::from_secs(600),
+        }
+    }
+}
+
+/// What the agent passes to `droverd image`.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct NodeImages {
+    /// The store and the registries.
+    pub settings: Settings,
+    /// Which unused images are removed.
+    pub policy: Policy,
+    /// Path of crun.
+    pub crun: PathBuf,
+    /// Path of cat(1).
+    pub cat: PathBuf,
+    /// Path of rm(1).
+    pub rm: PathBuf,
+}
+
+impl NodeImages {
+    /// The directory with the writable layer of each task.
+    pub fn layers(&self) -> PathBuf {
+        self.settings.directory.join("tasks")
+    }
+
+    /// The paths of the credentials and certificates that a pull of `reference` may read, each with its name as a credential
+    /// of the unit. They may be in a directory that is hidden from that unit.
+    pub fn files_of_pull(&mut self, reference: &Reference) -> Vec<(String, &mut PathBuf)> {
+        let registries = &mut self.settings.registries;
+        let mirrors = registries.get(reference.registry()).map(|registry| registry.mirrors.clone()).unwrap_or_default();
+        let used = registries.iter_mut().filter(|(host, _)| *host == reference.registry() || mirrors.contains(host));
+        let files = used.flat_map(|(_, registry)| [&mut registry.credentials_file, &mut registry.ca_file]).flatten();
+        files.enumerate().map(|(number, path)| (format!("file-{number}"), path)).collect()
+    }
+}
+
+/// Access to the store. Clones share their limits.
+#[derive(Debug, Clone)]
+pub(crate) struct Images(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    node: NodeImages,
+    droverd: String,
+    facts: NodeFacts,
+    collect_interval: Duration,
+    limits: FetchLimits,
+    /// Locked during a collection.
+    due: Arc<Mutex<Due>>,
+}
+
+/// When the next search for garbage is due, and when a collection is due even if there are no layers to remove.
+#[derive(Debug)]
+struct Due {
+    layers: Instant,
+    images: Instant,
+}
+
+impl Images {
+    /// Sets `facts.images` and returns the access, if this node can run images. Otherwise it logs why not.
+    pub(crate) fn open(config: Option<&ImagesConfig>, facts: &mut NodeFacts) -> Option<Self> {
+        let config = config.filter(|_| facts.manager == Manager::System)?;
+        let (node, droverd) =
+            prepare(config, &facts.runtime).inspect_err(|why| info!("this node runs no images: {why}")).ok()?;
+        let directory = node.settings.directory.to_string_lossy().into_owned();
+        facts.images = Some(ImageFacts { droverd: droverd.clone(), directory });
+        let due = Arc::new(Mutex::new(Due { layers: Instant::now(), images: Instant::now() }));
+        let (facts, collect_interval) = (facts.clone(), config.collect_interval);
+        Some(Self(Arc::new(Shared { node, droverd, facts, collect_interval, limits: FetchLimits::default(), due })))
+    }
+
+    /// Makes sure that the image is present, however long that takes.
+    pub(crate) async fn pull(&self, plan: PullPlan, systemd: Systemd) -> FetchOutcome {
+        let reference: Reference = match plan.source.reference.parse() {
+            Ok(reference) => reference,
+            Err(error) => return FetchOutcome::Failed(error_chain(&error)),
+        };
+        // A running collection may not know that this image is needed. The unit records the use, which protects it.
+        let is_collecting = self.0.due.try_lock().is_err();
+        if !plan.source.force_pull && !is_collecting && self.find(reference.clone()).await.is_some() {
+            return FetchOutcome::Present;
+        }
+        let mut node = self.0.node.clone();
+        let files = node.files_of_pull(&reference).into_iter();
+        let files: Vec<_> = files.map(|(name, path)| (name, path.to_string_lossy().into_owned())).collect();
+        if let Some((_, path)) = files.iter().find(|(_, path)| matches!(Path::new(path).try_exists(), Ok(false))) {
+            return FetchOutcome::Failed(format!("{path}, which [agent.images] names, does not exist on the node"));
+        }
+        let _permits = self.0.limits.acquire(&plan.workload_slice).await;
+        let force = plan.source.force_pull.then_some("--force");
+        let arguments = ["pull"].into_iter().chain(force).chain(["--", &plan.source.reference]);
+        let properties: Vec<_> = plan.properties.into_iter().chain(self.writer(arguments, files)).collect();
+        run(&plan.unit, &properties, &systemd, |lines| lines.last().cloned().unwrap_or_default()).await
+    }
+
+    /// Gives the unit of a task the stop signal of its image, unless the task has its own.
+    pub(crate) async fn add_stop_signal(&self, reference: &str, plan: &mut UnitPlan) {
+        const NAME: &str = "KillSignal";
+        let Ok(reference) = reference.parse() else { return };
+        let Some(signal) = self.find(reference).await.and_then(|image| image.config.stop_signal) else { return };
+        let asked = [(NAME.to_owned(), signal.to_ascii_uppercase())].into();
+        let resolved = sandbox::resolve(&asked, None, Manager::System, self.0.facts.systemd).unwrap_or_default();
+        if plan.properties.iter().all(|(name, _)| name != NAME) {
+            plan.properties.extend(resolved.into_iter().find(|(name, _)| name == NAME));
+        }
+    }
+
+    /// Looks an image up without recording the use, because the store is read-only for the agent. If the store has a fault,
+    /// the unit that pulls reports it.
+    async fn find(&self, reference: Reference) -> Option<Image> {
+        let shared = Arc::clone(&self.0);
+        let list = move || Store::open(&shared.node.settings).and_then(|store| store.list());
+        let all = tokio::task::spawn_blocking(list).await.ok()?.ok()?;
+        all.into_iter().find(|listed| listed.references.contains(&reference)).map(|listed| listed.image)
+    }
+
+    /// Starts a collection if one is due. It removes the layers of stopped tasks, and images that no task uses.
+    pub(crate) fn collect_if_due(&self, ledger: &Ledger, systemd: &Systemd) {
+        let Some(mut due) = Arc::clone(&self.0.due).try_lock_owned().ok().filter(|due| due.layers <= Instant::now()) else {
+            return;
+        };
+        let live = ledger.tasks.values().filter(|task| !task.is_terminal()).filter_map(|task| task.spec.image.as_ref());
+        let needed: BTreeSet<String> = live.map(|image| format!("--keep={}", image.source.reference)).collect();
+        let (images, systemd) = (self.clone(), systemd.clone());
+        tokio::spawn(async move {
+            let node = &images.0.node;
+            let layers = tokio::task::block_in_place(|| stopped_layers(&node.layers(), &Path::new("/run").join(CONTAINERS)));
+            let mut delay = LAYERS_INTERVAL;
+            if !layers.is_empty() || (due.images <= Instant::now() && node.settings.directory.exists()) {
+                if let Err(why) = images.collect(&needed, &layers, &systemd).await {
+                    warn!("cannot remove unused images and layers, trying again later: {why}");
+                    delay = COLLECT_RETRY_DELAY;
+                }
+                due.images = Instant::now() + images.0.collect_interval;
+            }
+            due.layers = Instant::now() + delay;
+        });
+    }
+
+    async fn collect(&self, options: &BTreeSet<String>, layers: &[String], systemd: &Systemd) -> Result<(), String> {
+        use PropertyValue as V;
+        const UNIT: &str = "droverd-images-collect.service";
+        let text = |text: &str| V::Text(text.to_owned());
+        let own = [
+            ("Type", text("oneshot")),
+            ("Description", text("drover: unused images and layers")),
+            ("Slice", text(&self.0.facts.task_slice)),
+            ("TimeoutStartUSec", V::U64(COLLECT_TIMEOUT.as_secs() * 1_000_000)),
+            ("CollectMode", text("inactive-or-failed")),
+            ("AddRef", V::Bool(true)),
+            ("PrivateNetwork", V::Bool(true)),
+            // Without systemd's messages about each start.
+            ("SyslogLevel", V::I32(5)),
+            ("LogLevelMax", V::I32(5)),
+        ];
+        let arguments = ["collect"].into_iter().chain(options.iter().map(String::as_str)).chain(["--"]);
+        let writer = self.writer(arguments.chain(layers.iter().map(String::as_str)), Vec::new());
+        let properties: Vec<_> = own.map(|(name, value)| (name.to_owned(), value)).into_iter().chain(writer).collect();
+        match systemd.run(UNIT, &properties).await.map_err(|error| error_chain(&error))? {
+            RunResult::Failed(_) => Err(format!("see `journalctl --unit={UNIT}`")),
+            RunResult::Succeeded | RunResult::Cancelled(_) | RunResult::Exists => Ok(()),
+        }
+    }
+
+    /// The properties of a unit that runs `droverd image` with these arguments. It has the sandbox of a task of root, and can
+    /// write only the store.
+    fn writer<'a>(
+        &self,
+        arguments: impl Iterator<Item = &'a str>,
+        mut credentials: Vec<(String, String)>,
+    ) -> BTreeMap<String, PropertyValue> {
+        let Shared { node, droverd, facts, .. } = &*self.0;
+        let asked = [("CapabilityBoundingSet", "CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_FSETID"), ("RestrictSUIDSGID", "no")];
+        let asked = asked.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
+        let resolved = sandbox::resolve(&asked, Some("root"), Manager::System, facts.systemd);
+        let mut properties = resolved.expect("these properties are valid").into_iter().collect();
+        let hidden = [facts.runtime.as_str(), &facts.data_dir];
+        sandbox::hide(&mut properties, &asked, &hidden, &format!("{}/{SKELETON}", facts.runtime));
+        let directory = &node.settings.directory;
+        let (name, path) = match directory.strip_prefix(&facts.state_root) {
+            // systemd creates it.
+            Ok(relative) => ("StateDirectory", relative),
+            Err(_) => ("ReadWritePaths", directory.as_path()),
+        };
+        credentials.push((IMAGES_FILE.to_owned(), format!("{}/{IMAGES_FILE}", facts.runtime)));
+        let mut argv = vec![droverd.clone(), "image".to_owned()];
+        argv.extend(arguments.map(|word| word.replace('$', "$$")));
+        let own = [
+            (name, PropertyValue::Texts(vec![path.to_string_lossy().into_owned()])),
+            ("StateDirectoryMode", PropertyValue::U32(0o700)),
+            ("LoadCredential", PropertyValue::Pairs(credentials)),
+            ("ExecStart", PropertyValue::Exec { path: droverd.clone(), argv }),
+        ];
+        properties.extend(own.map(|(name, value)| (name.to_owned(), value)));
+        properties.remove("TasksMax");
+        properties
+    }
+}
+
+/// Finds the programs and writes [`IMAGES_FILE`]. Returns its content and the path of `droverd`.
+fn prepare(config: &ImagesConfig, runtime: &str) -> Result<(NodeImages, String), String> {
+    let find = |name: &str| {
+        let mut paths = PROGRAM_DIRECTORIES.iter().map(|directory| Path::new(directory).join(name));
+        paths.find(|path| path.exists()).ok_or_else(|| format!("{name} is not installed"))
+    };
+    let crun = match &config.crun {
+        Some(path) if !path.exists() => return Err(format!("{} does not exist", path.display())),
+        Some(path) => path.clone(),
+        None => find("crun")?,
+    };
+    let node = NodeImages {
+        settings: config.settings.clone(),
+        policy: config.policy.clone(),
+        crun,
+        cat: find("cat")?,
+        rm: find("rm")?,
+    };
+    let droverd = std::env::current_exe().map_err(|error| format!("the path of droverd is unknown: {error}"))?;
+    // Units of the previous agent may be reading the file.
+    let (path, draft) = (Path::new(runtime).join(IMAGES_FILE), Path::new(runtime).join("images.draft"));
+    let write = || std::fs::write(&draft, serde_json::to_vec(&node)?).and_then(|()| std::fs::rename(&draft, &path));
+    write().map_err(|error: io::Error| format!("cannot write {}: {error}", path.display()))?;
+    Ok((node, droverd.to_string_lossy().into_owned()))
+}
+
+/// The names in `layers` that `containers` does not have. systemd creates a directory there before a unit creates its layer, and
+/// removes it when the unit has stopped.
+fn stopped_layers(layers: &Path, containers: &Path) -> Vec<String> {
+    let names = layers.read_dir().into_iter().flatten().filter_map(|entry| entry.ok()?.file_name().into_string().ok());
+    names.filter(|name| matches!(containers.join(name).try_exists(), Ok(false))).take(LAYERS_PER_COLLECTION_MAX).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drover_images::Registry;
+
+    #[test]
+    fn a_pull_only_gets_the_files_of_its_registry_and_of_its_mirrors() {
+        let registry = |file: &str, mirrors: &[&str]| Registry {
+            credentials_file: Some(file.into()),
+            mirrors: mirrors.iter().map(ToString::to_string).collect(),
+            ..Registry::default()
+        };
+        let registries = [
+            ("a.example", registry("/a", &["m.example"])),
+            ("b.example", registry("/b", &[])),
+            ("m.example", registry("/m", &[])),
+        ];
+        let settings =
+            Settings { registries: registries.map(|(host, one)| (host.to_owned(), one)).into(), ..Settings::default() };
+        let none = PathBuf::new;
+        let mut node = NodeImages { settings, policy: Policy::default(), crun: none(), cat: none(), rm: none() };
+        let files = node.files_of_pull(&"a.example/web".parse().unwrap());
+        assert_eq!(format!("{files:?}"), r#"[("file-0", "/a"), ("file-1", "/m")]"#);
+    }
+}

@@ -1,0 +1,72 @@
+//! OCI images: the part of an app or a job that names one, and what a task runs in it (docs/images.md).
+
+use serde::{Deserialize, Serialize};
+
+/// Maximum length of a reference: a name of 255 bytes, a tag and a digest.
+const REFERENCE_BYTES_MAX: usize = 512;
+
+/// Where a task with an image sees its directory, as in Mesos.
+pub const SANDBOX: &str = "/mnt/mesos/sandbox";
+
+/// An image, and when a node asks its registry for it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ImageSource {
+    /// Its reference, as in the definition: `nginx:1.27`, `registry.example:5000/shop/web@sha256:…`.
+    pub reference: String,
+    /// Whether the registry is asked before each start, and not only if the node lacks the image.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force_pull: bool,
+}
+
+/// The `container` of an app or a job.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Container {
+    /// Its image.
+    pub source: ImageSource,
+    /// Only stored for the API: both types run in the same way.
+    pub kind: ContainerKind,
+}
+
+/// The `type` of a container in the APIs of Marathon and Chronos.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum ContainerKind {
+    /// `DOCKER`
+    Docker,
+    /// `MESOS`
+    Mesos,
+}
+
+/// What a task runs in an image.
+///
+/// The task's own `program` is empty. An agent of an earlier release, which ignores this part, therefore rejects the task
+/// and does not run the command on its host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskImage {
+    /// The image.
+    pub source: ImageSource,
+    /// Replaces the command of the image, unless it is empty.
+    pub arguments: Vec<String>,
+    /// Whether the arguments also replace the entry point of the image. Those of a shell command do.
+    pub replaces_entrypoint: bool,
+    /// `USER` or `USER:GROUP` in the image, by name or number; `None`: the one that the image names.
+    pub user: Option<String>,
+}
+
+/// Checks the characters and the length of a reference. The node that pulls the image checks its parts.
+///
+/// # Errors
+/// What a reference looks like.
+pub fn check_reference(reference: &str) -> Result<(), String> {
+    let is_valid = reference.len() <= REFERENCE_BYTES_MAX
+        && reference.starts_with(|first: char| first.is_ascii_alphanumeric() || first == '[')
+        && reference.ends_with(|last: char| !"/:@".contains(last))
+        && !reference.contains("//")
+        && reference.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-/:@[]".contains(&byte));
+    match is_valid {
+        true => Ok(()),
+        false => Err(format!(
+            "must be [REGISTRY/]NAME[:TAG][@DIGEST] with at most {REFERENCE_BYTES_MAX} bytes, such as nginx:1.27 or registry.example/shop/web:3"
+        )),
+    }
+}

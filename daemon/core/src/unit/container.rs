@@ -1,0 +1,127 @@
+//! The unit of a task with an image.
+//!
+//! It starts `droverd image run` as root, which has the runtime create the container, and then makes the container's first
+//! process the main process of the unit. So nothing that the definition chooses is in the command line or the environment of
+//! the unit: all of that is in the [`ContainerPlan`].
+
+use super::environment::EnvironmentFile;
+use super::facts::NodeFacts;
+use super::name::container_name;
+use crate::ids::TaskId;
+use crate::image::{SANDBOX, TaskImage};
+use crate::sandbox::PropertyValue;
+use crate::task::TaskSpec;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Directory below `/run` with a directory for each container. systemd removes that when the unit stops.
+pub const CONTAINERS: &str = "drover/containers";
+
+/// Exit status of `droverd image run` if the container was not started, as that of `docker run`. The unit's `STATUS=` text
+/// has the reason.
+pub const EXIT_NOT_STARTED: u8 = 125;
+
+/// What `droverd image run` reads from the task's [`EnvironmentFile`], as JSON. It has no `Debug`, because the environment may
+/// be secret.
+#[derive(Serialize, Deserialize)]
+#[expect(missing_debug_implementations, reason = "the environment may be secret")]
+pub struct ContainerPlan {
+    /// The task.
+    pub task: TaskId,
+    /// What it runs.
+    pub image: TaskImage,
+    /// Variables that add to those of the image, or replace them.
+    pub env: BTreeMap<String, String>,
+}
+
+/// Changes the properties of a task's unit so that it runs the image. `droverd` is the path of that program. Returns the file
+/// that it reads.
+pub(super) fn run_image(
+    properties: &mut BTreeMap<&'static str, PropertyValue>,
+    task: &TaskId,
+    spec: &TaskSpec,
+    image: &TaskImage,
+    droverd: &str,
+    facts: &NodeFacts,
+) -> EnvironmentFile {
+    use PropertyValue as V;
+    let mut env: BTreeMap<String, String> = spec.env.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    env.entry("MESOS_SANDBOX".to_owned()).or_insert_with(|| SANDBOX.to_owned());
+    if let Some(address) = &facts.api {
+        env.entry("DROVER_ADDR".to_owned()).or_insert_with(|| format!("http://{address}"));
+        env.entry("MESOS_MASTER".to_owned()).or_insert_with(|| address.clone());
+    }
+    let plan = ContainerPlan { task: task.clone(), image: image.clone(), env };
+    let content = serde_json::to_string(&plan).expect("all keys are strings");
+    let file = EnvironmentFile { path: EnvironmentFile::path_of(task, facts), content };
+    // systemd would give the task's directory to root. `droverd image run` creates it for the user in the image.
+    properties.retain(|name, _| !["StateDirectory", "StateDirectoryMode", "WorkingDirectory"].contains(name));
+    properties.extend([
+        ("Type", V::Text("notify".to_owned())),
+        ("NotifyAccess", V::Text("main".to_owned())),
+        (
+            "ExecStart",
+            super::plan::exec([droverd, "image", "--runtime", &facts.runtime, "run", &file.path].map(str::to_owned).into()),
+        ),
+        // As in Docker, only the first process gets the stop signal.
+        ("KillMode", V::Text("mixed".to_owned())),
+        ("RuntimeDirectory", V::Texts(vec![format!("{CONTAINERS}/{}", container_name(task))])),
+        ("RuntimeDirectoryMode", V::U32(0o700)),
+    ]);
+    file
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::plan::tests::facts;
+    use super::super::{ImageFacts, UnitPlan, UnitsPerSlice, plan};
+    use super::*;
+    use crate::app::App;
+    use crate::ids::AppId;
+    use crate::image::{Container, ContainerKind, ImageSource};
+    use crate::task::Program;
+
+    fn spec(change: impl FnOnce(&mut App)) -> TaskSpec {
+        let mut app = App::new(AppId::parse("/web").unwrap(), Program::Shell("exec secret-command".into()));
+        let source = ImageSource { reference: "nginx".into(), force_pull: false };
+        app.container = Some(Box::new(Container { source, kind: ContainerKind::Docker }));
+        change(&mut app);
+        crate::app_spec::task_spec(&app, &TaskId::new("web.1"), &[], "n1")
+    }
+
+    fn planned(spec: &TaskSpec, has_images: bool) -> Result<UnitPlan, Vec<String>> {
+        let images = has_images.then(|| ImageFacts { droverd: "/usr/bin/droverd".into(), directory: "/srv/images".into() });
+        let planned = plan(&TaskId::new("web.1"), spec, &NodeFacts { images, ..facts() }, &UnitsPerSlice::new());
+        planned.map_err(|errors| errors.into_iter().map(|error| error.property).collect())
+    }
+
+    #[test]
+    fn the_process_of_root_gets_nothing_of_the_definition_but_a_file() {
+        let spec = spec(|app| {
+            app.user = Some("secret-user:7".into());
+            app.env.insert("LD_PRELOAD".into(), "/secret.so".into());
+        });
+        let unit = planned(&spec, true).unwrap();
+        assert!(!format!("{:?}", unit.properties).contains("secret"), "{:?}", unit.properties);
+        for name in ["EnvironmentFiles", "User", "DynamicUser", "StateDirectory"] {
+            assert!(unit.properties.iter().all(|(other, _)| other != name), "{name}");
+        }
+        let read: ContainerPlan = serde_json::from_str(&unit.environment.content).unwrap();
+        assert_eq!((read.env["LD_PRELOAD"].as_str(), read.image.user.as_deref()), ("/secret.so", Some("secret-user:7")));
+        assert_eq!(read.image.arguments, ["/bin/sh", "-c", "exec secret-command"]);
+    }
+
+    #[test]
+    fn a_node_without_images_does_not_run_the_command() {
+        assert_eq!(planned(&spec(|_| {}), false).unwrap_err(), ["container"]);
+        // An agent of an earlier release ignores the image.
+        assert_eq!(planned(&TaskSpec { image: None, ..spec(|_| {}) }, false).unwrap_err(), ["args"]);
+    }
+
+    #[test]
+    fn the_node_rejects_properties_that_would_affect_the_runtime() {
+        let properties = [("LoadCredential", "a:/etc/shadow"), ("TasksMax", "9"), ("WorkingDirectory", "/root")];
+        let spec = spec(|app| app.properties = properties.map(|(name, text)| (name.to_owned(), text.to_owned())).into());
+        assert_eq!(planned(&spec, true).unwrap_err(), ["credentials", "LoadCredential", "WorkingDirectory"]);
+    }
+}

@@ -1,0 +1,69 @@
+//! `[agent.images]`: tasks with OCI images run on this machine.
+
+use super::reader::{Reader, boolean, count, size, text, texts};
+use super::values::{absolute, fit, span, unless_off};
+use drover_agent::ImagesConfig;
+use drover_images::{Limits, Policy, Registry, Settings};
+use std::path::PathBuf;
+
+/// The lowest first id: accounts of the node and systemd's dynamic users are below it.
+const ID_BASE_MIN: u64 = 1 << 16;
+
+/// `None`: the node does not run images.
+pub(super) fn images(reader: &mut Reader<'_>) -> Option<ImagesConfig> {
+    let ImagesConfig { settings, policy, collect_interval, .. } = ImagesConfig::default();
+    let is_enabled = reader.value("enable", true, boolean);
+    let id = |least: u64| move |value: &toml::Value| count(least..=u32::MAX.into())(value).map(|id| id as u32);
+    let settings = Settings {
+        directory: reader.value("directory", settings.directory, path),
+        id_base: reader.value("id_base", settings.id_base, id(ID_BASE_MIN)),
+        id_count: reader.value("id_count", settings.id_count, id(1)),
+        architecture: reader.value("architecture", settings.architecture, text),
+        max_bytes_per_second: reader.value("download_rate", settings.max_bytes_per_second, unless_off(size, |rate| rate)),
+        registries: reader.tables("registries", |reader| Registry {
+            credentials_file: reader.optional("credentials_file", path),
+            mirrors: reader.value("mirrors", Vec::new(), texts),
+            insecure: reader.value("insecure", false, boolean),
+            ca_file: reader.optional("ca_file", path),
+        }),
+        limits: reader.table("limits", |reader| limits(reader, settings.limits)),
+    };
+    for fault in settings.faults() {
+        let (key, why) = fault.split_once(": ").unwrap_or(("", &fault));
+        reader.error(&key.replace("max_bytes_per_second", "download_rate").replace("_seconds", ""), why);
+    }
+    let policy = Policy {
+        max_bytes: reader.value("store_size", policy.max_bytes, size),
+        max_unused_seconds: reader.value("keep_unused", policy.max_unused_seconds, seconds),
+        min_unused_seconds: reader.value("keep_unused_min", policy.min_unused_seconds, seconds),
+    };
+    let collect_interval = reader.value("collect_interval", collect_interval, span);
+    let crun = reader.optional("crun", path);
+    is_enabled.then_some(ImagesConfig { crun, settings, policy, collect_interval })
+}
+
+fn limits(reader: &mut Reader<'_>, default: Limits) -> Limits {
+    let number = || count(1..=u32::MAX.into());
+    Limits {
+        max_manifest_bytes: reader.value("manifest", default.max_manifest_bytes, size),
+        max_layers: reader.value("layers", default.max_layers, number()),
+        max_download_bytes: reader.value("download", default.max_download_bytes, size),
+        max_unpacked_bytes: reader.value("unpacked", default.max_unpacked_bytes, size),
+        max_files: reader.value("files", default.max_files, number()),
+        max_metadata_bytes: reader.value("metadata", default.max_metadata_bytes, size),
+        max_depth: reader.value("depth", default.max_depth, count(1..=512)),
+        min_free_bytes: reader.value("free", default.min_free_bytes, size),
+        idle_timeout_seconds: reader.value("idle_timeout", default.idle_timeout_seconds, seconds),
+        pull_timeout_seconds: reader.value("pull_timeout", default.pull_timeout_seconds, seconds),
+        attempts: reader.value("attempts", default.attempts.into(), number()) as u32,
+        parallel_downloads: fit(reader.value("parallel_downloads", default.parallel_downloads as u64, count(1..=16))),
+    }
+}
+
+fn path(value: &toml::Value) -> Result<PathBuf, String> {
+    absolute(value).map(PathBuf::from)
+}
+
+fn seconds(value: &toml::Value) -> Result<u64, String> {
+    span(value).map(|span| span.as_secs().max(1))
+}

@@ -1,0 +1,115 @@
+//! `droverd image`: the programs of the units that pull, run, check and remove images. Only the agent starts them
+//! (`drover_agent::images`).
+
+mod container;
+mod oci;
+
+use anyhow::Context;
+use drover_agent::{IMAGES_FILE, NodeImages};
+use drover_images::{Digest, Progress, Reference, Store};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::time::{Duration, Instant};
+
+/// Time between two lines about the progress of a pull.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The file in a task's layer that has the digest of its image.
+const DIGEST_FILE: &str = "digest";
+
+/// Options on the command line.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct Options {
+    /// The agent's runtime directory [default: the credentials of the unit].
+    #[arg(long)]
+    runtime: Option<PathBuf>,
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Clone, clap::Subcommand)]
+enum Action {
+    /// Pull an image, unless the store has it.
+    Pull {
+        /// Ask the registry even if the store has the image.
+        #[arg(long)]
+        force: bool,
+        reference: Reference,
+    },
+    /// Start the container that a file describes, and copy its output.
+    Run { plan: PathBuf },
+    /// Run the shell command of a health check in a container.
+    Check { container: String, number: usize, command: String },
+    /// Remove these layers, and unused images.
+    Collect {
+        /// An image that a task needs.
+        #[arg(long)]
+        keep: Vec<String>,
+        layers: Vec<String>,
+    },
+}
+
+/// Runs the action. The last line of a failure is its reason, which the agent reports.
+pub(crate) fn main(Options { runtime, action }: Options) -> ExitCode {
+    let result = (|| {
+        let directory = runtime.or_else(|| std::env::var_os("CREDENTIALS_DIRECTORY").map(PathBuf::from));
+        let directory = directory.context("this command is only for units that the agent starts")?;
+        let node: NodeImages = read_json(&directory.join(IMAGES_FILE))?;
+        match action {
+            Action::Pull { force, reference } => pull(node, &directory, &reference, force).map(|()| ExitCode::SUCCESS),
+            Action::Run { plan } => container::run(&node, &plan),
+            Action::Check { container, number, command } => container::check(&node, &container, number, &command),
+            Action::Collect { keep, layers } => collect(&node, &keep, &layers).map(|()| ExitCode::SUCCESS),
+        }
+    })();
+    result.unwrap_or_else(|error| {
+        eprintln!("{error:#}");
+        ExitCode::FAILURE
+    })
+}
+
+fn pull(mut node: NodeImages, credentials: &Path, reference: &Reference, force: bool) -> anyhow::Result<()> {
+    if !force && Store::open(&node.settings)?.find(reference)?.is_some() {
+        return Ok(());
+    }
+    node.files_of_pull(reference).into_iter().for_each(|(name, path)| *path = credentials.join(name));
+    drover_pki::install_crypto_provider();
+    let mut printed_at = Instant::now();
+    let print = |Progress { downloaded_bytes, total_bytes }| {
+        if printed_at.elapsed() >= PROGRESS_INTERVAL {
+            printed_at = Instant::now();
+            eprintln!("pulling {reference}: {} of {} MiB", downloaded_bytes >> 20, total_bytes >> 20);
+        }
+    };
+    // The number of threads must not depend on that of the CPUs, because the unit limits it.
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    let pulled = runtime.block_on(drover_images::pull(&node.settings, reference, print));
+    eprintln!("{reference} is {}", pulled?.digest);
+    Ok(())
+}
+
+fn collect(node: &NodeImages, keep: &[String], layers: &[String]) -> anyhow::Result<()> {
+    // Unlike `remove_dir_all`, rm(1) can remove a tree of any depth, and the task has chosen the depth.
+    let status = Command::new(&node.rm).args(["-rf", "--"]).args(layers.iter().map(|name| node.layers().join(name))).status();
+    let store = Store::open(&node.settings)?;
+    let mut in_use = BTreeSet::<Digest>::new();
+    for reference in keep.iter().filter_map(|text| text.parse().ok()) {
+        in_use.extend(store.find(&reference)?.map(|image| image.digest));
+    }
+    if node.layers().exists() {
+        for layer in node.layers().read_dir()? {
+            // A layer without this file is being created. Its image has just been used, which protects it.
+            in_use.extend(std::fs::read_to_string(layer?.path().join(DIGEST_FILE)).ok().and_then(|text| text.parse().ok()));
+        }
+    }
+    store.collect(&node.policy, &in_use)?.removed.iter().for_each(|digest| eprintln!("removed the unused image {digest}"));
+    anyhow::ensure!(status.context("cannot start rm")?.success(), "cannot remove the layers of stopped tasks");
+    Ok(())
+}
+
+fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
+    let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+    // Without serde's message, which may quote the environment of a task.
+    serde_json::from_slice(&bytes).ok().with_context(|| format!("{} is of another release of drover", path.display()))
+}
