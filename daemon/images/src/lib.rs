@@ -7,12 +7,16 @@
 //! A pull needs the network, write access to [`Settings::directory`], and `CAP_CHOWN`, `CAP_FOWNER`, `CAP_FSETID` and
 //! `CAP_DAC_OVERRIDE`. It sets the setgid bit of directories, which systemd's `RestrictSUIDSGID=` forbids.
 
+mod client;
 mod error;
 mod image;
+mod layer;
+mod manifest;
 mod pull;
 mod reference;
 mod settings;
 mod store;
+mod tree;
 
 pub use error::Error;
 pub use image::{Config, Image, User};

@@ -14,7 +14,7 @@ const GIB: u64 = 1 << 30;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Settings {
-    /// The store. It is created if it is missing, and only its owner may enter it.
+    /// The store. It is created if it is missing, and only its owner may enter the directories in it.
     pub directory: PathBuf,
     /// The user and group id on the node that id 0 of an image becomes.
     pub id_base: u32,

@@ -9,14 +9,14 @@
 //! work/<digest>/            a pull in progress, or an image that is being removed
 //! ```
 //!
-//! All locks are `flock`s, so they end with their process. The lock on the store's directory is held to add an image or a
+//! All locks are `flock`s, so they end with their process. The lock on `images/` is held to add an image or a
 //! reference, or to remove something. The lock on `work/<digest>` is held for the whole pull. The lock on `image.json` keeps an
 //! image from being removed at the moment at which it is found.
 
 use std::collections::BTreeSet;
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -217,7 +217,9 @@ impl Store {
     /// An empty directory for the pull of this image, or `None` while someone else has it.
     pub(crate) fn try_work(&self, digest: &Digest) -> Result<Option<Work>, Error> {
         let path = self.directory.join("work").join(digest.hex());
-        DirBuilder::new().recursive(true).create(&path).at(&path)?;
+        fs::create_dir(&path)
+            .or_else(|error| if error.kind() == io::ErrorKind::AlreadyExists { Ok(()) } else { Err(error) })
+            .at(&path)?;
         let Some(work) = Work::try_lock(path)? else { return Ok(None) };
         for path in entries(&work.path)? {
             fs::remove_dir_all(&path).at(&path)?;
@@ -301,7 +303,8 @@ impl Store {
     }
 
     fn lock(&self) -> Result<File, Error> {
-        File::open(&self.directory).and_then(|file| file.lock().map(|()| file)).at(&self.directory)
+        let path = self.directory.join("images");
+        File::open(&path).and_then(|file| file.lock().map(|()| file)).at(&path)
     }
 
     fn record_path(&self, digest: &Digest) -> PathBuf {

@@ -1,0 +1,8 @@
+//! Pulls from a registry in this process, which can misbehave and serve hostile layers.
+
+#![allow(clippy::unwrap_used)]
+
+mod layers;
+mod registries;
+mod store;
+mod support;
