@@ -117,6 +117,11 @@ in
     agent = {
       enable = lib.mkEnableOption "the agent role, which runs tasks as systemd units on this machine";
 
+      images = {
+        enable = lib.mkEnableOption "tasks with OCI images. {option}`services.drover.settings.agent.images` configures the store and the registries";
+        package = lib.mkPackageOption pkgs "crun" { };
+      };
+
       path = lib.mkOption {
         type = types.listOf types.package;
         default = [ ];
@@ -334,6 +339,11 @@ in
 
       (lib.mkIf cfg.agent.enable {
         systemd.services.droverd-agent = daemon ../units/droverd-agent.service;
+
+        services.drover.settings.agent.images = {
+          inherit (cfg.agent.images) enable;
+          crun = lib.mkIf cfg.agent.images.enable (lib.getExe' cfg.agent.images.package "crun");
+        };
 
         systemd.slices = {
           drover = slice ../units/drover.slice;

@@ -5,6 +5,7 @@
     settings.name = "a1";
     agent = {
       enable = true;
+      images.enable = true;
       join = {
         tokenFile = "/run/secrets/drover-agent-token";
         master = "n1:7071";

@@ -32,6 +32,27 @@ fn state(jobs: &[Value]) -> ClusterState {
     state
 }
 
+#[test]
+fn only_a_shell_command_replaces_the_entry_point_of_an_image() {
+    for (mut document, words, replaces_entrypoint) in [
+        (json!({}), &[][..], false),
+        (json!({"command": "", "arguments": ["a"]}), &["a"], false),
+        (json!({"command": "etl", "shell": false, "arguments": ["a"]}), &["etl", "a"], false),
+        (json!({"command": "etl"}), &["/bin/sh", "-c", "etl"], true),
+        (json!({"command": "etl $1", "arguments": ["a"]}), &["/bin/sh", "-c", "etl $1", "/bin/sh", "a"], true),
+    ] {
+        document["name"] = json!("a");
+        document["container"] = json!({"type": "docker", "image": "alpine"});
+        let mut state = state(&[document]);
+        let entry = entry_mut(&mut state, "a");
+        let image = drover_core::run_spec::largest_spec(&entry.job).image.unwrap();
+        assert_eq!(image.arguments, words);
+        assert_eq!(image.replaces_entrypoint, replaces_entrypoint, "{words:?}");
+        let again = scheduled(serde_json::to_value(shown::job(entry, Version::Three)).unwrap());
+        assert_eq!((&again.program, &again.container), (&entry.job.program, &entry.job.container));
+    }
+}
+
 fn entry_mut<'a>(state: &'a mut ClusterState, name: &str) -> &'a mut JobEntry {
     state.jobs.get_mut(&JobName::parse(name).unwrap()).unwrap()
 }
@@ -128,7 +149,7 @@ fn all_errors_are_reported_together_with_their_paths() {
                 "cpus": -1, "mem": "much", "retries": 1.5, "disabled": "perhaps", "epsilon": "60", "arguments": "x",
                 "constraints": [["rack", "UNIQUE", ""], ["rack", "LIKE", "("], ["rack"]],
                 "environmentVariables": [{"value": "x"}, {"name": "A=B", "value": ""}, 7],
-                "container": {"image": "alpine"}, "uris": ["http://x"], "async": true, "executor": "mine",
+                "container": {"network": "BRIDGE", "volumes": [{"hostPath": "/"}]}, "uris": ["http://x"], "async": true, "executor": "mine",
                 "unit": {"ExecStart": "/bin/sh"}, "runAsUser": "a b", "parents": ["c"], "description": {},
             }),
             vec![
@@ -149,7 +170,9 @@ fn all_errors_are_reported_together_with_their_paths() {
                 ("/environmentVariables/0", "must have a name"),
                 ("/environmentVariables/1", "'='"),
                 ("/environmentVariables/2", "must be an object"),
-                ("/container", "is not supported: "),
+                ("/container/image", "must be [REGISTRY/]NAME"),
+                ("/container/network", "must be HOST"),
+                ("/container/volumes", "is not supported: "),
                 ("/uris", "is not supported: "),
                 ("/async", "is not supported: "),
                 ("/executor", "is not supported: "),

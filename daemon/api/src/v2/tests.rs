@@ -40,6 +40,33 @@ fn validation_errors(error: &Error) -> Vec<String> {
 }
 
 #[test]
+fn an_app_with_an_image_needs_no_command_and_can_be_sent_back() {
+    let docker = json!({ "image": "nginx:1.27", "network": "HOST", "forcePullImage": true, "portMappings": [] });
+    let app = read(&json!({ "id": "/a", "user": "7:web", "container": { "docker": docker } }), Mode::Full, None).unwrap();
+    let shown = out(&app);
+    let docker = json!({ "image": "nginx:1.27", "forcePullImage": true, "parameters": [], "privileged": false });
+    assert_eq!(shown["container"], json!({ "type": "DOCKER", "docker": docker, "volumes": [] }));
+    assert_eq!(read(&shown, Mode::Full, None).unwrap(), app);
+    let scaled = read(&json!({ "id": "/a", "instances": 2 }), Mode::Partial, Some(&app)).unwrap();
+    assert_eq!(scaled.container, app.container);
+    let without = read(&json!({ "id": "/a", "user": "web", "container": {} }), Mode::Partial, Some(&app)).unwrap_err();
+    assert!(validation_errors(&without)[0].contains("must either contain one of 'cmd' or 'args'"), "{without:?}");
+}
+
+#[test]
+fn what_a_container_cannot_have_is_rejected_by_name() {
+    let docker = json!({ "image": "http://a", "network": "BRIDGE", "privileged": true, "parameters": [{}], "imag": "a" });
+    let container = json!({ "type": "RKT", "docker": docker, "portMappings": [{}], "volumes": [{}] });
+    let error =
+        read(&json!({ "id": "/a", "container": container, "unit": { "PrivateTmp": "no" } }), Mode::Full, None).unwrap_err();
+    let errors = validation_errors(&error);
+    let paths: Vec<&str> =
+        errors.iter().map(|line| line.split(':').next().unwrap().trim_start_matches("/container/")).collect();
+    let of_docker = ["docker/imag", "docker/image", "docker/network", "docker/parameters", "docker/privileged"];
+    assert_eq!(paths, [of_docker.as_slice(), &["portMappings", "type", "volumes", "/unit/PrivateTmp"]].concat());
+}
+
+#[test]
 fn a_minimal_app_is_returned_in_canonical_form() {
     let app = read(&json!({ "id": "demo", "cmd": "sleep 600", "cpus": 0.1, "mem": 32 }), Mode::Full, None).unwrap();
     let state = ClusterState::at_newest_version();
@@ -299,7 +326,10 @@ fn every_error_is_reported_with_its_path() {
             "/networks(0)/mode: must be 'host': others are not supported by this version of drover yet",
         ),
         (json!({ "networks": [{ "mode": "host", "name": "x" }] }), "/networks(0)/name: must not be given for the host network"),
-        (json!({ "container": { "type": "DOCKER" } }), "/container: is not supported by this version of drover yet"),
+        (
+            json!({ "container": { "type": "DOCKER" } }),
+            "/container/docker/image: must be [REGISTRY/]NAME[:TAG][@DIGEST] with at most 512 bytes, such as nginx:1.27 or registry.example/shop/web:3",
+        ),
         (json!({ "check": { "tcp": {} } }), "/check: is not supported by this version of drover yet"),
         (json!({ "fetch": [{ "uri": "x" }] }), "/fetch: is not supported by this version of drover yet"),
         (json!({ "uris": ["x"] }), "/uris: is not supported by this version of drover yet"),
@@ -371,7 +401,7 @@ fn all_errors_are_reported_together() {
     let body = json!({ "id": "/A", "instances": -1, "cpus": "x", "container": { "type": "DOCKER" }, "constraints": [["a", "LIKE", "("]] });
     let errors = validation_errors(&read(&body, Mode::Full, None).unwrap_err());
     let paths: Vec<&str> = errors.iter().filter_map(|error| error.split_once(": ").map(|(path, _)| path)).collect();
-    assert_eq!(paths, ["/", "/constraints(0)", "/container", "/cpus", "/id", "/instances"], "{errors:#?}");
+    assert_eq!(paths, ["/", "/constraints(0)", "/container/docker/image", "/cpus", "/id", "/instances"], "{errors:#?}");
 
     // This includes conflicts between members, even if the id is invalid.
     let body = json!({ "id": "/A", "cmd": "x", "acceptedResourceRoles": ["db"], "unit": { "Nonsense": "1" } });

@@ -71,7 +71,7 @@ pub(super) fn config(
 
     let held = if *uid == 0 { CAPABILITIES } else { &[] };
     let ids = json!([{ "containerID": 0, "hostID": node.id_base, "size": count }]);
-    let namespaces = ["user", "mount", "pid", "ipc", "uts"].map(|kind| json!({ "type": kind }));
+    let namespaces = ["user", "mount", "pid", "ipc", "uts", "cgroup"].map(|kind| json!({ "type": kind }));
     Ok(json!({
         "ociVersion": "1.0.2",
         "root": { "path": format!("{mounts}/root") },
@@ -113,6 +113,8 @@ fn file_systems(mounts: &str) -> Vec<Value> {
         ("/dev/mqueue", "mqueue", "mqueue", "nosuid,noexec,nodev"),
         // Only a container with a network namespace could mount a sysfs of its own.
         ("/sys", "bind", "/sys", "rbind,rro,nosuid,noexec,nodev"),
+        // The control group of its unit, in which programs look for their limits.
+        ("/sys/fs/cgroup", "cgroup2", "cgroup2", "ro,nosuid,noexec,nodev"),
         (SANDBOX, "bind", &sandbox, "bind,nosuid,nodev"),
     ];
     let network = NETWORK_FILES.iter().filter(|path| Path::new(path).exists()).map(|path| (*path, "bind", *path, "bind,ro"));

@@ -36,10 +36,25 @@ fn a_task_goes_where_its_store_paths_are_already() {
 
 #[test]
 fn only_a_task_that_fetches_its_store_paths_may_take_long_to_start() {
+    check_launch_timeout(|app| app.program = Program::Shell(format!("exec /nix/store/{}-web/bin/web", "a".repeat(32))));
+}
+
+#[test]
+fn only_a_task_that_pulls_its_image_may_take_long_to_start() {
+    use crate::image::{Container, ContainerKind, ImageSource};
+    let source = ImageSource { reference: "nginx".into(), force_pull: false };
+    check_launch_timeout(|app| {
+        app.container = Some(Box::new(Container { source: source.clone(), kind: ContainerKind::Docker }))
+    });
+}
+
+fn check_launch_timeout(define: impl Fn(&mut crate::app::App)) {
     let mut sim = Sim::new(&["a1"]);
+    let agent = sim.state.agents.keys().next().unwrap().clone();
+    std::sync::Arc::make_mut(&mut sim.state.agents.get_mut(&agent).unwrap().info).runs_images = true;
     sim.put(|app| {
         app.instances = 1;
-        app.program = Program::Shell(format!("exec /nix/store/{}-web/bin/web", "a".repeat(32)));
+        define(app);
     });
     sim.settle();
     let id = sim.state.tasks.keys().next().unwrap().clone();

@@ -1,0 +1,157 @@
+# nodes: masters=1 agents=1 vm=false images=true alone=true systemd=each
+"""An app or a job that names an image gets it pulled, and runs in it as the main process of its unit, apart from the node and from
+other tasks. What it has written ends with it, and unused images are removed. A node without crun runs nothing in its place."""
+
+master, node = masters[0], agents[0]
+REGISTRY = f"{master.name}:5000"
+STORE = "/var/lib/drover/images"
+ROOT_ID = 0x70000000
+
+SERVER = """#!/bin/sh
+trap 'echo stopped by USR1; exit 0' USR1
+echo "$(id -un) in $PWD as $$: $GREETING $WHO, $*" > /dev/stdout
+echo "$MESOS_TASK_ID" > mine
+httpd -f -p "$PORT0" &
+wait
+"""
+
+MAKE_IMAGES = f"""
+cd /root && umoci init --layout oci && umoci new --image oci:tools && umoci unpack --image oci:tools bundle && cd bundle/rootfs
+chmod 755 . && mkdir bin etc srv && cp /bin/busybox /root/serve bin && chmod +x bin/serve && chroot . /bin/busybox --install -s /bin
+printf 'root:x:0:0::/root:/bin/sh\\nweb:x:33:33::/srv:/bin/sh\\n' > etc/passwd && chown 33:33 srv && cd /root
+umoci repack --image oci:tools bundle
+umoci config --image oci:tools --tag web --config.entrypoint /bin/serve --config.cmd default --config.user web \\
+    --config.workingdir /srv --config.env GREETING=hello --config.env WHO=image --config.stopsignal SIGUSR1
+"""
+
+
+def push(image, name):
+    master.succeed(f"skopeo copy --quiet --dest-tls-verify=false --dest-creds shop:secret oci:/root/oci:{image} docker://{REGISTRY}/{name}")
+
+
+def app(name, image, force=False, **more):
+    container = {"type": "DOCKER", "docker": {"image": f"{REGISTRY}/{image}", "forcePullImage": force}}
+    return {"id": name, "container": container, "cpus": 0.1, "mem": 32, "settlingSeconds": 0, "backoffSeconds": 60, **more}
+
+
+def run_job(name, image, code=0, **more):
+    """Runs a job once, and returns what the client has printed."""
+    job = {"name": name, "schedule": "R/2099-01-01T00:00:00Z/P1D", "retries": 0, "cpus": 0.1, "mem": 32, **more}
+    ask("POST", "/v1/scheduler/iso8601", {**job, "container": {"type": "MESOS", "image": f"{REGISTRY}/{image}"}})
+    status, out = master.execute(f"drover jobs run {name} --wait 2>&1")
+    assert (status == 0) == (code == 0), f"{name}: {status} {out}"
+    return out
+
+
+def why(name):
+    return master.execute(f"drover why {name}")[1]
+
+
+def names_in(directory):
+    return node.succeed(f"ls {directory}").split()
+
+
+# The upper layer of an overlay cannot be on the node's root, which is one itself.
+node.give_disk(STORE, 512)
+start_all()
+write_file(master, "/root/serve", SERVER)
+# The password is "secret".
+write_file(master, "/etc/docker/registry/passwords", "shop:$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW\n")
+write_file(
+    master,
+    "/etc/docker/registry/config.yml",
+    "version: 0.1\nstorage: {filesystem: {rootdirectory: /var/lib/docker-registry}}\nhttp: {addr: ':5000'}\n"
+    "auth: {htpasswd: {realm: lab, path: /etc/docker/registry/passwords}}\n",
+)
+master.succeed("systemctl restart docker-registry.service", MAKE_IMAGES)
+master.wait_for_open_port(5000)
+push("tools", "tools")
+push("web", "web:1")
+write_file(node, "/etc/drover/registry", "shop:secret\n")
+settings = f"""
+[agent.images]
+keep_unused = "3s"
+keep_unused_min = "3s"
+collect_interval = "1s"
+[agent.images.registries."{REGISTRY}"]
+insecure = true
+credentials_file = "/etc/drover/registry"
+"""
+write_file(node, "/etc/drover/drover.toml", config_of(node) + settings)
+bring_up_cluster()
+
+with subtest("an app runs as its image says, and its checks run in its container"):
+    check = {"protocol": "COMMAND", "command": {"value": 'test "$(cat mine)" = "$MESOS_TASK_ID"'}, "intervalSeconds": 1}
+    deploy(app("/web", "web:1", instances=2, env={"WHO": "s3cret"}, healthChecks=[check]))
+    tasks = wait_running("/web", 2)
+    assert app_journal("/web").count("web in /srv as 1: hello s3cret, default") == 2, app_journal("/web")
+    for task in tasks:
+        assert master.succeed(f"curl --silent {node.name}:{task['ports'][0]}/mine").strip() == task["id"], "each has its own layer"
+    for unit, (_, pid) in unit_facts(node).items():
+        assert node.succeed(f"ps -o uid:12=,comm= {pid}").split() == [str(ROOT_ID + 33), "serve"]
+        assert "s3cret" not in node.succeed(f"systemctl show {unit}")
+    assert len(names_in(f"{STORE}/images")) == 1
+    node.fail("grep overlay /proc/1/mounts | grep volatile")
+
+with subtest("root in a container reaches neither the node nor other tasks"):
+    attempts = {
+        "sees other processes": "ps | grep -q '[h]ttpd -f -p [0-9]'",
+        "sees what others wrote": "test -e /srv/mine",
+        "sees other control groups": "test -d /sys/fs/cgroup/drover.slice",
+        "has a socket of systemd": 'test -n "$NOTIFY_SOCKET" -o -e /run/systemd',
+        "creates namespaces": "unshare -U true",
+        "mounts": "mount -t tmpfs tmpfs /srv",
+        "creates devices": "mknod /disk b 8 0",
+        "writes a file of the node": "echo >> /etc/hosts",
+        "changes the kernel": "echo x > /proc/sys/kernel/core_pattern",
+    }
+    script = "".join(f"if ({attempt}) 2> /dev/null; then echo it {what}; fi\n" for what, attempt in attempts.items())
+    script += f"grep -q {master.name} /etc/hosts && rm /bin/serve && id -u | tee $MESOS_SANDBOX/result\n"
+    run_job("hostile", "tools", command=script)
+    eventually("only the last line succeeds", lambda: [line for line in job_journal("hostile") if "is sha256:" not in line] == ["0"])
+    assert node.succeed("cat /var/lib/drover/*hostile*/result") == "0\n"
+    node.fail(f"setpriv --reuid={ROOT_ID} sh -c 'cat /var/lib/drover/*hostile*/result || ls {STORE}/tasks'")
+    deploy(sleeper("/plain", 1, cmd=f"ls {STORE}/tasks || echo denied; exec sleep infinity"))
+    eventually("a task without an image has tried", lambda: "denied" in app_journal("/plain"))
+    ask("DELETE", "/v2/apps/plain")
+
+with subtest("a job keeps its exit status and its last words, and a failed start has its reason"):
+    out = run_job("fails", "web:1", code=1, command='test -e /bin/serve && echo "$1 as $(id -u)"; exit 203', arguments=["last"], runAsUser="7:7")
+    assert "exited with status 203" in out, out
+    eventually("its output is complete", lambda: "last as 7" in job_journal("fails"))
+    out = run_job("missing", "tools", code=1, command="/bin/nothing", shell=False)
+    assert "its container could not be started" in out and "/bin/nothing" in out, out
+    deploy(app("/absent", "absent:1"))
+    eventually("the failed pull is explained", lambda: f"its image {REGISTRY}/absent:1 cannot be pulled" in why("/absent"))
+    print(why("/absent"))
+    ask("DELETE", "/v2/apps/absent?force=true")
+
+with subtest("a registry that hangs delays only the tasks that need it, and a restart of the agent affects none"):
+    master.succeed("cd /root && umoci config --image oci:web --config.env GREETING=moved")
+    push("web", "web:1")
+    before = unit_facts(node)
+    master.succeed("systemctl kill --signal=STOP docker-registry.service")
+    deploy(app("/forced", "web:1", force=True, args=["own"]))
+    eventually("the delay is explained", lambda: "pulling the image" in why("/forced"))
+    node.succeed("systemctl kill --signal=KILL droverd-agent.service")
+    change("/web", {"instances": 3})
+    wait_running("/web", 3)
+    master.succeed("systemctl kill --signal=CONT docker-registry.service")
+    wait_running("/forced", 1)
+    eventually("it has the new image", lambda: "web in /srv as 1: moved image, own" in app_journal("/forced"))
+    kept = {unit: facts for unit, facts in before.items() if unit.startswith("drover-web.")}
+    assert len(kept) == 2 and kept.items() <= unit_facts(node).items()
+
+with subtest("tasks get the stop signal of their image, and only what is in use stays"):
+    ask("DELETE", "/v2/apps/forced")
+    eventually("the image of /web is left", lambda: (len(names_in(f"{STORE}/images")), len(names_in(f"{STORE}/tasks"))) == (1, 3))
+    node.succeed(f"test -e $(ls -d {STORE}/tasks/* | head -1)/lower/bin/serve")
+    ask("DELETE", "/v2/apps/web")
+    eventually("all have stopped", lambda: app_journal("/web").count("stopped by USR1") == 3 and not task_units(node))
+    eventually("nothing is left", lambda: not any(map(names_in, [f"{STORE}/images", f"{STORE}/tasks", "/run/drover/containers"])))
+
+with subtest("a node without crun is reported with that reason, and does not run the command itself"):
+    node.succeed("rm /usr/bin/crun", "systemctl restart droverd-agent.service")
+    deploy(app("/nowhere", "tools", cmd="echo on the node; sleep infinity"))
+    eventually("it is reported", lambda: "it needs crun" in why("/nowhere"))
+    assert not app_journal("/nowhere")
