@@ -9,8 +9,8 @@ pub mod error;
 mod read;
 
 mod checks;
-pub mod container;
-mod definition;
+mod container;
+pub mod definition;
 mod fields;
 
 pub mod app;

@@ -369,6 +369,7 @@ fn address_of(host: &str) -> IpAddr {
 
 fn web(id: &AppId) -> App {
     App {
+        container: None,
         id: id.clone(),
         program: Program::Shell("exec web".into()),
         user: None,

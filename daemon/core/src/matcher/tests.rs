@@ -164,6 +164,7 @@ fn every_reason_is_told_at_once() {
     Arc::make_mut(&mut node.info).has_nix = Some(false);
     Arc::make_mut(&mut node.info).permissions = Some(Permissions { users: ["backup".into()].into(), ..Permissions::default() });
     let needs = Requirements {
+        has_image: false,
         scalars: Scalars { cpus_milli: 1500, mem_bytes: 2 << 30, disk_bytes: 1 << 20, gpus: 0 },
         ports: vec![PortRequest::Fixed { port: 80, tcp: true, udp: false }, PortRequest::Dynamic],
         app: None,

@@ -100,7 +100,9 @@ fn create_sandbox(plan: &ContainerPlan, user: &User, id_base: u32) -> io::Result
     [&path, &link].into_iter().filter_map(|path| path.parent()).try_for_each(|parent| create(parent, 0o755))?;
     create(&path, 0o750)?;
     chown(&path, Some(id_base + user.uid), Some(id_base + user.gid))?;
-    symlink(Path::new("../private").join(&relative), link)?;
+    if !link.is_symlink() {
+        symlink(Path::new("../private").join(&relative), link)?;
+    }
     Ok(path)
 }
 

@@ -113,7 +113,8 @@ fn file_systems(mounts: &str) -> Vec<Value> {
         ("/dev/mqueue", "mqueue", "mqueue", "nosuid,noexec,nodev"),
         // Only a container with a network namespace could mount a sysfs of its own.
         ("/sys", "bind", "/sys", "rbind,rro,nosuid,noexec,nodev"),
-        // The control group of its unit, in which programs look for their limits.
+        // Instead of all control groups it sees that of its unit, in which programs look for their limits.
+        ("/sys/fs", "tmpfs", "tmpfs", "ro,nosuid,noexec,nodev,mode=755,size=4k"),
         ("/sys/fs/cgroup", "cgroup2", "cgroup2", "ro,nosuid,noexec,nodev"),
         (SANDBOX, "bind", &sandbox, "bind,nosuid,nodev"),
     ];
