@@ -4,7 +4,7 @@ use crate::images::ImagesConfig;
 use drover_core::agent::TASKS_MAX;
 use drover_core::ids::Role;
 use drover_core::permissions::Permissions;
-use drover_core::resources::Ports;
+use drover_core::resources::{CustomResources, Ports};
 use drover_core::sandbox::Manager;
 use drover_core::time::Millis;
 use std::collections::BTreeMap;
@@ -100,6 +100,8 @@ pub struct ResourceOverrides {
     pub disk_bytes: Option<u64>,
     /// Whole GPUs.
     pub gpus: Option<u64>,
+    /// Custom resources.
+    pub custom: CustomResources,
     /// Host ports.
     pub ports: Option<Ports>,
 }

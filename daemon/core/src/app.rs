@@ -198,7 +198,7 @@ impl App {
             user: None,
             container: None,
             instances: 1,
-            resources: Scalars { cpus_milli: 1000, mem_bytes: 128 << 20, disk_bytes: 0, gpus: 0 },
+            resources: Scalars { cpus_milli: 1000, mem_bytes: 128 << 20, ..Scalars::default() },
             env: BTreeMap::new(),
             labels: BTreeMap::new(),
             ports: Vec::new(),

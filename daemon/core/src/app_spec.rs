@@ -24,7 +24,7 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         program: app.program.clone(),
         user: app.user.clone(),
         env: env.into(),
-        resources: app.resources,
+        resources: app.resources.clone(),
         kill_grace: app.kill_grace.unwrap_or(KILL_GRACE_DEFAULT),
         run_time_max: None,
         properties: app.properties.clone(),
@@ -80,7 +80,7 @@ fn app_variables<'a>(app: &'a App, env: &mut Environment<'a>) {
     if let Some(container) = &app.container {
         set("MARATHON_APP_DOCKER_IMAGE", container.source.reference.clone());
     }
-    let resources = app.resources;
+    let resources = &app.resources;
     set("MARATHON_APP_RESOURCE_CPUS", format!("{:?}", resources.cpus_milli as f64 / 1000.0));
     set("MARATHON_APP_RESOURCE_MEM", mebibytes(resources.mem_bytes));
     set("MARATHON_APP_RESOURCE_DISK", mebibytes(resources.disk_bytes));

@@ -165,7 +165,7 @@ fn every_reason_is_told_at_once() {
     Arc::make_mut(&mut node.info).permissions = Some(Permissions { users: ["backup".into()].into(), ..Permissions::default() });
     let needs = Requirements {
         has_image: false,
-        scalars: Scalars { cpus_milli: 1500, mem_bytes: 2 << 30, disk_bytes: 1 << 20, gpus: 0 },
+        scalars: Scalars { cpus_milli: 1500, mem_bytes: 2 << 30, disk_bytes: 1 << 20, ..Scalars::default() },
         ports: vec![PortRequest::Fixed { port: 80, tcp: true, udp: false }, PortRequest::Dynamic],
         app: None,
         released_ports: Arc::default(),
@@ -357,7 +357,7 @@ proptest! {
         let is_even = |rule: &&CompiledConstraint| rule.is_group_by();
         let has_fields = |node: &&Agent| even_fields.iter().all(|field| node.attribute(field).is_some());
         let scalars = Scalars { cpus_milli: 1, ..Scalars::default() };
-        let others = Requirements { scalars, ..needs(rules.iter().filter(|rule| !is_even(rule)).cloned().collect()) };
+        let others = Requirements { scalars: scalars.clone(), ..needs(rules.iter().filter(|rule| !is_even(rule)).cloned().collect()) };
         let all = Requirements { scalars, ..needs(rules.clone()) };
         let fits = |needs: &Requirements, node: &Agent| {
             no_match_reasons(needs, &cluster.spread(needs), node, &cluster.free[&node.info.id], 1).is_empty()
@@ -384,5 +384,14 @@ fn the_host_name_is_also_the_address() {
         let needs = needs(vec![rule("hostname", operator, Some(value))]);
         let reasons = no_match_reasons(&needs, &TaskCounts::default(), &node, &node.info.resources, 1);
         assert_eq!(reasons.is_empty(), fits, "{operator:?} {value}: {reasons:?}");
+    }
+}
+
+#[test]
+fn a_task_with_an_image_only_fits_a_node_that_runs_images() {
+    let (needs, mut node) = (Requirements { has_image: true, ..needs(vec![]) }, agent("a", None));
+    for (runs_images, expect) in [(false, vec![NoMatchReason::Images]), (true, Vec::new())] {
+        Arc::make_mut(&mut node.info).runs_images = runs_images;
+        assert_eq!(no_match_reasons(&needs, &TaskCounts::default(), &node, &node.info.resources, 1), expect);
     }
 }

@@ -273,6 +273,9 @@ impl Command {
             Self::ChangeApps { changes, .. } if changes.iter().filter_map(|change| change.to.as_ref()).any(has_image) => 10,
             Self::PutJob { job, .. } if job.container.is_some() => 10,
             Self::LaunchTask { launch, .. } if launch.spec.image.is_some() => 10,
+            // Tasks and reservations can only have the custom resources of an agent.
+            Self::AdmitAgent { info, .. } if !info.resources.custom().is_empty() => 10,
+            Self::SetQuotas { quotas, .. } if quotas.values().flatten().any(|quota| !quota.custom_names().is_empty()) => 10,
             Self::LaunchGroup { .. } => 9,
             Self::SetQuotas { .. } | Self::CordonAgent { .. } | Self::KillDrained { .. } | Self::ChangeReservation { .. } => 8,
             Self::SubscribeFramework { .. }
