@@ -70,8 +70,8 @@ push("web", "web:1")
 write_file(node, "/etc/drover/registry", "shop:secret\n")
 settings = f"""
 [agent.images]
-keep_unused = "3s"
-keep_unused_min = "3s"
+max_unused_seconds = 3
+min_unused_seconds = 3
 collect_interval = "1s"
 [agent.images.registries."{REGISTRY}"]
 insecure = true
@@ -81,7 +81,7 @@ write_file(node, "/etc/drover/drover.toml", config_of(node) + settings)
 bring_up_cluster()
 
 with subtest("an app runs as its image says, and its checks run in its container"):
-    check = {"protocol": "COMMAND", "command": {"value": 'test "$(cat mine)" = "$MESOS_TASK_ID"'}, "intervalSeconds": 1}
+    check = {"protocol": "COMMAND", "command": {"value": 'test "$(cat mine)" = "$MESOS_TASK_ID"'}, "intervalSeconds": 1, "delaySeconds": 0}
     deploy(app("/web", "web:1", instances=2, env={"WHO": "s3cret"}, healthChecks=[check]))
     tasks = wait_running("/web", 2)
     assert app_journal("/web").count("web in /srv as 1: hello s3cret, default") == 2, app_journal("/web")
@@ -117,13 +117,12 @@ with subtest("root in a container reaches neither the node nor other tasks"):
 
 with subtest("a job keeps its exit status and its last words, and a failed start has its reason"):
     out = run_job("fails", "web:1", code=1, command='test -e /bin/serve && echo "$1 as $(id -u)"; exit 203', arguments=["last"], runAsUser="7:7")
-    assert "exited with status 203" in out, out
+    assert "exit 203" in out, out
     eventually("its output is complete", lambda: "last as 7" in job_journal("fails"))
     out = run_job("missing", "tools", code=1, command="/bin/nothing", shell=False)
     assert "its container could not be started" in out and "/bin/nothing" in out, out
     deploy(app("/absent", "absent:1"))
-    eventually("the failed pull is explained", lambda: f"its image {REGISTRY}/absent:1 cannot be pulled" in why("/absent"))
-    print(why("/absent"))
+    eventually("the failed pull is explained", lambda: f"its image {REGISTRY}/absent:1 cannot be pulled: {REGISTRY} has no" in why("/absent"))
     ask("DELETE", "/v2/apps/absent?force=true")
 
 with subtest("a registry that hangs delays only the tasks that need it, and a restart of the agent affects none"):
