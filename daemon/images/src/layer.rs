@@ -63,6 +63,12 @@ struct Meter {
     padded: Cell<bool>,
 }
 
+/// The compressed layer. A decoder can read any amount of it without producing a byte.
+struct Stoppable<'a, R> {
+    input: R,
+    go_on: &'a dyn Fn() -> Result<(), Error>,
+}
+
 /// Decodes any number of frames.
 struct Zstd<R> {
     input: R,
@@ -83,6 +89,7 @@ impl<'a> Unpacker<'a> {
     /// Applies the next layer. As in Docker, its first bytes decide how it is compressed, not its media type.
     pub(crate) fn add(&mut self, layer: impl Read) -> Result<(), Error> {
         self.layer += 1;
+        let layer = Stoppable { input: layer, go_on: self.budget.go_on };
         let result = self.read_archive(BufReader::with_capacity(BUFFER_BYTES, layer));
         (self.budget.go_on)()?;
         result.map_err(|error| match error {
@@ -151,7 +158,7 @@ impl<'a> Unpacker<'a> {
             if !is_directory {
                 return Err(malformed("the root must be a directory"));
             }
-            self.root.attributes = self.attributes(entry)?;
+            self.root.attributes = self.attributes(entry)?.for_directory();
             return Ok(());
         };
         if let Some(hidden) = name.strip_prefix(b".wh.") {
@@ -168,7 +175,7 @@ impl<'a> Unpacker<'a> {
         let mut attributes = self.attributes(entry)?;
         if is_directory {
             let (directory, _) = self.make_parents(&parent)?.enter(&name, layer, &attributes);
-            directory.attributes = attributes;
+            directory.attributes = attributes.for_directory();
             return Ok(());
         }
         attributes.mode &= !SETUID_AND_SETGID;
@@ -184,9 +191,14 @@ impl<'a> Unpacker<'a> {
             }
             EntryType::Link => {
                 let leaf = self.locate(&target)?.and_then(|(parent, name)| self.root.find(&parent)?.leaf(&name));
-                leaf.ok_or_else(|| {
+                let leaf = leaf.ok_or_else(|| {
                     malformed(format!("it is a hard link to `{}`, which is no file of the image", printable(&target)))
-                })?
+                })?;
+                // Each name becomes a symbolic link of its own.
+                if let Leaf::Symlink(target, _) = &*leaf {
+                    self.budget.add_metadata(target.len())?;
+                }
+                leaf
             }
             // Tasks get their own `/dev`. The entry still replaces what was there.
             EntryType::Char | EntryType::Block => {
@@ -319,6 +331,13 @@ impl Budget<'_> {
     }
 }
 
+impl<R: Read> Read for Stoppable<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        (self.go_on)().map_err(io::Error::other)?;
+        self.input.read(buffer)
+    }
+}
+
 impl Read for Metered<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         (self.go_on)().map_err(io::Error::other)?;
@@ -410,6 +429,20 @@ mod tests {
             all.extend(fs::read_dir(path).unwrap().flat_map(|entry| walk(&entry.unwrap().path())));
         }
         all
+    }
+
+    #[test]
+    fn a_layer_that_decompresses_to_nothing_can_be_stopped() {
+        let empty_gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast()).finish().unwrap();
+        for (start, unit) in [(&empty_gzip[..10], &[0, 0, 0, 0xff, 0xff][..]), (&[], &[0x50, 0x2a, 0x4d, 0x18, 0, 0, 0, 0])] {
+            let layer = [start, &unit.repeat(BUFFER_BYTES)].concat();
+            let (work, settings, asked) = (tempfile::tempdir().unwrap(), Settings::default(), Cell::new(0));
+            let go_on = || if asked.replace(asked.get() + 1) < 2 { Ok(()) } else { Err(Error::Store("stop".into())) };
+            let mut rest = layer.as_slice();
+            let result = Unpacker::new(&settings, work.path(), &go_on).unwrap().add(&mut rest);
+            assert_eq!(result, Err(Error::Store("stop".into())));
+            assert!(!rest.is_empty());
+        }
     }
 
     proptest! {

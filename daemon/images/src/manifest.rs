@@ -1,102 +1,82 @@
-//! The JSON documents of an image, in OCI's and in Docker's format.
+//! What a node accepts of the JSON documents of an image, in OCI's and in Docker's format.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeSet, HashSet};
 
+use oci_client::manifest::{self as oci, ImageIndexEntry, OciDescriptor, OciManifest, Platform};
 use serde::Deserialize;
-use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 
 use crate::error::{Error, printable};
 use crate::{Config, Digest};
 
-/// The value of `Accept` for [`Manifest`].
-pub(crate) const MANIFEST_TYPES: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
-    application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
+/// The values of `Accept` for a manifest.
+pub(crate) const MANIFEST_TYPES: &[&str] = &[
+    oci::OCI_IMAGE_INDEX_MEDIA_TYPE,
+    oci::OCI_IMAGE_MEDIA_TYPE,
+    oci::IMAGE_MANIFEST_LIST_MEDIA_TYPE,
+    oci::IMAGE_MANIFEST_MEDIA_TYPE,
+];
 
-/// An index, which has `manifests`, or the manifest of one image.
-#[derive(Deserialize)]
-pub(crate) struct Manifest {
-    pub(crate) manifests: Option<Vec<Descriptor>>,
-    config: Option<Descriptor>,
-    layers: Option<Vec<Descriptor>>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
+/// A blob. The library does not check digests and sizes, and would put any text into a URL.
 pub(crate) struct Descriptor {
-    #[serde(default)]
-    media_type: String,
     pub(crate) digest: Digest,
     pub(crate) size: u64,
-    platform: Option<Platform>,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Platform {
-    os: String,
-    architecture: String,
-    variant: Option<String>,
-}
-
+/// The library's type also demands a well-formed history and list of layers, which a node does not use.
 #[derive(Deserialize)]
 struct ConfigFile {
     #[serde(flatten)]
-    platform: Platform,
-    config: Option<RunConfig>,
+    platform: Option<Platform>,
+    config: Option<oci_client::config::Config>,
 }
 
-/// Docker writes `null` for what is empty.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct RunConfig {
-    entrypoint: Option<Vec<String>>,
-    cmd: Option<Vec<String>>,
-    env: Option<Vec<String>>,
-    working_dir: Option<String>,
-    user: Option<String>,
-    stop_signal: Option<String>,
-    volumes: Option<BTreeMap<String, IgnoredAny>>,
-    exposed_ports: Option<BTreeMap<String, IgnoredAny>>,
-    labels: Option<BTreeMap<String, String>>,
-}
-
-impl Manifest {
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, Error> {
-        parse(bytes, "manifest")
+/// Reads an index, or the manifest of one image.
+pub(crate) fn read(bytes: &[u8]) -> Result<OciManifest, Error> {
+    if parse::<oci::Versioned>(bytes, "manifest")?.schema_version == 1 {
+        return Err(Error::Invalid("Docker's schema 1 is not supported; push the image again with a current tool".to_owned()));
     }
+    parse(bytes, "manifest")
+}
 
-    /// The configuration and the layers of an image.
-    pub(crate) fn into_parts(self) -> Result<(Descriptor, Vec<Descriptor>), Error> {
-        let unsupported = "the manifest is not that of an image; Docker's schema 1 and nested indexes are not supported";
-        let config = self.config.ok_or_else(|| Error::Invalid(unsupported.to_owned()))?;
-        let layers = self.layers.unwrap_or_default();
-        let is_tar = |layer: &&Descriptor| {
-            let is_layer = ["application/vnd.oci.image.layer.", "application/vnd.docker.image.rootfs."];
-            is_layer.iter().any(|start| layer.media_type.starts_with(start)) && !layer.media_type.ends_with("+encrypted")
-        };
-        match layers.iter().find(|layer| !is_tar(layer)) {
-            Some(other) => Err(Error::Invalid(format!("layers of type `{}` are not supported", printable(&other.media_type)))),
-            None => Ok((config, layers)),
-        }
+/// The configuration and the layers of an image.
+pub(crate) fn parts(manifest: OciManifest) -> Result<(Descriptor, Vec<Descriptor>), Error> {
+    let OciManifest::Image(image) = manifest else { return Err(Error::Invalid("nested indexes are not supported".to_owned())) };
+    let checked = |blob: &OciDescriptor| {
+        let size = blob.size.try_into().map_err(|_| malformed("manifest", "a size is negative"))?;
+        Ok(Descriptor { digest: digest(&blob.digest)?, size })
+    };
+    let parts = (checked(&image.config)?, image.layers.iter().map(checked).collect::<Result<_, Error>>()?);
+    let is_tar = |layer: &&OciDescriptor| {
+        let is_layer = ["application/vnd.oci.image.layer.", "application/vnd.docker.image.rootfs."];
+        is_layer.iter().any(|start| layer.media_type.starts_with(start)) && !layer.media_type.ends_with("+encrypted")
+    };
+    match image.layers.iter().find(|layer| !is_tar(layer)) {
+        Some(other) => Err(Error::Invalid(format!("layers of type `{}` are not supported", printable(&other.media_type)))),
+        None => Ok(parts),
     }
 }
 
 /// The first entry of an index that runs on `architecture`.
-pub(crate) fn select<'a>(entries: &'a [Descriptor], architecture: &str) -> Result<&'a Descriptor, Error> {
-    let matching = entries.iter().find(|entry| entry.platform.as_ref().is_some_and(|platform| platform.runs_on(architecture)));
+pub(crate) fn select(entries: &[ImageIndexEntry], architecture: &str) -> Result<Digest, Error> {
+    let matching = entries.iter().find(|entry| entry.platform.as_ref().is_some_and(|platform| runs_on(platform, architecture)));
     let unspecific = || entries.iter().find(|entry| entry.platform.is_none());
     let platforms = entries.iter().filter_map(|entry| entry.platform.as_ref());
-    matching.or_else(unspecific).ok_or_else(|| other_platforms(platforms, architecture))
+    digest(&matching.or_else(unspecific).ok_or_else(|| other_platforms(platforms, architecture))?.digest)
 }
 
 /// Reads the configuration of an image, which must run on `architecture`.
 pub(crate) fn config(bytes: &[u8], architecture: &str) -> Result<Config, Error> {
     let ConfigFile { platform, config } = parse(bytes, "configuration")?;
-    if !platform.architecture.is_empty() && !platform.runs_on(architecture) {
+    if let Some(platform) = platform
+        && !platform.architecture.to_string().is_empty()
+        && !runs_on(&platform, architecture)
+    {
         return Err(other_platforms([&platform].into_iter(), architecture));
     }
     let config = config.unwrap_or_default();
     let text = |text: Option<String>| text.filter(|text| !text.is_empty());
+    let sorted = |set: Option<HashSet<String>>| Vec::from_iter(BTreeSet::from_iter(set.unwrap_or_default()));
     Ok(Config {
         entrypoint: config.entrypoint.unwrap_or_default(),
         cmd: config.cmd.unwrap_or_default(),
@@ -104,33 +84,40 @@ pub(crate) fn config(bytes: &[u8], architecture: &str) -> Result<Config, Error> 
         working_dir: text(config.working_dir),
         user: text(config.user),
         stop_signal: text(config.stop_signal),
-        volumes: config.volumes.unwrap_or_default().into_keys().collect(),
-        exposed_ports: config.exposed_ports.unwrap_or_default().into_keys().collect(),
-        labels: config.labels.unwrap_or_default(),
+        volumes: sorted(config.volumes),
+        exposed_ports: sorted(config.exposed_ports),
+        labels: config.labels.into_iter().flatten().collect(),
     })
 }
 
-impl Platform {
-    fn runs_on(&self, node: &str) -> bool {
-        let (architecture, variant) = node.split_once('/').unwrap_or((node, ""));
-        let variant_fits = match (architecture, self.variant.as_deref().unwrap_or_default()) {
-            (_, "") | ("amd64", "v1") | ("arm64", "v8") => true,
-            (_, needed) => needed == variant,
-        };
-        self.os == "linux" && self.architecture == architecture && variant_fits
-    }
+fn runs_on(platform: &Platform, node: &str) -> bool {
+    let (architecture, variant) = node.split_once('/').unwrap_or((node, ""));
+    let variant_fits = match (architecture, platform.variant.as_deref().unwrap_or_default()) {
+        (_, "") | ("amd64", "v1") | ("arm64", "v8") => true,
+        (_, needed) => needed == variant,
+    };
+    platform.os.to_string() == "linux" && platform.architecture.to_string() == architecture && variant_fits
 }
 
 fn other_platforms<'a>(platforms: impl Iterator<Item = &'a Platform>, architecture: &str) -> Error {
     // Docker lists the attestations of a build as `unknown/unknown`.
-    let names = platforms.filter(|platform| platform.os != "unknown").map(|Platform { os, architecture, variant }| {
-        format!("{os}/{architecture}{}", variant.as_ref().map(|variant| format!("/{variant}")).unwrap_or_default())
-    });
+    let names = platforms.filter(|platform| platform.os.to_string() != "unknown").map(
+        |Platform { os, architecture, variant, .. }| {
+            format!("{os}/{architecture}{}", variant.as_ref().map(|variant| format!("/{variant}")).unwrap_or_default())
+        },
+    );
     let names = printable(names.collect::<Vec<_>>().join(", "));
     Error::NotFound(format!("the image is not available for linux/{architecture}, only for [{names}]"))
 }
 
+fn digest(text: &str) -> Result<Digest, Error> {
+    text.parse().map_err(|error: Error| malformed("manifest", error))
+}
+
 fn parse<T: DeserializeOwned>(bytes: &[u8], what: &str) -> Result<T, Error> {
-    serde_json::from_slice(bytes)
-        .map_err(|error| Error::Invalid(format!("the image's {what} is malformed: {}", printable(error.to_string()))))
+    serde_json::from_slice(bytes).map_err(|error| malformed(what, error))
+}
+
+fn malformed(what: &str, fault: impl ToString) -> Error {
+    Error::Invalid(format!("the image's {what} is malformed: {}", printable(fault.to_string())))
 }

@@ -7,6 +7,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
+use oci_client::manifest::OciManifest;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::task::{JoinError, spawn_blocking};
@@ -15,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::client::Client;
 use crate::error::{At, printable, within};
 use crate::layer::Unpacker;
-use crate::manifest::{self, Descriptor, Manifest};
+use crate::manifest::{self, Descriptor};
 use crate::store::{Work, check_room};
 use crate::{Config, Digest, Error, Image, Reference, Settings, Store};
 
@@ -92,7 +93,7 @@ impl Pull<'_> {
     async fn try_source(&self, host: &str) -> Result<Image, Error> {
         let (limits, client) = (&self.settings.limits, Client::new(self.settings, host, self.reference.repository())?);
         let (digest, manifest) = self.in_time(self.manifest(&client)).await?;
-        let (config, layers) = manifest.into_parts()?;
+        let (config, layers) = manifest::parts(manifest)?;
         let total_bytes = layers.iter().map(|layer| layer.size).fold(0, u64::saturating_add);
         loop {
             // The store is asked second: while this pull has the directory, no other one can add the image.
@@ -120,14 +121,14 @@ impl Pull<'_> {
     }
 
     /// The manifest for this node, and its digest.
-    async fn manifest(&self, client: &Client<'_>) -> Result<(Digest, Manifest), Error> {
+    async fn manifest(&self, client: &Client<'_>) -> Result<(Digest, OciManifest), Error> {
         let name =
             self.reference.digest().map_or_else(|| self.reference.tag().unwrap_or_default().to_owned(), Digest::to_string);
         let mut bytes = client.manifest(&name).await?;
-        if let Some(entries) = Manifest::parse(&bytes)?.manifests {
-            bytes = client.manifest(&manifest::select(&entries, &self.settings.architecture)?.digest.to_string()).await?;
+        if let OciManifest::ImageIndex(index) = manifest::read(&bytes)? {
+            bytes = client.manifest(&manifest::select(&index.manifests, &self.settings.architecture)?.to_string()).await?;
         }
-        Ok((Digest::of(&bytes), Manifest::parse(&bytes)?))
+        Ok((Digest::of(&bytes), manifest::read(&bytes)?))
     }
 
     /// Downloads the layers, while a thread unpacks those that have been verified and then publishes the image.

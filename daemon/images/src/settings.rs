@@ -51,7 +51,7 @@ pub struct Registry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Limits {
-    /// The size of an index, a manifest, an image's configuration, a token, or the headers of one entry of a layer.
+    /// The size of an index, a manifest, an image's configuration, or the headers of one entry of a layer.
     pub max_manifest_bytes: u64,
     /// The number of layers.
     pub max_layers: u64,

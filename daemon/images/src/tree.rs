@@ -167,6 +167,11 @@ impl Directory {
 }
 
 impl Attributes {
+    /// Without shifted ids the store is used without privileges. Its user could not remove a directory that is closed to the owner.
+    pub(crate) fn for_directory(self) -> Self {
+        Self { mode: if self.owner.is_none() { self.mode | 0o700 } else { self.mode }, ..self }
+    }
+
     /// Gives them to a regular file or a directory.
     pub(crate) fn apply(&self, file: &File) -> io::Result<()> {
         for (name, value) in &self.extended {

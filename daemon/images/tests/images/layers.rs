@@ -75,6 +75,15 @@ async fn attributes_are_kept_except_those_that_grant_privileges() {
 }
 
 #[tokio::test]
+async fn without_shifted_ids_the_owner_can_remove_every_directory() {
+    let mut node = Node::new();
+    node.settings.id_count = 0;
+    let closed = |layer: Layer, path| layer.entry(EntryType::Directory, path, b"", |header| header.set_mode(0o050));
+    let root = node.unpack(&[["./", "a"].into_iter().fold(layer(), closed)]).await.root;
+    assert_eq!([".", "a"].map(|name| root.join(name).metadata().unwrap().mode() & 0o7777), [0o750; 2]);
+}
+
+#[tokio::test]
 async fn links_and_dots_stay_inside_the_root() {
     let node = Node::new();
     let outside = node.directory.path().join("outside");
@@ -133,6 +142,7 @@ async fn every_amount_is_bounded() {
         (vec![claim(EntryType::Directory)], "max_unpacked_bytes"),
         (vec![claim(EntryType::GNULongName)], "max_manifest_bytes"),
         (vec![many(30, |layer, name| layer.symlink(name, &"t".repeat(99)))], "max_metadata_bytes"),
+        (vec![layer().symlink("s", &"t".repeat(99)), many(30, |layer, name| layer.hard_link(name, "s"))], "max_metadata_bytes"),
         (vec![layer().pax(&[("SCHILY.xattr.user.a", &"v".repeat(2000))]).directory("a")], "max_metadata_bytes"),
         (vec![layer().symlink("deep", &"d/".repeat(30)).file("deep/a", "")], "max_depth"),
     ] {

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::io::Write;
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use drover_images::{Config, Digest, Error, Progress, pull};
@@ -24,7 +25,7 @@ async fn an_index_yields_the_image_for_the_architecture_with_its_configuration()
         entry["platform"] = json!({"os": "linux", "architecture": architecture, "variant": variant});
         entry
     };
-    let index = json!({"manifests": [entry("arm64", Some("v8")), entry("amd64", Some("v4")), entry("amd64", None)]});
+    let index = json!({"schemaVersion": 2, "manifests": [entry("arm64", Some("v8")), entry("amd64", Some("v4")), entry("amd64", None)]});
     let reference = node.registry.tag("1", &index);
 
     let (settings, wanted, mut last) = (node.settings.clone(), reference.clone(), Progress::default());
@@ -50,7 +51,7 @@ async fn an_index_yields_the_image_for_the_architecture_with_its_configuration()
 async fn what_is_not_an_image_is_refused_by_name() {
     let node = Node::new();
     let missing = format!("{}/some/app:none", node.registry.host).parse().unwrap();
-    node.refuses(&missing, "has no manifest none of some/app (404 Not Found: unknown to us)").await;
+    node.refuses(&missing, "has no manifest none of some/app (unknown to us)").await;
     node.refuses(&node.registry.tag("old", &json!({"schemaVersion": 1, "fsLayers": []})), "schema 1").await;
     let mut chart = node.registry.manifest(&json!({}), &[large()]);
     chart["layers"][0]["mediaType"] = json!("application/vnd.cncf.helm.chart");
@@ -134,7 +135,7 @@ async fn a_download_that_breaks_off_is_resumed_as_long_as_it_advances() {
 
 #[tokio::test]
 async fn endless_and_huge_answers_are_cut_off() {
-    let node = Node::new();
+    let mut node = Node::new();
     let mut manifest = node.registry.manifest(&json!({}), &[large()]);
     let reference = node.registry.tag("1", &manifest);
     manifest["layers"][0]["size"] = json!(10_000_000_000_u64);
@@ -142,20 +143,18 @@ async fn endless_and_huge_answers_are_cut_off() {
     manifest["config"]["size"] = json!(10_000_000_000_u64);
     node.refuses(&node.registry.tag("huge", &manifest), "configuration is too large").await;
 
-    for (path, text) in
-        [(Digest::of(&large().0).to_string(), "sent more than the 100864 bytes"), ("/1".into(), "max_manifest_bytes")]
-    {
-        node.registry.behave(move |request, stream| {
-            if request.path.ends_with(&path) {
-                _ = stream.write_all(b"HTTP/1.1 200 -\r\n\r\n");
-                while stream.write_all(&[b' '; 65_536]).is_ok() {}
-            }
-            request.response()
-        });
-        node.refuses(&reference, text).await;
-    }
+    node.registry.behave(|request, stream| {
+        if request.is_for(&large()) {
+            _ = stream.write_all(b"HTTP/1.1 200 -\r\n\r\n");
+            while stream.write_all(&[b' '; 65_536]).is_ok() {}
+        }
+        request.response()
+    });
+    node.refuses(&reference, "sent more than the 100864 bytes").await;
+    node.settings.limits.max_manifest_bytes = 100;
+    node.refuses(&reference, "sent a manifest that is too large").await;
     node.registry.behave(|_, _| response(302, "location: again\r\n", b""));
-    node.refuses(&reference, "redirected a request more than 10 times").await;
+    node.refuses(&reference, "too many redirects").await;
 }
 
 #[tokio::test]
@@ -164,10 +163,14 @@ async fn credentials_get_a_token_and_neither_reaches_the_target_of_a_redirect() 
     let (mut node, storage) = (Node::new(), Registry::start());
     let (host, reference) = (node.registry.host.clone(), node.registry.push("1", &[large()]));
     storage.put(&large().0);
+    storage.behave(|request, _| match request.path.strip_prefix("/v2") {
+        Some(rest) => response(307, &format!("location: {rest}\r\n"), b""),
+        None => request.response(),
+    });
     let challenge = format!("www-authenticate: Bearer realm=\"http://{host}/token\",service=\"a, b\"\r\n");
     let elsewhere = storage.host.clone();
     node.registry.behave(move |request, _| match (request.path.as_str(), request.header("authorization")) {
-        ("/token?scope=repository:some/app:pull&service=a%2C%20b", BASIC) => response(200, "", br#"{"access_token": "t"}"#),
+        ("/token?scope=repository%3Asome%2Fapp%3Apull&service=a%2C+b", BASIC) => response(200, "", br#"{"access_token": "t"}"#),
         (path, "Bearer t") if request.is_for(&large()) => {
             response(307, &format!("location: http://{elsewhere}{path}\r\n"), b"")
         }
@@ -183,13 +186,61 @@ async fn credentials_get_a_token_and_neither_reaches_the_target_of_a_redirect() 
     node.refuses(&reference, "check the node's credentials").await;
     fs::write(&file, "me:secret\n").unwrap();
     node.pull(&reference).await.unwrap();
-    assert_eq!(storage.requests(|_| true).iter().map(|request| request.header("authorization")).collect::<Vec<_>>(), [""]);
+    assert_eq!(storage.requests(|_| true).iter().map(|request| request.header("authorization")).collect::<Vec<_>>(), ["", ""]);
 
     node.registry.behave(|request, _| match request.header("authorization") {
         BASIC => request.response(),
         _ => response(401, "www-authenticate: Basic realm=\"here\"\r\n", b""),
     });
     node.pull(&node.registry.push("2", &[layer().file("a", "")])).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_token_is_renewed_when_it_is_refused_and_a_malformed_one_is_an_error() {
+    let node = Node::new();
+    let reference = node.registry.push("1", &[large()]);
+    let challenge = format!("www-authenticate: Bearer realm=\"http://{}/token\"\r\n", node.registry.host);
+    let tokens = Mutex::new(["a\nb", "old", "new"].into_iter());
+    node.registry.behave(move |request, _| match request.header("authorization") {
+        _ if request.path.starts_with("/token") => {
+            response(200, "", json!({"token": tokens.lock().unwrap().next()}).to_string().as_bytes())
+        }
+        "Bearer old" if !request.is_for(&large()) => request.response(),
+        "Bearer new" => request.response(),
+        _ => response(401, &challenge, b""),
+    });
+    node.refuses(&reference, "sent a malformed token").await;
+    node.pull(&reference).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_registry_with_https_needs_a_trusted_certificate_and_cannot_lead_to_plain_http() {
+    let mut node = Node::new();
+    let ca_file = node.directory.path().join("ca.pem");
+    let secure = Registry::with_tls(&ca_file);
+    let reference = secure.push("1", &[layer()]);
+    node.refuses(&reference, "invalid peer certificate").await;
+    node.entry(&secure.host).ca_file = Some(ca_file);
+    node.pull(&reference).await.unwrap();
+
+    let plain = &node.registry.host;
+    for (status, header) in [
+        (307, format!("location: http://{plain}/\r\n")),
+        (401, format!("www-authenticate: Bearer realm=\"http://{plain}/token\"\r\n")),
+    ] {
+        secure.behave(move |_, _| response(status, &header, b""));
+        node.refuses(&reference, "named a URL without HTTPS").await;
+    }
+    assert_eq!(node.registry.requests(|_| true).len(), 0);
+}
+
+#[tokio::test]
+async fn the_urls_of_a_foreign_layer_are_not_used() {
+    let (node, foreign) = (Node::new(), Registry::start());
+    let mut manifest = node.registry.manifest(&json!({}), &[]);
+    manifest["layers"] = json!([foreign.put(&large().0)]);
+    manifest["layers"][0]["urls"] = json!([format!("http://{}/{}", foreign.host, Digest::of(&large().0))]);
+    node.refuses(&node.registry.tag("1", &manifest), "has no blob").await;
 }
 
 #[tokio::test]

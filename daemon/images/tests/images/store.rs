@@ -112,6 +112,8 @@ async fn a_killed_pull_publishes_nothing_and_its_files_are_swept() {
     let mut child = Command::new(std::env::current_exe().unwrap())
         .arg("a_killed_pull_publishes_nothing")
         .env(VARIABLE, serde_json::to_string(&(&node.settings, &reference)).unwrap())
+        // Proxies of the environment are not used.
+        .envs([("ALL_PROXY", "http://127.0.0.1:0"), ("HTTP_PROXY", "http://127.0.0.1:0"), ("NO_PROXY", "")])
         .stdout(Stdio::null())
         .spawn()
         .unwrap();

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use drover_images::{Digest, Error, Image, Reference, Settings, Store, pull};
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use tar::{EntryType, Header};
 use tempfile::TempDir;
@@ -89,7 +90,7 @@ impl Request {
     /// The correct response.
     pub(crate) fn response(&self) -> Vec<u8> {
         match (&self.content, self.offset()) {
-            (None, _) => response(404, "", br#"{"errors": [{"message": "unknown\nto us"}]}"#),
+            (None, _) => response(404, "", br#"{"errors": [{"code": "MANIFEST_UNKNOWN", "message": "unknown\nto us"}]}"#),
             (Some(content), 0) => response(200, "", content),
             (Some(content), offset) => {
                 let range = format!("content-range: bytes {offset}-{}/{}\r\n", content.len() - 1, content.len());
@@ -127,14 +128,30 @@ struct Shared {
 
 impl Registry {
     pub(crate) fn start() -> Self {
+        Self::listen(None)
+    }
+
+    /// Writes its certificate to `ca_file`.
+    pub(crate) fn with_tls(ca_file: &Path) -> Self {
+        let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        fs::write(ca_file, own.cert.pem()).unwrap();
+        let key = own.signing_key.serialize_der().try_into().unwrap();
+        let tls = ServerConfig::builder().with_no_client_auth().with_single_cert(vec![own.cert.der().clone()], key);
+        Self::listen(Some(Arc::new(tls.unwrap())))
+    }
+
+    fn listen(tls: Option<Arc<ServerConfig>>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let behaviour = Arc::new(|request: &Request, _: &mut TcpStream| request.response());
         let shared = Arc::new(Mutex::new(Shared { content: BTreeMap::new(), requests: Vec::new(), behaviour }));
         let registry = Self { host: listener.local_addr().unwrap().to_string(), shared: Arc::clone(&shared) };
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let shared = Arc::clone(&shared);
-                std::thread::spawn(move || serve(stream, &shared));
+                let (shared, tls, socket) = (Arc::clone(&shared), tls.clone(), stream.try_clone().unwrap());
+                std::thread::spawn(move || match tls {
+                    Some(tls) => serve(StreamOwned::new(ServerConnection::new(tls).unwrap(), stream), socket, &shared),
+                    None => serve(stream, socket, &shared),
+                });
             }
         });
         registry
@@ -170,8 +187,8 @@ impl Registry {
     }
 }
 
-fn serve(mut stream: TcpStream, shared: &Mutex<Shared>) -> Option<()> {
-    let mut reader = BufReader::new(&stream);
+fn serve(mut stream: impl Read + Write, mut socket: TcpStream, shared: &Mutex<Shared>) -> Option<()> {
+    let mut reader = BufReader::new(&mut stream);
     if !reader.fill_buf().ok()?.starts_with(b"GET ") {
         return stream.write_all(&response(400, "", b"")).ok();
     }
@@ -184,7 +201,7 @@ fn serve(mut stream: TcpStream, shared: &Mutex<Shared>) -> Option<()> {
     shared.requests.push(request.clone());
     let behaviour = Arc::clone(&shared.behaviour);
     drop(shared);
-    let bytes = behaviour(&request, &mut stream);
+    let bytes = behaviour(&request, &mut socket);
     stream.write_all(&bytes).ok()
 }
 
