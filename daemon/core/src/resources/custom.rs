@@ -8,6 +8,7 @@ use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::mem::discriminant;
 use std::sync::Arc;
 
 /// Maximum number of custom resources of an agent, of a task and of a quota.
@@ -82,7 +83,7 @@ pub enum CustomValue {
     /// Numbers from 1 to 65535.
     Ranges(Ports),
     /// Named items.
-    Set(BTreeSet<String>),
+    Set(Arc<BTreeSet<String>>),
 }
 
 impl CustomValue {
@@ -106,11 +107,6 @@ impl CustomValue {
         Err(why)
     }
 
-    /// Whether both are numbers, ranges or sets.
-    pub fn has_type_of(&self, other: &Self) -> bool {
-        std::mem::discriminant(self) == std::mem::discriminant(other)
-    }
-
     fn is_empty(&self) -> bool {
         match self {
             Self::Milli(milli) => *milli == 0,
@@ -123,7 +119,7 @@ impl CustomValue {
         match (self, other) {
             (Self::Milli(own), Self::Milli(other)) => Self::Milli(own.saturating_add(*other)),
             (Self::Ranges(own), Self::Ranges(other)) => Self::Ranges(own.plus(other)),
-            (Self::Set(own), Self::Set(other)) => Self::Set(own | other),
+            (Self::Set(own), Self::Set(other)) => Self::Set(Arc::new(&**own | other)),
             _ => self.clone(),
         }
     }
@@ -132,7 +128,7 @@ impl CustomValue {
         match (self, other) {
             (Self::Milli(own), Self::Milli(other)) => Self::Milli(own.saturating_sub(*other)),
             (Self::Ranges(own), Self::Ranges(other)) => Self::Ranges(own.minus(other)),
-            (Self::Set(own), Self::Set(other)) => Self::Set(own - other),
+            (Self::Set(own), Self::Set(other)) => Self::Set(Arc::new(&**own - other)),
             _ => self.clone(),
         }
     }
@@ -187,6 +183,11 @@ impl CustomResources {
         if let Some(CustomValue::Milli(milli)) = self.get(name) { *milli } else { 0 }
     }
 
+    /// Whether the resources that are in both have the same type in both.
+    pub fn has_types_of(&self, other: &Self) -> bool {
+        other.iter().all(|(name, value)| self.get(name).is_none_or(|own| discriminant(own) == discriminant(value)))
+    }
+
     /// Sets the value of a resource. An empty one removes it.
     pub fn set(&mut self, name: &ResourceName, value: CustomValue) {
         let values = Arc::make_mut(self.0.get_or_insert_default());
@@ -198,34 +199,39 @@ impl CustomResources {
         self.0.take_if(|values| values.is_empty());
     }
 
-    /// Without ranges and sets.
-    #[must_use]
+    /// Adds the resources that are numbers.
     #[inline]
-    pub fn only_numbers(&self) -> Self {
-        if self.iter().all(|(_, value)| matches!(value, CustomValue::Milli(_))) {
-            return self.clone();
+    pub fn add_numbers(&mut self, other: &Self) {
+        if !other.is_empty() {
+            self.combine(other, |own, value| {
+                matches!(value, CustomValue::Milli(_)).then(|| own.map_or_else(|| value.clone(), |own| own.plus(value)))
+            });
         }
-        self.numbers().map(|(name, milli)| (name.clone(), CustomValue::Milli(milli))).collect()
     }
 
-    /// Adds resources. The time depends on the size of `other`, so that sums of many agents stay cheap.
+    /// Adds resources.
     #[inline]
     pub fn add(&mut self, other: &Self) {
         if self.is_empty() {
             self.clone_from(other);
-            return;
-        }
-        for (name, value) in other.iter() {
-            self.set(name, self.get(name).map_or_else(|| value.clone(), |own| own.plus(value)));
+        } else {
+            self.combine(other, |own, value| Some(own.map_or_else(|| value.clone(), |own| own.plus(value))));
         }
     }
 
     /// Subtracts as much of `other` as there is.
     #[inline]
     pub fn subtract(&mut self, other: &Self) {
+        if !self.is_empty() {
+            self.combine(other, |own, value| own.map(|own| own.minus(value)));
+        }
+    }
+
+    /// Changes the resources that are in `other`. `new` gets the own value and that in `other`.
+    fn combine(&mut self, other: &Self, new: fn(Option<&CustomValue>, &CustomValue) -> Option<CustomValue>) {
         for (name, value) in other.iter() {
-            if let Some(own) = self.get(name) {
-                self.set(name, own.minus(value));
+            if let Some(value) = new(self.get(name), value) {
+                self.set(name, value);
             }
         }
     }
@@ -234,11 +240,9 @@ impl CustomResources {
     #[must_use]
     #[inline]
     pub fn minus(&self, other: &Self) -> Self {
-        if self.is_empty() || other.is_empty() {
-            return self.clone();
-        }
-        let rest = |name, own: &CustomValue| other.get(name).map_or_else(|| own.clone(), |value| own.minus(value));
-        self.iter().map(|(name, own)| (name.clone(), rest(name, own))).collect()
+        let mut rest = self.clone();
+        rest.subtract(other);
+        rest
     }
 
     /// The sum.
@@ -299,7 +303,7 @@ mod tests {
         for ((name, item), count) in units.iter().filter(|(_, count)| **count > 0) {
             let value = match *name {
                 "ranges" => CustomValue::Ranges(Ports::from_ranges([(*item, *item)])),
-                "set" => CustomValue::Set([item.to_string()].into()),
+                "set" => CustomValue::Set(Arc::new([item.to_string()].into())),
                 _ => CustomValue::Milli(*count),
             };
             custom.add(&[(ResourceName::parse(name).unwrap(), value)].into_iter().collect());
@@ -321,9 +325,8 @@ mod tests {
             prop_assert_eq!(Scalars::min(&own, &other), expected(Ord::min));
             prop_assert_eq!(Scalars::max(&own, &other), expected(Ord::max));
             prop_assert_eq!(own.contains(&other), right.iter().all(|(unit, wanted)| count(&left, unit) >= *wanted));
-            let mut rest = own.custom.clone();
-            rest.subtract(&other.custom);
-            prop_assert_eq!(rest, own.minus(&other).custom);
+            let numbers = own.plus(&other).custom.numbers().map(|(name, milli)| (name.clone(), CustomValue::Milli(milli))).collect();
+            prop_assert_eq!(Scalars::sum([&own, &other]).custom, numbers);
             prop_assert_eq!(serde_json::from_str::<Scalars>(&serde_json::to_string(&own).unwrap()).unwrap(), own);
         }
     }

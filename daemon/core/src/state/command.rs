@@ -273,7 +273,8 @@ impl Command {
             Self::ChangeApps { changes, .. } if changes.iter().filter_map(|change| change.to.as_ref()).any(has_image) => 10,
             Self::PutJob { job, .. } if job.container.is_some() => 10,
             Self::LaunchTask { launch, .. } if launch.spec.image.is_some() => 10,
-            // Tasks and reservations can only have the custom resources of an agent.
+            // The leader only launches tasks with custom resources that an agent has. Operators may try to reserve any.
+            Self::ChangeReservation { changes, .. } if changes.iter().any(ReservationChange::has_custom_resources) => 10,
             Self::AdmitAgent { info, .. } if !info.resources.custom().is_empty() => 10,
             Self::SetQuotas { quotas, .. } if quotas.values().flatten().any(|quota| !quota.custom_names().is_empty()) => 10,
             Self::LaunchGroup { .. } => 9,
