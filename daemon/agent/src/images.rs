@@ -9,7 +9,8 @@
 use crate::store::{FetchLimits, run};
 use drover_core::node::FetchOutcome;
 use drover_core::sandbox::{self, Manager};
-use drover_core::unit::{CONTAINERS, ImageFacts, Ledger, NodeFacts, PropertyValue, PullPlan, SKELETON, UnitPlan};
+use drover_core::task::TaskState;
+use drover_core::unit::{CONTAINERS, ImageFacts, Ledger, LedgerTask, NodeFacts, PropertyValue, PullPlan, SKELETON, UnitPlan};
 use drover_images::{Image, Policy, Reference, Settings, Store};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
@@ -177,7 +178,11 @@ impl Images {
         let Some(mut due) = Arc::clone(&self.0.due).try_lock_owned().ok().filter(|due| due.layers <= Instant::now()) else {
             return;
         };
-        let live = ledger.tasks.values().filter(|task| !task.is_terminal()).filter_map(|task| task.spec.image.as_ref());
+        // The layer of a running task names its image, which may no longer be the one that its tag names.
+        let is_to_start = |task: &&LedgerTask| {
+            task.status.as_ref().is_none_or(|status| matches!(status.state, TaskState::Staging | TaskState::Starting))
+        };
+        let live = ledger.tasks.values().filter(is_to_start).filter_map(|task| task.spec.image.as_ref());
         let needed: BTreeSet<String> = live.map(|image| format!("--keep={}", image.source.reference)).collect();
         let (images, systemd) = (self.clone(), systemd.clone());
         tokio::spawn(async move {

@@ -1,4 +1,4 @@
-//! `[agent.images]`: tasks with OCI images run on this machine.
+//! `[agent.images]`: tasks with OCI images run on this machine. Keys have the names that the errors of a pull use.
 
 use super::reader::{Reader, boolean, count, size, text, texts};
 use super::values::{absolute, fit, span, unless_off};
@@ -19,7 +19,11 @@ pub(super) fn images(reader: &mut Reader<'_>) -> Option<ImagesConfig> {
         id_base: reader.value("id_base", settings.id_base, id(ID_BASE_MIN)),
         id_count: reader.value("id_count", settings.id_count, id(1)),
         architecture: reader.value("architecture", settings.architecture, text),
-        max_bytes_per_second: reader.value("download_rate", settings.max_bytes_per_second, unless_off(size, |rate| rate)),
+        max_bytes_per_second: reader.value(
+            "max_bytes_per_second",
+            settings.max_bytes_per_second,
+            unless_off(size, |rate| rate),
+        ),
         registries: reader.tables("registries", |reader| Registry {
             credentials_file: reader.optional("credentials_file", path),
             mirrors: reader.value("mirrors", Vec::new(), texts),
@@ -30,12 +34,12 @@ pub(super) fn images(reader: &mut Reader<'_>) -> Option<ImagesConfig> {
     };
     for fault in settings.faults() {
         let (key, why) = fault.split_once(": ").unwrap_or(("", &fault));
-        reader.error(&key.replace("max_bytes_per_second", "download_rate").replace("_seconds", ""), why);
+        reader.error(key, why);
     }
     let policy = Policy {
-        max_bytes: reader.value("store_size", policy.max_bytes, size),
-        max_unused_seconds: reader.value("keep_unused", policy.max_unused_seconds, seconds),
-        min_unused_seconds: reader.value("keep_unused_min", policy.min_unused_seconds, seconds),
+        max_bytes: reader.value("max_bytes", policy.max_bytes, size),
+        max_unused_seconds: reader.value("max_unused_seconds", policy.max_unused_seconds, seconds),
+        min_unused_seconds: reader.value("min_unused_seconds", policy.min_unused_seconds, seconds),
     };
     let collect_interval = reader.value("collect_interval", collect_interval, span);
     let crun = reader.optional("crun", path);
@@ -45,16 +49,16 @@ pub(super) fn images(reader: &mut Reader<'_>) -> Option<ImagesConfig> {
 fn limits(reader: &mut Reader<'_>, default: Limits) -> Limits {
     let number = || count(1..=u32::MAX.into());
     Limits {
-        max_manifest_bytes: reader.value("manifest", default.max_manifest_bytes, size),
-        max_layers: reader.value("layers", default.max_layers, number()),
-        max_download_bytes: reader.value("download", default.max_download_bytes, size),
-        max_unpacked_bytes: reader.value("unpacked", default.max_unpacked_bytes, size),
-        max_files: reader.value("files", default.max_files, number()),
-        max_metadata_bytes: reader.value("metadata", default.max_metadata_bytes, size),
-        max_depth: reader.value("depth", default.max_depth, count(1..=512)),
-        min_free_bytes: reader.value("free", default.min_free_bytes, size),
-        idle_timeout_seconds: reader.value("idle_timeout", default.idle_timeout_seconds, seconds),
-        pull_timeout_seconds: reader.value("pull_timeout", default.pull_timeout_seconds, seconds),
+        max_manifest_bytes: reader.value("max_manifest_bytes", default.max_manifest_bytes, size),
+        max_layers: reader.value("max_layers", default.max_layers, number()),
+        max_download_bytes: reader.value("max_download_bytes", default.max_download_bytes, size),
+        max_unpacked_bytes: reader.value("max_unpacked_bytes", default.max_unpacked_bytes, size),
+        max_files: reader.value("max_files", default.max_files, number()),
+        max_metadata_bytes: reader.value("max_metadata_bytes", default.max_metadata_bytes, size),
+        max_depth: reader.value("max_depth", default.max_depth, count(1..=512)),
+        min_free_bytes: reader.value("min_free_bytes", default.min_free_bytes, size),
+        idle_timeout_seconds: reader.value("idle_timeout_seconds", default.idle_timeout_seconds, seconds),
+        pull_timeout_seconds: reader.value("pull_timeout_seconds", default.pull_timeout_seconds, seconds),
         attempts: reader.value("attempts", default.attempts.into(), number()) as u32,
         parallel_downloads: fit(reader.value("parallel_downloads", default.parallel_downloads as u64, count(1..=16))),
     }

@@ -30,13 +30,16 @@ fn errors_in(content: &str) -> Vec<String> {
 fn images_are_configured_or_disabled() {
     let images = |text: &str| parse(&format!("[agent.images]\n{text}"), &[]).unwrap().agent.unwrap().images;
     assert_eq!(images("enable = false"), None);
-    let config = images("keep_unused = '2h'\nlimits.download = '1G'\nregistries.'r.example:5000'.insecure = true").unwrap();
+    let config =
+        images("max_unused_seconds = '2h'\nlimits.max_download_bytes = '1G'\nregistries.'r.example:5000'.insecure = true")
+            .unwrap();
     assert_eq!((config.policy.max_unused_seconds, config.settings.limits.max_download_bytes), (7200, 1 << 30));
     assert!(config.settings.registries["r.example:5000"].insecure);
-    let errors =
-        errors_in("[agent.images]\nid_base = 1000\nlimits.idle_timeout = '48h'\nregistries.'https://r'.insecure = true");
+    let errors = errors_in(
+        "[agent.images]\nid_base = 1000\nlimits.idle_timeout_seconds = '48h'\nregistries.'https://r'.insecure = true",
+    );
     let paths: Vec<&str> = errors.iter().map(|error| error.split(':').next().unwrap()).collect();
-    assert_eq!(paths, ["agent.images.id_base", "agent.images.limits.idle_timeout", "agent.images.registries"]);
+    assert_eq!(paths, ["agent.images.id_base", "agent.images.limits.idle_timeout_seconds", "agent.images.registries"]);
 }
 
 #[test]

@@ -33,6 +33,9 @@ const MOUNTS: &str = "/run/drover-container";
 /// crun's name of the container. Each has a directory of its own for crun's state.
 const ID: &str = "task";
 
+/// An argument of mount(2) that is not used.
+const NONE: Option<&str> = None;
+
 /// Starts the container that the file `plan` describes. Only returns if it fails.
 pub(super) fn run(node: &NodeImages, plan: &Path) -> anyhow::Result<ExitCode> {
     let (directory, pid, output) = match create(node, plan) {
@@ -58,6 +61,8 @@ pub(super) fn check(node: &NodeImages, container: &str, number: usize, command: 
     process["args"] = ["/bin/sh", "-c", command].as_slice().into();
     let path = directory.join(format!("check-{number}.json"));
     fs::write(&path, process.to_string())?;
+    // crun mounts its own program for a moment. PID 1 would read all mounts again at each check.
+    keep_mounts_private()?;
     Err(crun(node, &directory).args(["exec", "--process"]).arg(path).arg(ID).exec()).context("cannot start crun")
 }
 
@@ -117,10 +122,13 @@ fn create_layer(layer: &Path, image: &Image) -> io::Result<()> {
     fs::set_permissions(upper, root.permissions())
 }
 
-fn mount_all(layer: &Path, sandbox: &Path) -> anyhow::Result<()> {
-    const NONE: Option<&str> = None;
+fn keep_mounts_private() -> anyhow::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS).context("cannot create a mount namespace")?;
-    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE).context("cannot keep its mounts from the node")?;
+    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE).context("cannot keep its mounts from the node")
+}
+
+fn mount_all(layer: &Path, sandbox: &Path) -> anyhow::Result<()> {
+    keep_mounts_private()?;
     fs::create_dir_all(MOUNTS)?;
     mount(Some("tmpfs"), MOUNTS, Some("tmpfs"), MsFlags::empty(), Some("mode=755")).context("cannot mount a tmpfs")?;
     let [root, target] = ["root", "sandbox"].map(|name| Path::new(MOUNTS).join(name));
