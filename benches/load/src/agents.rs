@@ -121,6 +121,7 @@ pub(crate) fn node(id: AgentId, host: String) -> AgentInfo {
         supports_volumes: true,
         runs_executors: false,
         runs_executor_groups: false,
+        runs_images: false,
         address: None,
     }
 }

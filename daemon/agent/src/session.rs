@@ -487,6 +487,7 @@ pub(crate) mod tests {
             supports_volumes: false,
             runs_executors: false,
             runs_executor_groups: false,
+            runs_images: false,
             address: None,
         }
     }

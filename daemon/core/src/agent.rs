@@ -71,6 +71,9 @@ pub struct AgentInfo {
     /// [version](crate::state::ClusterVersion) 10.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub runs_executor_groups: bool,
+    /// Whether it runs tasks with [images](crate::image). Replicated since [version](crate::state::ClusterVersion) 10.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub runs_images: bool,
 }
 
 /// Ports on which programs listen that are not tasks of drover.
@@ -282,5 +285,6 @@ pub(crate) fn test_agent(host: &str) -> AgentInfo {
         supports_volumes: false,
         runs_executors: false,
         runs_executor_groups: false,
+        runs_images: false,
     }
 }

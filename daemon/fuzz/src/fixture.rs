@@ -47,6 +47,7 @@ pub(crate) fn info() -> AgentInfo {
         supports_volumes: true,
         runs_executors: true,
         runs_executor_groups: true,
+        runs_images: false,
         address: None,
     }
 }

@@ -168,6 +168,7 @@ impl Machine {
             supports_volumes: true,
             runs_executors: false,
             runs_executor_groups: false,
+            runs_images: false,
             address: None,
         }
     }

@@ -9,6 +9,7 @@ pub mod error;
 mod read;
 
 mod checks;
+mod container;
 pub mod definition;
 mod fields;
 

@@ -190,6 +190,7 @@ mod tests {
             supports_volumes: false,
             runs_executors: false,
             runs_executor_groups: false,
+            runs_images: false,
         }
     }
 

@@ -182,6 +182,7 @@ impl Session {
                 }
                 if state.version < ClusterVersion(10) {
                     info.runs_executor_groups = false;
+                    info.runs_images = false;
                     info.resources.scalars.iter_mut().for_each(|(_, part)| part.custom = CustomResources::NONE);
                 }
                 let is_known = state.agents.get(&info.id).is_some_and(|agent| agent.is_up() && *agent.info == *info);

@@ -369,6 +369,7 @@ fn address_of(host: &str) -> IpAddr {
 
 fn web(id: &AppId) -> App {
     App {
+        container: None,
         id: id.clone(),
         program: Program::Shell("exec web".into()),
         user: None,
@@ -417,6 +418,7 @@ fn job(name: &str, schedule_text: &str, now: Timestamp) -> Job {
         properties: BTreeMap::new(),
         contact: String::new(),
         contact_name: String::new(),
+        container: None,
         description: String::new(),
         lease: None,
         changed_at: now,

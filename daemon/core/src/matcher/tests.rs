@@ -30,6 +30,7 @@ fn agent(host: &str, rack: Option<&str>) -> Agent {
             supports_volumes: false,
             runs_executors: false,
             runs_executor_groups: false,
+            runs_images: false,
             address: None,
         }),
         reachability: Reachability::Up,
@@ -56,6 +57,7 @@ fn needs(constraints: Vec<CompiledConstraint>) -> Requirements {
         systemd_min: 252,
         privileges: vec![],
         has_checks: false,
+        has_image: false,
         store_paths: BTreeSet::new(),
         agents_with_paths: BTreeSet::new(),
     }
@@ -163,6 +165,7 @@ fn every_reason_is_told_at_once() {
     Arc::make_mut(&mut node.info).has_nix = Some(false);
     Arc::make_mut(&mut node.info).permissions = Some(Permissions { users: ["backup".into()].into(), ..Permissions::default() });
     let needs = Requirements {
+        has_image: false,
         scalars: Scalars { cpus_milli: 1500, mem_bytes: 2 << 30, disk_bytes: 1 << 20, ..Scalars::default() },
         ports: vec![PortRequest::Fixed { port: 80, tcp: true, udp: false }, PortRequest::Dynamic],
         app: None,
@@ -382,5 +385,14 @@ fn the_host_name_is_also_the_address() {
         let needs = needs(vec![rule("hostname", operator, Some(value))]);
         let reasons = no_match_reasons(&needs, &TaskCounts::default(), &node, &node.info.resources, 1);
         assert_eq!(reasons.is_empty(), fits, "{operator:?} {value}: {reasons:?}");
+    }
+}
+
+#[test]
+fn a_task_with_an_image_only_fits_a_node_that_runs_images() {
+    let (needs, mut node) = (Requirements { has_image: true, ..needs(vec![]) }, agent("a", None));
+    for (runs_images, expect) in [(false, vec![NoMatchReason::Images]), (true, Vec::new())] {
+        Arc::make_mut(&mut node.info).runs_images = runs_images;
+        assert_eq!(no_match_reasons(&needs, &TaskCounts::default(), &node, &node.info.resources, 1), expect);
     }
 }

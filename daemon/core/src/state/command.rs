@@ -264,12 +264,17 @@ impl Command {
         let has_calendar = |job: &Job| matches!(&job.trigger, Trigger::Schedule(schedule) if schedule.start().is_none());
         // A program that may notify systemd can send a `STATUS=` text, which is part of the health of its task.
         let has_health = |app: &App| !app.checks.is_empty() || sandbox::may_notify(&app.properties);
+        let has_image = |app: &App| app.container.is_some();
         let has_credentials =
             |info: &AgentInfo| info.permissions.as_ref().is_some_and(|granted| !granted.credentials.is_empty());
         let needs_version_2 = |job: &Job| has_calendar(job) || job.lease.is_some();
         match self {
             Self::LaunchGroup { launches, .. } if launches.iter().any(|launch| launch.spec.executor.is_some()) => 10,
             Self::AdmitAgent { info, .. } if info.runs_executor_groups => 10,
+            Self::AdmitAgent { info, .. } if info.runs_images => 10,
+            Self::ChangeApps { changes, .. } if changes.iter().filter_map(|change| change.to.as_ref()).any(has_image) => 10,
+            Self::PutJob { job, .. } if job.container.is_some() => 10,
+            Self::LaunchTask { launch, .. } if launch.spec.image.is_some() => 10,
             // The leader only launches tasks with custom resources that an agent has. Operators may try to reserve any.
             Self::ChangeReservation { changes, .. } if changes.iter().any(ReservationChange::has_custom_resources) => 10,
             Self::AdmitAgent { info, .. } if !info.resources.custom().is_empty() => 10,

@@ -80,6 +80,7 @@ impl Cluster {
             supports_volumes: false,
             runs_executors: false,
             runs_executor_groups: false,
+            runs_images: false,
             address: None,
         };
         assert_eq!(state.apply(&Command::AdmitAgent { info: Box::new(info), at: T0 }).result, Ok(()));

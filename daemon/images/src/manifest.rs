@@ -1,0 +1,123 @@
+//! What a node accepts of the JSON documents of an image, in OCI's and in Docker's format.
+
+use std::collections::{BTreeSet, HashSet};
+
+use oci_client::manifest::{self as oci, ImageIndexEntry, OciDescriptor, OciManifest, Platform};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::error::{Error, printable};
+use crate::{Config, Digest};
+
+/// The values of `Accept` for a manifest.
+pub(crate) const MANIFEST_TYPES: &[&str] = &[
+    oci::OCI_IMAGE_INDEX_MEDIA_TYPE,
+    oci::OCI_IMAGE_MEDIA_TYPE,
+    oci::IMAGE_MANIFEST_LIST_MEDIA_TYPE,
+    oci::IMAGE_MANIFEST_MEDIA_TYPE,
+];
+
+/// A blob. The library does not check digests and sizes, and would put any text into a URL.
+pub(crate) struct Descriptor {
+    pub(crate) digest: Digest,
+    pub(crate) size: u64,
+}
+
+/// The library's type also demands a well-formed history and list of layers, which a node does not use.
+#[derive(Deserialize)]
+struct ConfigFile {
+    #[serde(flatten)]
+    platform: Option<Platform>,
+    config: Option<oci_client::config::Config>,
+}
+
+/// Reads an index, or the manifest of one image.
+pub(crate) fn read(bytes: &[u8]) -> Result<OciManifest, Error> {
+    if parse::<oci::Versioned>(bytes, "manifest")?.schema_version == 1 {
+        return Err(Error::Invalid("Docker's schema 1 is not supported; push the image again with a current tool".to_owned()));
+    }
+    parse(bytes, "manifest")
+}
+
+/// The configuration and the layers of an image.
+pub(crate) fn parts(manifest: OciManifest) -> Result<(Descriptor, Vec<Descriptor>), Error> {
+    let OciManifest::Image(image) = manifest else { return Err(Error::Invalid("nested indexes are not supported".to_owned())) };
+    let checked = |blob: &OciDescriptor| {
+        let size = blob.size.try_into().map_err(|_| malformed("manifest", "a size is negative"))?;
+        Ok(Descriptor { digest: digest(&blob.digest)?, size })
+    };
+    let parts = (checked(&image.config)?, image.layers.iter().map(checked).collect::<Result<_, Error>>()?);
+    let is_tar = |layer: &&OciDescriptor| {
+        let is_layer = ["application/vnd.oci.image.layer.", "application/vnd.docker.image.rootfs."];
+        is_layer.iter().any(|start| layer.media_type.starts_with(start)) && !layer.media_type.ends_with("+encrypted")
+    };
+    match image.layers.iter().find(|layer| !is_tar(layer)) {
+        Some(other) => Err(Error::Invalid(format!("layers of type `{}` are not supported", printable(&other.media_type)))),
+        None => Ok(parts),
+    }
+}
+
+/// The first entry of an index that runs on `architecture`.
+pub(crate) fn select(entries: &[ImageIndexEntry], architecture: &str) -> Result<Digest, Error> {
+    let matching = entries.iter().find(|entry| entry.platform.as_ref().is_some_and(|platform| runs_on(platform, architecture)));
+    let unspecific = || entries.iter().find(|entry| entry.platform.is_none());
+    let platforms = entries.iter().filter_map(|entry| entry.platform.as_ref());
+    digest(&matching.or_else(unspecific).ok_or_else(|| other_platforms(platforms, architecture))?.digest)
+}
+
+/// Reads the configuration of an image, which must run on `architecture`.
+pub(crate) fn config(bytes: &[u8], architecture: &str) -> Result<Config, Error> {
+    let ConfigFile { platform, config } = parse(bytes, "configuration")?;
+    if let Some(platform) = platform
+        && !platform.architecture.to_string().is_empty()
+        && !runs_on(&platform, architecture)
+    {
+        return Err(other_platforms([&platform].into_iter(), architecture));
+    }
+    let config = config.unwrap_or_default();
+    let text = |text: Option<String>| text.filter(|text| !text.is_empty());
+    let sorted = |set: Option<HashSet<String>>| Vec::from_iter(BTreeSet::from_iter(set.unwrap_or_default()));
+    Ok(Config {
+        entrypoint: config.entrypoint.unwrap_or_default(),
+        cmd: config.cmd.unwrap_or_default(),
+        env: config.env.unwrap_or_default(),
+        working_dir: text(config.working_dir),
+        user: text(config.user),
+        stop_signal: text(config.stop_signal),
+        volumes: sorted(config.volumes),
+        exposed_ports: sorted(config.exposed_ports),
+        labels: config.labels.into_iter().flatten().collect(),
+    })
+}
+
+fn runs_on(platform: &Platform, node: &str) -> bool {
+    let (architecture, variant) = node.split_once('/').unwrap_or((node, ""));
+    let variant_fits = match (architecture, platform.variant.as_deref().unwrap_or_default()) {
+        (_, "") | ("amd64", "v1") | ("arm64", "v8") => true,
+        (_, needed) => needed == variant,
+    };
+    platform.os.to_string() == "linux" && platform.architecture.to_string() == architecture && variant_fits
+}
+
+fn other_platforms<'a>(platforms: impl Iterator<Item = &'a Platform>, architecture: &str) -> Error {
+    // Docker lists the attestations of a build as `unknown/unknown`.
+    let names = platforms.filter(|platform| platform.os.to_string() != "unknown").map(
+        |Platform { os, architecture, variant, .. }| {
+            format!("{os}/{architecture}{}", variant.as_ref().map(|variant| format!("/{variant}")).unwrap_or_default())
+        },
+    );
+    let names = printable(names.collect::<Vec<_>>().join(", "));
+    Error::NotFound(format!("the image is not available for linux/{architecture}, only for [{names}]"))
+}
+
+fn digest(text: &str) -> Result<Digest, Error> {
+    text.parse().map_err(|error: Error| malformed("manifest", error))
+}
+
+fn parse<T: DeserializeOwned>(bytes: &[u8], what: &str) -> Result<T, Error> {
+    serde_json::from_slice(bytes).map_err(|error| malformed(what, error))
+}
+
+fn malformed(what: &str, fault: impl ToString) -> Error {
+    Error::Invalid(format!("the image's {what} is malformed: {}", printable(fault.to_string())))
+}
