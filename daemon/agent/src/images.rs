@@ -104,6 +104,8 @@ struct Shared {
     facts: NodeFacts,
     collect_interval: Duration,
     limits: FetchLimits,
+    /// For units that only record the use of an image. They must not wait behind slow pulls.
+    use_limits: FetchLimits,
     /// Locked during a collection.
     due: Arc<Mutex<Due>>,
 }
@@ -125,7 +127,15 @@ impl Images {
         facts.images = Some(ImageFacts { droverd: droverd.clone(), directory });
         let due = Arc::new(Mutex::new(Due { layers: Instant::now(), images: Instant::now() }));
         let (facts, collect_interval) = (facts.clone(), config.collect_interval);
-        Some(Self(Arc::new(Shared { node, droverd, facts, collect_interval, limits: FetchLimits::default(), due })))
+        Some(Self(Arc::new(Shared {
+            node,
+            droverd,
+            facts,
+            collect_interval,
+            limits: FetchLimits::default(),
+            use_limits: FetchLimits::default(),
+            due,
+        })))
     }
 
     /// Makes sure that the image is present, however long that takes.
@@ -136,7 +146,8 @@ impl Images {
         };
         // A running collection may not know that this image is needed. The unit records the use, which protects it.
         let is_collecting = self.0.due.try_lock().is_err();
-        if !plan.source.force_pull && !is_collecting && self.find(reference.clone()).await.is_some() {
+        let is_present = !plan.source.force_pull && self.find(reference.clone()).await.is_some();
+        if is_present && !is_collecting {
             return FetchOutcome::Present;
         }
         let mut node = self.0.node.clone();
@@ -145,7 +156,8 @@ impl Images {
         if let Some((_, path)) = files.iter().find(|(_, path)| matches!(Path::new(path).try_exists(), Ok(false))) {
             return FetchOutcome::Failed(format!("{path}, which [agent.images] names, does not exist on the node"));
         }
-        let _permits = self.0.limits.acquire(&plan.workload_slice).await;
+        let limits = if is_present { &self.0.use_limits } else { &self.0.limits };
+        let _permits = limits.acquire(&plan.workload_slice).await;
         let force = plan.source.force_pull.then_some("--force");
         let arguments = ["pull"].into_iter().chain(force).chain(["--", &plan.source.reference]);
         let properties: Vec<_> = plan.properties.into_iter().chain(self.writer(arguments, files)).collect();
@@ -168,9 +180,8 @@ impl Images {
     /// the unit that pulls reports it.
     async fn find(&self, reference: Reference) -> Option<Image> {
         let shared = Arc::clone(&self.0);
-        let list = move || Store::open(&shared.node.settings).and_then(|store| store.list());
-        let all = tokio::task::spawn_blocking(list).await.ok()?.ok()?;
-        all.into_iter().find(|listed| listed.references.contains(&reference)).map(|listed| listed.image)
+        let peek = move || Store::open(&shared.node.settings).and_then(|store| store.peek(&reference));
+        tokio::task::spawn_blocking(peek).await.ok()?.ok()?
     }
 
     /// Starts a collection if one is due. It removes the layers of stopped tasks, and images that no task uses.

@@ -10,7 +10,7 @@ use drover_images::{Digest, Progress, Reference, Store};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 /// Time between two lines about the progress of a pull.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -93,7 +93,7 @@ fn collect(node: &NodeImages, keep: &[String], layers: &[String]) -> anyhow::Res
     // Unlike `remove_dir_all`, rm(1) can remove a tree of any depth, and the task has chosen the depth.
     let status = Command::new(&node.rm).args(["-rf", "--"]).args(layers.iter().map(|name| node.layers().join(name))).status();
     let store = Store::open(&node.settings)?;
-    let mut in_use = BTreeSet::<Digest>::new();
+    let (mut in_use, as_of) = (BTreeSet::<Digest>::new(), SystemTime::now());
     for reference in keep.iter().filter_map(|text| text.parse().ok()) {
         in_use.extend(store.find(&reference)?.map(|image| image.digest));
     }
@@ -103,7 +103,11 @@ fn collect(node: &NodeImages, keep: &[String], layers: &[String]) -> anyhow::Res
             in_use.extend(std::fs::read_to_string(layer?.path().join(DIGEST_FILE)).ok().and_then(|text| text.parse().ok()));
         }
     }
-    store.collect(&node.policy, &in_use)?.removed.iter().for_each(|digest| eprintln!("removed the unused image {digest}"));
+    store
+        .collect(&node.policy, &in_use, as_of)?
+        .removed
+        .iter()
+        .for_each(|digest| eprintln!("removed the unused image {digest}"));
     anyhow::ensure!(status.context("cannot start rm")?.success(), "cannot remove the layers of stopped tasks");
     Ok(())
 }

@@ -18,7 +18,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -138,6 +138,11 @@ impl Store {
         read::<ReferenceRecord>(&self.reference_path(reference))?.map_or(Ok(None), |record| self.get(&record.digest))
     }
 
+    /// Like [`Store::find`], but it writes nothing and does not count as a use.
+    pub fn peek(&self, reference: &Reference) -> Result<Option<Image>, Error> {
+        read::<ReferenceRecord>(&self.reference_path(reference))?.map_or(Ok(None), |record| self.load(&record.digest))
+    }
+
     /// The image with this [`Image::digest`]. This counts as a use.
     pub fn get(&self, digest: &Digest) -> Result<Option<Image>, Error> {
         let path = self.record_path(digest);
@@ -154,20 +159,30 @@ impl Store {
         }
         records.sort_by(|a, b| a.reference.cmp(&b.reference));
         let mut all = Vec::new();
-        for path in entries(&self.directory.join("images"))? {
-            let Ok(digest) = format!("sha256:{}", path.file_name().unwrap_or_default().display()).parse() else { continue };
-            let used = existing(self.record_path(&digest).metadata().and_then(|metadata| metadata.modified())).at(&path)?;
-            if let (Some(last_used), Some(image)) = (used, self.load(&digest)?) {
+        for (last_used, digest) in self.uses()? {
+            if let Some(image) = self.load(&digest)? {
                 let references = records.iter().filter(|record| record.digest == digest).map(|record| record.reference.clone());
                 all.push(Listed { image, references: references.collect(), last_used });
             }
         }
-        all.sort_by_key(|listed| listed.last_used);
         Ok(all)
     }
 
-    /// Removes what killed pulls have left, and the images that `policy` selects, except those `in_use`.
-    pub fn collect(&self, policy: &Policy, in_use: &BTreeSet<Digest>) -> Result<Collected, Error> {
+    /// When each image was last used, the oldest first. Reads no configuration, because these may be large.
+    fn uses(&self) -> Result<Vec<(SystemTime, Digest)>, Error> {
+        let mut all = Vec::new();
+        for path in entries(&self.directory.join("images"))? {
+            let Ok(digest) = format!("sha256:{}", path.file_name().unwrap_or_default().display()).parse() else { continue };
+            let used = existing(self.record_path(&digest).metadata().and_then(|metadata| metadata.modified())).at(&path)?;
+            all.extend(used.map(|used| (used, digest)));
+        }
+        all.sort();
+        Ok(all)
+    }
+
+    /// Removes what killed pulls have left, and the images that `policy` selects, except those `in_use`. `as_of`: when the caller
+    /// began to find these. The ages of images are those at that time, however long the collection takes.
+    pub fn collect(&self, policy: &Policy, in_use: &BTreeSet<Digest>, as_of: SystemTime) -> Result<Collected, Error> {
         for digest in in_use {
             self.get(digest)?;
         }
@@ -175,11 +190,11 @@ impl Store {
         let _lock = self.lock()?;
         let before = self.remove_unused_files()?;
         let mut result = Collected { remaining_bytes: before, ..Collected::default() };
-        for digest in self.list()?.into_iter().map(|listed| listed.image.digest).filter(|digest| !in_use.contains(digest)) {
+        for digest in self.uses()?.into_iter().map(|(_, digest)| digest).filter(|digest| !in_use.contains(digest)) {
             let path = self.record_path(&digest);
             let record = File::open(&path).at(&path)?;
             let used = record.lock().and_then(|()| record.metadata()?.modified()).at(&path)?;
-            let unused = used.elapsed().unwrap_or(Duration::ZERO).as_secs();
+            let Ok(unused) = as_of.duration_since(used).map(|unused| unused.as_secs()) else { continue };
             let selected = unused >= policy.max_unused_seconds || result.remaining_bytes > policy.max_bytes;
             if !selected || unused < policy.min_unused_seconds {
                 continue;

@@ -45,7 +45,7 @@ async fn equal_files_are_shared_between_images_but_not_within_one() {
     let listed = node.store().list().unwrap();
     let references = |image: &Image| listed.iter().find(|listed| listed.image == *image).unwrap().references.len();
     assert_eq!((references(&a), references(&b)), (0, 1), "the tag has moved");
-    let collected = node.store().collect(&EVERYTHING, &[b.digest.clone()].into()).unwrap();
+    let collected = node.store().collect(&EVERYTHING, &[b.digest.clone()].into(), SystemTime::now()).unwrap();
     assert_eq!(collected, Collected { removed: vec![a.digest], freed_bytes: 2, remaining_bytes: 4 });
     assert_eq!(fs::read_to_string(b.root.join("same")).unwrap(), "x");
 }
@@ -62,14 +62,17 @@ async fn collection_goes_by_age_and_size_and_spares_what_is_used() {
         images.push((reference, image.digest));
     }
     assert_eq!(store.find(&images[1].0).unwrap().unwrap().digest, images[1].1);
+    assert_eq!(store.peek(&images[2].0).unwrap().unwrap().digest, images[2].1, "this is no use");
     let in_use = BTreeSet::from([images[0].1.clone()]);
     for (max_bytes, removed) in [(1000, 2), (300, 3), (0, 4)] {
         let policy = Policy { max_bytes, max_unused_seconds: 24 * 3600, min_unused_seconds: 3600 };
-        assert_eq!(store.collect(&policy, &in_use).unwrap().removed, [images[removed].1.clone()]);
+        assert_eq!(store.collect(&policy, &in_use, SystemTime::now()).unwrap().removed, [images[removed].1.clone()]);
         assert_eq!(store.find(&images[removed].0), Ok(None));
     }
-    assert_eq!(store.collect(&EVERYTHING, &in_use).unwrap().removed, [images[1].1.clone()]);
-    store.collect(&EVERYTHING, &BTreeSet::new()).unwrap();
+    let started_at = SystemTime::now() - Duration::from_secs(600);
+    assert_eq!(store.collect(&EVERYTHING, &in_use, started_at).unwrap().removed, [], "it was found during this collection");
+    assert_eq!(store.collect(&EVERYTHING, &in_use, SystemTime::now()).unwrap().removed, [images[1].1.clone()]);
+    store.collect(&EVERYTHING, &BTreeSet::new(), SystemTime::now()).unwrap();
     assert_eq!(node.content(), empty);
 }
 
@@ -89,7 +92,7 @@ async fn a_running_pull_survives_a_collection_and_a_dropped_one_leaves_nothing()
     let collect = async {
         until_half_unpacked(&node).await;
         let before = node.content();
-        node.store().collect(&EVERYTHING, &BTreeSet::new()).unwrap();
+        node.store().collect(&EVERYTHING, &BTreeSet::new(), SystemTime::now()).unwrap();
         assert_eq!(node.content(), before);
     };
     tokio::select! {

@@ -3,7 +3,7 @@
 
 use crate::agent::Agent;
 use crate::framework::{FrameworkInfo, ReservationRequest, TaskInfo};
-use crate::ids::{AgentId, FrameworkId};
+use crate::ids::{AgentId, FrameworkId, Role};
 use crate::leader::offers::Offer;
 use crate::reservation::{NamedResources, NamedVolume, ReservationAction, ReservationChange, Transfer, pool_of};
 use crate::resources::{Allocation, Pool, Pools, Scalars};
@@ -78,7 +78,13 @@ impl Accepted {
                     }
                     reservation.map(|reservation| &reservation.principal)
                 }
-                ReservationAction::CreateVolumes => volume.map(|volume| &volume.principal),
+                ReservationAction::CreateVolumes => {
+                    let is_of_parent = reservation.is_some_and(|reservation| !has_role_over(framework, &reservation.role));
+                    if is_of_parent && framework.principal.is_none() {
+                        return Err("a framework needs a principal to create a volume in the reservation of a parent role, because it could not destroy it otherwise".to_owned());
+                    }
+                    volume.map(|volume| &volume.principal)
+                }
                 ReservationAction::DestroyVolumes => {
                     self.check_destroy(framework, resources)?;
                     None
@@ -101,7 +107,7 @@ impl Accepted {
         };
         let known = pool.reservation().and_then(|number| self.agent.reservations.get(&number)?.volumes.get(&named.id));
         let is_of_other = known.is_some_and(|known| known.principal.is_none() || known.principal != framework.principal);
-        if is_of_other && !framework.roles.iter().any(|role| pool.role().is_within(role)) {
+        if is_of_other && !has_role_over(framework, pool.role()) {
             return Err(format!(
                 "only a framework with the role {}, or the principal of the volume {}, may destroy it",
                 pool.role(),
@@ -171,4 +177,9 @@ impl Accepted {
     pub(super) fn rest(&self) -> Cow<'_, Pools> {
         self.offer.resources.only(|pool| !self.changed_pools.contains(pool))
     }
+}
+
+/// Whether a framework has `role`, or a role that contains it.
+fn has_role_over(framework: &FrameworkInfo, role: &Role) -> bool {
+    framework.roles.iter().any(|own| role.is_within(own))
 }

@@ -19,7 +19,7 @@ pub(super) struct QuotaStatus {
 }
 
 impl QuotaStatus {
-    /// The same as `/quota` returns.
+    /// The content of `/quota`. As in Mesos, empty lists are left out here.
     pub(super) fn new(state: &ClusterState) -> Self {
         serde_json::to_value(quota::quota_status(state)).and_then(serde_json::from_value).expect("both have the same format")
     }

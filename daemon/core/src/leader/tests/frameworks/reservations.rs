@@ -188,6 +188,21 @@ fn reserved_resources_are_only_for_their_role() {
 }
 
 #[test]
+fn a_subrole_creates_no_volume_that_it_could_not_destroy() {
+    let mut cluster = cluster();
+    let offer = cluster.offers_of("f").remove(0);
+    cluster.operate(&offer, vec![operation("reserve", ReservationAction::Reserve, reserved("eng", 1000, 10, ""))], HOUR);
+    cluster.pass(Millis(200));
+    cluster.subscribe(info("f", "eng/web"));
+    cluster.pass(Millis(200));
+    let offer = cluster.offers_of("f").remove(0);
+    cluster.operate(&offer, vec![operation("create", ReservationAction::CreateVolumes, reserved("eng", 0, 4, "db"))], HOUR);
+    cluster.pass(Millis(200));
+    let sent = cluster.take_sent("f").join(", ");
+    assert!(sent.contains("create: a framework needs a principal"), "{sent}");
+}
+
+#[test]
 fn a_subrole_only_destroys_its_own_volumes_in_the_reservation_of_its_parent() {
     let (ann, bob) = (Some("ann".to_owned()), Some("bob".to_owned()));
     for (creator, roles, principal, is_destroyed) in [

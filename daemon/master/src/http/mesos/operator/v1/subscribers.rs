@@ -16,7 +16,7 @@ const SUBSCRIBERS_MAX: usize = 1000;
 /// New subscribers get the same state for this time. It need not be new, because they also get all events after it.
 const SHARED_FOR: Duration = Duration::from_secs(5);
 
-/// Maximum number of encoded states in memory. Each can have a hundred megabytes, and exists until its subscribers have read
+/// Maximum number of states in one encoding in memory. Each can have a hundred megabytes, and exists until its subscribers have read
 /// it.
 const STATES_MAX: usize = 4;
 
@@ -67,7 +67,7 @@ impl Default for Subscribers {
         Self {
             open: Mutex::default(),
             readers: tokio::sync::Mutex::default(),
-            states: Arc::new(Semaphore::new(STATES_MAX)),
+            states: Arc::new(Semaphore::new(STATES_MAX + 1)),
             shared_for: SHARED_FOR,
             json_events: EncodedEvents::default(),
             protobuf_events: EncodedEvents::default(),
@@ -117,7 +117,11 @@ impl Subscribers {
         let is_usable = |first: &FirstEvent| first.encoding == encoding && has_events_after(first.index);
         let (current, may_read_another) = newest_for(caller, &readers, is_usable);
         let is_new = current.as_ref().is_some_and(|first| first.encoded_at.elapsed() < self.shared_for);
-        let permit = if is_new || !may_read_another { None } else { Arc::clone(&self.states).try_acquire_owned().ok() };
+        // One permit is kept for the other encoding, whose subscribers cannot share these states.
+        let states = readers.iter().filter_map(Weak::upgrade).filter(|reader| reader.first.encoding == encoding);
+        let is_full = states.map(|reader| reader.first.encoded_at).collect::<BTreeSet<Instant>>().len() >= STATES_MAX;
+        let permit =
+            if is_new || is_full || !may_read_another { None } else { Arc::clone(&self.states).try_acquire_owned().ok() };
         let first = match permit {
             None => current?,
             Some(permit) => {
@@ -236,6 +240,8 @@ mod tests {
         let newest = STATES_MAX as u64;
         assert_eq!(index(&first(&subscribers, 9, newest).await), Some(newest), "there is no room for another state");
         assert_eq!(index(&first(&subscribers, 9, 9).await), None);
+        let other = subscribers.first_event("9", Encoding::Protobuf, |_| true, || (9, Known::default(), Vec::new())).await;
+        assert_eq!(index(&other), Some(9), "there is room for another encoding");
         read.clear();
         assert_eq!(index(&first(&subscribers, 9, 9).await), Some(9));
     }
