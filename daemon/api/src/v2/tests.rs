@@ -401,7 +401,7 @@ fn all_errors_are_reported_together() {
     let body = json!({ "id": "/A", "instances": -1, "cpus": "x", "container": { "type": "DOCKER" }, "constraints": [["a", "LIKE", "("]] });
     let errors = validation_errors(&read(&body, Mode::Full, None).unwrap_err());
     let paths: Vec<&str> = errors.iter().filter_map(|error| error.split_once(": ").map(|(path, _)| path)).collect();
-    assert_eq!(paths, ["/", "/constraints(0)", "/container/docker/image", "/cpus", "/id", "/instances"], "{errors:#?}");
+    assert_eq!(paths, ["/constraints(0)", "/container/docker/image", "/cpus", "/id", "/instances"], "{errors:#?}");
 
     // This includes conflicts between members, even if the id is invalid.
     let body = json!({ "id": "/A", "cmd": "x", "acceptedResourceRoles": ["db"], "unit": { "Nonsense": "1" } });

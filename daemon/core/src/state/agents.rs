@@ -37,12 +37,24 @@ impl ClusterState {
             // Neither a change of the ports that other programs use is an event, nor that a newer cluster version knows what the
             // agent supports.
             let supported = |info: &AgentInfo| {
-                [info.runs_framework_tasks, info.supports_volumes, info.runs_executors, info.runs_executor_groups, info.runs_images]
+                [
+                    info.runs_framework_tasks,
+                    info.supports_volumes,
+                    info.runs_executors,
+                    info.runs_executor_groups,
+                    info.runs_images,
+                ]
             };
             let has_changed = agent.info.used_ports != info.used_ports || supported(&agent.info) != supported(info);
             let known = Arc::make_mut(&mut agent.info);
             known.used_ports.clone_from(&info.used_ports);
-            [known.runs_framework_tasks, known.supports_volumes, known.runs_executors, known.runs_executor_groups, known.runs_images] = supported(info);
+            [
+                known.runs_framework_tasks,
+                known.supports_volumes,
+                known.runs_executors,
+                known.runs_executor_groups,
+                known.runs_images,
+            ] = supported(info);
             if has_changed && known == info {
                 return Ok(());
             }
