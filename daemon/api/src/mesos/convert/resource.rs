@@ -130,7 +130,7 @@ pub(super) fn read_resources(resources: &[wire::Resource], errors: &mut Errors) 
         let (part, ranges) = read_resource(resource, errors);
         custom_entries += part.scalars.custom.iter().count();
         if custom_entries > CUSTOM_ENTRIES_MAX {
-            errors.add("resources", &format!("must have at most {CUSTOM_ENTRIES_MAX} entries with custom resources"));
+            errors.add("resources", format!("must have at most {CUSTOM_ENTRIES_MAX} entries with custom resources"));
             break;
         }
         if let Err(why) = add_custom(&mut custom, &part.scalars.custom) {
