@@ -451,7 +451,8 @@ mod tests {
             layers in prop::collection::vec(prop::collection::vec(entry(), 1..7), 1..4),
             damage in any::<Option<(prop::sample::Index, u8)>>(),
         ) {
-            let directory = tempfile::tempdir().unwrap();
+            // On a disk this test takes twenty times as long.
+            let directory = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
             let [outside, work, root] = ["outside", "work", "root"].map(|name| directory.path().join(name));
             fs::create_dir(&work).and(fs::create_dir(&outside)).and(fs::write(outside.join("secret"), "mine")).unwrap();
             let state = || -> Vec<_> {

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use drover_images::{Digest, Error, Image, Reference, Settings, Store, pull};
+use rustix::fs::XattrFlags;
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::{Value, json};
 use tar::{EntryType, Header};
@@ -215,7 +216,11 @@ pub(crate) struct Node {
 impl Node {
     /// Ids are shifted only if the tests run as root.
     pub(crate) fn new() -> Self {
-        let directory = tempfile::tempdir().unwrap();
+        // On a disk, each pull waits for what other programs have written. Before Linux 6.6, tmpfs has no `user.` attributes.
+        let has_attributes =
+            |memory: &TempDir| rustix::fs::setxattr(memory.path(), "user.a", b"a", XattrFlags::empty()).is_ok();
+        let directory =
+            tempfile::tempdir_in("/dev/shm").ok().filter(has_attributes).unwrap_or_else(|| tempfile::tempdir().unwrap());
         let is_root = std::os::unix::fs::MetadataExt::uid(&directory.path().metadata().unwrap()) == 0;
         let mut settings =
             Settings { directory: directory.path().join("store"), architecture: "amd64".into(), ..Settings::default() };
