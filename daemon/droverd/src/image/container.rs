@@ -134,9 +134,10 @@ fn mount_all(layer: &Path, sandbox: &Path) -> anyhow::Result<()> {
     let [root, target] = ["root", "sandbox"].map(|name| Path::new(MOUNTS).join(name));
     [&root, &target].into_iter().try_for_each(fs::create_dir)?;
     mount(Some(sandbox), &target, NONE, MsFlags::MS_BIND, NONE).context("cannot mount its directory")?;
-    // Relative paths need no escaping. Without `volatile`, the end of each task would sync the whole file system.
+    // Relative paths need no escaping. Without `volatile`, the end of each task would sync the whole file system. Equal files
+    // of an image are hard links: with an index, the default of some kernels, a write to one would change the others.
     std::env::set_current_dir(layer)?;
-    let options = "lowerdir=lower,upperdir=upper,workdir=work,volatile";
+    let options = "lowerdir=lower,upperdir=upper,workdir=work,index=off,volatile";
     mount(Some("overlay"), &root, Some("overlay"), MsFlags::MS_NODEV | MsFlags::MS_NOSUID, Some(options))
         .context("cannot mount an overlay; `directory` of [agent.images] must be on a file system such as ext4, XFS or Btrfs")
 }
