@@ -17,6 +17,7 @@
 
 mod container;
 mod environment;
+mod exec_start;
 mod facts;
 mod fetch;
 mod ledger;

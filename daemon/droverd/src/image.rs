@@ -2,11 +2,13 @@
 //! (`drover_agent::images`).
 
 mod container;
+mod files;
 mod oci;
 
 use anyhow::Context;
 use drover_agent::{IMAGES_FILE, NodeImages};
 use drover_images::{Digest, Progress, Reference, Store};
+use files::{DIGEST_FILE, read_json};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -14,9 +16,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// Time between two lines about the progress of a pull.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
-
-/// The file in a task's layer that has the digest of its image.
-const DIGEST_FILE: &str = "digest";
 
 /// Options on the command line.
 #[derive(Debug, Clone, clap::Args)]
@@ -110,10 +109,4 @@ fn collect(node: &NodeImages, keep: &[String], layers: &[String]) -> anyhow::Res
         .for_each(|digest| eprintln!("removed the unused image {digest}"));
     anyhow::ensure!(status.context("cannot start rm")?.success(), "cannot remove the layers of stopped tasks");
     Ok(())
-}
-
-fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
-    let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
-    // Without serde's message, which may quote the environment of a task.
-    serde_json::from_slice(&bytes).ok().with_context(|| format!("{} is of another release of drover", path.display()))
 }

@@ -226,7 +226,7 @@ impl Executors {
         for (id, connection) in &mut self.connections {
             let Some((task, _)) = running(id, ledger, units) else { continue };
             let resources = task.spec.resources.plus(used.get(id).unwrap_or(&Scalars::ZERO));
-            if connection.limits != Some(resources.clone()) && !connection.is_adjusting {
+            if connection.limits.as_ref() != Some(&resources) && !connection.is_adjusting {
                 (connection.limits, connection.is_adjusting) = (Some(resources.clone()), true);
                 self.effects.push((id.clone(), ExecutorEffect::Limit { unit: unit_name(id), resources: resources.clone() }));
             }

@@ -3,7 +3,7 @@
 //! As in Mesos, a value is a number, ranges of numbers, or a set of names. Numbers are interchangeable and can be added up across
 //! agents, so they count for shares and quotas. The items of ranges and sets belong to one agent, like ports.
 
-use super::Ports;
+use super::ports::Ports;
 use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};

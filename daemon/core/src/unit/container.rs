@@ -5,6 +5,7 @@
 //! the unit: all of that is in the [`ContainerPlan`].
 
 use super::environment::EnvironmentFile;
+use super::exec_start::exec;
 use super::facts::NodeFacts;
 use super::name::container_name;
 use crate::ids::TaskId;
@@ -59,10 +60,7 @@ pub(super) fn run_image(
     properties.extend([
         ("Type", V::Text("notify".to_owned())),
         ("NotifyAccess", V::Text("main".to_owned())),
-        (
-            "ExecStart",
-            super::plan::exec([droverd, "image", "--runtime", &facts.runtime, "run", &file.path].map(str::to_owned).into()),
-        ),
+        ("ExecStart", exec([droverd, "image", "--runtime", &facts.runtime, "run", &file.path].map(str::to_owned).into())),
         // As in Docker, only the first process gets the stop signal.
         ("KillMode", V::Text("mixed".to_owned())),
         ("RuntimeDirectory", V::Texts(vec![format!("{CONTAINERS}/{}", container_name(task))])),

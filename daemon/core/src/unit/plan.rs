@@ -2,6 +2,7 @@
 
 use super::container::run_image;
 use super::environment::{Environment, EnvironmentFile};
+use super::exec_start::exec;
 use super::facts::NodeFacts;
 use super::name::{part_of_slice, sandbox_directory, slice_of, unit_name, volume_directory};
 use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_TASK};
@@ -255,13 +256,6 @@ pub(crate) fn command_line(spec: &TaskSpec, environment: &Environment<'_>) -> Ve
 /// but the file's parser strips the blank and makes it `/`.
 fn never_start_from_file() -> PropertyValue {
     PropertyValue::Unless("ConditionPathExists", "/ ".to_owned())
-}
-
-pub(super) fn exec(argv: Vec<String>) -> PropertyValue {
-    // systemd would expand $NAME in the arguments before the shell or the program sees them; `$$` is a literal dollar.
-    // `ExecStartEx=` has a flag against that but must not be used: systemd 252 cannot read it back at the next
-    // daemon-reload, after which the unit has no slice and is not stopped at shutdown.
-    PropertyValue::Exec { path: argv[0].clone(), argv: argv.iter().map(|word| word.replace('$', "$$")).collect() }
 }
 
 fn slice_with_space(base: &str, units_per_slice: &UnitsPerSlice) -> String {

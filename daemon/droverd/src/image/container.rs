@@ -10,7 +10,8 @@
 //! The container writes to a pipe, which cat copies to the journal. It cannot have the journal's socket itself: many images
 //! open `/dev/stdout`, and a socket cannot be opened.
 
-use super::{DIGEST_FILE, oci, read_json};
+use super::files::{DIGEST_FILE, read_json};
+use super::oci;
 use anyhow::{Context, ensure};
 use drover_agent::NodeImages;
 use drover_core::unit::{CONTAINERS, ContainerPlan, EXIT_NOT_STARTED, container_name, sandbox_directory};

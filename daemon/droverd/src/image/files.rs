@@ -1,0 +1,13 @@
+//! Files that one program of `droverd image` or the agent writes, and another reads.
+
+use anyhow::Context;
+use std::path::Path;
+
+/// The file in a task's layer that has the digest of its image.
+pub(super) const DIGEST_FILE: &str = "digest";
+
+pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
+    let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+    // Without serde's message, which may quote the environment of a task.
+    serde_json::from_slice(&bytes).ok().with_context(|| format!("{} is of another release of drover", path.display()))
+}
