@@ -4,9 +4,7 @@
 mod custom;
 mod ports;
 
-pub use custom::{
-    CUSTOM_ITEMS_MAX, CUSTOM_MILLI_MAX, CUSTOM_NAME_BYTES_MAX, CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, ResourceName,
-};
+pub use custom::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, ResourceName};
 pub use ports::Ports;
 
 use crate::ids::Role;
@@ -380,7 +378,7 @@ impl Pools {
     /// Moves resources to another pool, as many of them as `from` has. Does nothing if `from` does not exist.
     pub(crate) fn transfer(&mut self, from: &Pool, to: &Pool, scalars: &Scalars, ports: &Ports) {
         if let Some(source) = self.scalars.get_mut(from) {
-            let part = scalars.min(&*source);
+            let part = scalars.min(source);
             *source = source.minus(&part);
             let sum = self.scalars.get(to).unwrap_or(&Scalars::ZERO).plus(&part);
             self.scalars.insert(to.clone(), sum);

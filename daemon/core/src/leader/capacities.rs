@@ -40,7 +40,7 @@ pub(super) struct AgentCapacity {
     pub(super) total: Scalars,
     is_schedulable: bool,
     /// Whether frameworks can be offered its resources.
-    pub(super) is_offered: bool,
+    pub(super) may_be_offered: bool,
     pub(super) has_used_ports: bool,
 }
 
@@ -59,10 +59,10 @@ impl AgentCapacity {
             false => (Arc::new(agent.pools().into_owned()), 1),
         };
         let (total, is_schedulable) = (agent.info.resources.total(), agent.is_schedulable());
-        let (is_offered, has_used_ports) =
+        let (may_be_offered, has_used_ports) =
             (is_schedulable && agent.info.runs_framework_tasks, !agent.info.used_ports.is_empty());
         let utilization = utilization_of(&total, &free);
-        Self { agent, free, offered, free_task_count, utilization, total, is_schedulable, is_offered, has_used_ports }
+        Self { agent, free, offered, free_task_count, utilization, total, is_schedulable, may_be_offered, has_used_ports }
     }
 
     /// Whether both have the same position in the order of agents and contribute the same to the total.
@@ -193,6 +193,7 @@ impl AgentCapacities {
     /// Adds resources whose offer has ended to the free ones.
     pub(super) fn end_offer(&mut self, id: &AgentId, resources: &Pools) {
         self.change(id, |capacity| {
+            // Usually it was the only offer. Then its resources need not be copied to subtract them from themselves.
             capacity.offered.take_if(|offered| **offered == *resources);
             capacity.offered.iter_mut().for_each(|offered| Arc::make_mut(offered).remove(resources));
             capacity.offered.take_if(|offered| offered.is_empty());

@@ -15,13 +15,13 @@ use std::sync::Arc;
 pub const CUSTOM_RESOURCES_MAX: usize = 32;
 
 /// Maximum number of ranges or items in a value.
-pub const CUSTOM_ITEMS_MAX: usize = 256;
+const CUSTOM_ITEMS_MAX: usize = 256;
 
 /// Maximum length of the name of a resource and of an item, in bytes.
-pub const CUSTOM_NAME_BYTES_MAX: usize = 64;
+const CUSTOM_NAME_BYTES_MAX: usize = 64;
 
 /// Maximum number, in thousandths.
-pub const CUSTOM_MILLI_MAX: u64 = 1000 << 30;
+const CUSTOM_MILLI_MAX: u64 = 1000 << 30;
 
 /// The names that standard resources have in an API, the configuration or the client.
 const STANDARD_NAMES: [&str; 10] = ["cpus", "cpu", "mem", "memory", "memBytes", "disk", "diskBytes", "gpus", "gpu", "ports"];

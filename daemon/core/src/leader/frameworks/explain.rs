@@ -174,8 +174,7 @@ impl<'a> WantedRole<'a> {
             return Self { role, allowance: None, quota_reason: None };
         }
         let free = queue.capacities.unreserved();
-        let smallest = OFFERED_MIN;
-        let reason = queue.quotas.reason(role, &smallest, &free);
+        let reason = queue.quotas.reason(role, &OFFERED_MIN, &free);
         Self { role, allowance: Some(queue.quotas.allowance(role, &free)), quota_reason: reason.map(|why| why.to_string()) }
     }
 }

@@ -337,7 +337,7 @@ impl Scheduler {
         *examined += 1;
         let capacity = self.capacities.get(id)?;
         let free = capacity.free.total();
-        if !capacity.is_offered || capacity.free_task_count == 0 || is_too_small(&free) {
+        if !capacity.may_be_offered || capacity.free_task_count == 0 || is_too_small(&free) {
             return None;
         }
         let has_gpus = capacity.total.gpus > 0;
