@@ -1,32 +1,30 @@
-//! The `container` of an app, in requests and in responses.
+//! The `container` of an app, in requests and in responses. [`super::network`] has its network and its port mappings.
 
 use super::error::ValidationErrors;
+use super::network::MappingView;
 use super::read::JsonField;
+use crate::container::{HOST_VOLUMES_ONLY, VolumeView, is_writable};
+use drover_core::app::App;
+use drover_core::container::{ContainerOptions, HostVolume, Network, OptionPart, Parameter};
 use drover_core::image::{Container, ContainerKind, ImageSource, check_reference};
 use serde::Serialize;
 
 /// The members of `container`.
 pub(super) const MEMBERS: [&str; 6] = ["type", "docker", "appc", "linuxInfo", "portMappings", "volumes"];
 
-/// The members of `container.docker` that drover supports.
-const OF_DOCKER: [&str; 3] = ["image", "forcePullImage", "network"];
-
-const HOST_NETWORK_ONLY: &str =
-    "is not supported: a container uses the network of its node; use `portDefinitions`, and listen on $PORT0";
+/// The members of `container.docker`.
+const OF_DOCKER: [&str; 8] =
+    ["image", "forcePullImage", "network", "parameters", "portMappings", "privileged", "credential", "pullConfig"];
 
 /// Members that are only accepted if they are blank, with the reason.
-const UNSUPPORTED: [(&str, &str); 8] = [
+const UNSUPPORTED: [(&str, &str); 4] = [
     ("appc", "is not supported: use an OCI image in `docker`"),
     ("credential", "is not supported: credentials for registries are in [agent.images] of the nodes"),
-    ("linuxInfo", "is not supported: all containers have the same sandbox"),
-    ("parameters", "is not supported: drover does not start Docker; use `user`, `env` and `unit` of the app"),
-    ("portMappings", HOST_NETWORK_ONLY),
-    ("privileged", "is not supported: all containers have the same sandbox"),
+    ("linuxInfo", "is not supported: use `docker.parameters`, such as shm-size and cap-add, or `docker.privileged`"),
     ("pullConfig", "is not supported: credentials for registries are in [agent.images] of the nodes"),
-    ("volumes", "is not supported by this version of drover yet"),
 ];
 
-/// Reads a container. `None`: it has no image, so the app runs on the node itself.
+/// Reads a container, without its network. `None`: it has no image, so the app runs on the node itself.
 pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Container> {
     if at.is_blank() || !at.is_object(errors) {
         return None;
@@ -44,32 +42,88 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
             ContainerKind::Docker
         }
     };
+    let volumes = read_list(at.get("volumes"), read_volume, errors);
     if docker.is_none() && kind == ContainerKind::Mesos {
+        if !volumes.is_empty() {
+            let why = "needs an image in `docker`; an app without one can use BindPaths in `unit`";
+            errors.push(&format!("{}/volumes", at.path), why);
+        }
         return None;
     }
+    if let Some(docker) = docker.as_ref().filter(|docker| docker.is_object(errors)) {
+        docker.reject_unknown(&OF_DOCKER, errors);
+    }
     let member = |name| docker.as_ref().and_then(|docker| docker.get(name));
-    for (name, value) in docker.as_ref().and_then(|docker| docker.entries(errors)).unwrap_or_default() {
-        if !OF_DOCKER.contains(&name) && UNSUPPORTED.iter().all(|(other, _)| *other != name) {
-            value.error(errors, format!("is unknown; use {}", OF_DOCKER.join(", ")));
-        }
-    }
-    if let Some(network) = member("network").filter(|network| network.text(errors).is_some_and(|mode| mode != "HOST")) {
-        network.error(errors, format!("must be HOST; another network {HOST_NETWORK_ONLY}"));
-    }
-    let force_pull = member("forcePullImage").and_then(|value| value.boolean(errors)).unwrap_or(false);
+    let [force_pull, is_privileged] =
+        ["forcePullImage", "privileged"].map(|name| member(name).and_then(|value| value.boolean(errors)).unwrap_or(false));
     let reference = member("image").and_then(|image| image.text(errors)).unwrap_or_default();
     if let Err(why) = check_reference(reference) {
         errors.push(&format!("{}/docker/image", at.path), why);
     }
-    Some(Container { source: ImageSource { reference: reference.to_owned(), force_pull }, kind })
+    let parameters = read_list(member("parameters"), read_parameter, errors);
+    let options = ContainerOptions { network: Network::Host, volumes, is_privileged, parameters };
+    Some(Container { source: ImageSource { reference: reference.to_owned(), force_pull }, kind, options })
+}
+
+/// Items with errors are kept, so that [`check`] reports the others at their positions.
+fn read_list<T>(
+    at: Option<JsonField<'_>>,
+    read: fn(&JsonField<'_>, &mut ValidationErrors) -> T,
+    errors: &mut ValidationErrors,
+) -> Vec<T> {
+    let items = at.and_then(|at| at.list(errors)).unwrap_or_default();
+    let read = |item: &JsonField<'_>| {
+        item.is_object(errors);
+        read(item, errors)
+    };
+    items.iter().map(read).collect()
+}
+
+fn read_text(at: &JsonField<'_>, member: &str, errors: &mut ValidationErrors) -> String {
+    at.get(member).and_then(|value| value.text(errors)).unwrap_or_default().to_owned()
+}
+
+fn read_volume(at: &JsonField<'_>, errors: &mut ValidationErrors) -> HostVolume {
+    let [container_path, host_path, mode] = ["containerPath", "hostPath", "mode"].map(|member| read_text(at, member, errors));
+    let mut other_kinds = ["persistent", "external", "secret"].into_iter().filter_map(|kind| at.get(kind));
+    if let Some(kind) = other_kinds.find(|kind| !kind.is_blank()) {
+        kind.error(errors, HOST_VOLUMES_ONLY);
+        // Any valid path, so that there is no second error.
+        return HostVolume { container_path, host_path: "/".to_owned(), is_writable: false };
+    }
+    let is_writable = is_writable(&mode).map_err(|why| errors.push(&format!("{}/mode", at.path), why)).unwrap_or(false);
+    HostVolume { container_path, host_path, is_writable }
+}
+
+fn read_parameter(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Parameter {
+    Parameter { key: read_text(at, "key", errors), value: read_text(at, "value", errors) }
+}
+
+/// Validates the options of the app at `path`, whose port mappings are at `mappings`.
+pub(super) fn check(options: &ContainerOptions, path: &str, mappings: &str, errors: &mut ValidationErrors) {
+    for (part, why) in options.check() {
+        let path = match part {
+            OptionPart::PortMappings => mappings.to_owned(),
+            OptionPart::PortMapping(index) => format!("{mappings}({index})"),
+            OptionPart::Volumes => format!("{path}/container/volumes"),
+            OptionPart::ContainerPath(index) => format!("{path}/container/volumes({index})/containerPath"),
+            OptionPart::HostPath(index) => format!("{path}/container/volumes({index})/hostPath"),
+            OptionPart::Parameters => format!("{path}/container/docker/parameters"),
+            OptionPart::Parameter(index) => format!("{path}/container/docker/parameters({index})"),
+        };
+        errors.push(&path, why);
+    }
 }
 
 /// A container as it is returned.
 #[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct ContainerView<'a> {
     r#type: ContainerKind,
     docker: Docker<'a>,
-    volumes: [(); 0],
+    volumes: Vec<VolumeView<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    port_mappings: Option<Vec<MappingView<'a>>>,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -77,14 +131,23 @@ pub(super) struct ContainerView<'a> {
 struct Docker<'a> {
     force_pull_image: bool,
     image: &'a str,
-    parameters: [(); 0],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    network: Option<&'static str>,
+    parameters: &'a [Parameter],
     privileged: bool,
 }
 
 impl<'a> ContainerView<'a> {
-    pub(super) fn of(Container { source, kind }: &'a Container) -> Self {
-        let docker =
-            Docker { force_pull_image: source.force_pull, image: &source.reference, parameters: [], privileged: false };
-        Self { r#type: *kind, docker, volumes: [] }
+    pub(super) fn of(app: &'a App) -> Option<Self> {
+        let Container { source, kind, options } = app.container.as_deref()?;
+        let docker = Docker {
+            force_pull_image: source.force_pull,
+            image: &source.reference,
+            network: (options.network == Network::None).then_some("NONE"),
+            parameters: &options.parameters,
+            privileged: options.is_privileged,
+        };
+        let volumes = options.volumes.iter().map(VolumeView::of).collect();
+        Some(Self { r#type: *kind, docker, volumes, port_mappings: MappingView::of(app) })
     }
 }

@@ -1,0 +1,115 @@
+//! The `container` of a job, in requests and in responses.
+
+use super::error::ValidationErrors;
+use super::read::{JsonField, member};
+use crate::container::{HOST_VOLUMES_ONLY, VolumeView, is_writable};
+use drover_core::container::{ContainerOptions, HostVolume, Network, OptionPart, Parameter};
+use drover_core::image::{Container, ContainerKind, ImageSource, check_reference};
+use serde::Serialize;
+
+const NO_NAMED_NETWORKS: &str = "a job has no ports and no address that other nodes reach";
+
+/// Reads a container.
+pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Container> {
+    let object = at.object(errors)?;
+    let get = |name| member(object, &at.path, name).filter(|value| !value.is_blank());
+    for value in ["networkInfos", "networkName"].into_iter().filter_map(get) {
+        value.error(errors, format!("is not supported: {NO_NAMED_NETWORKS}; use the network HOST or BRIDGE"));
+    }
+    let [kind, network, reference] = ["type", "network", "image"].map(|name| get(name).and_then(|at| at.text(errors)));
+    let kind = match kind.map(|kind| kind.to_ascii_uppercase()).as_deref() {
+        None | Some("DOCKER") => ContainerKind::Docker,
+        Some("MESOS") => ContainerKind::Mesos,
+        Some(_) => {
+            errors.push("/container/type", "must be DOCKER or MESOS");
+            ContainerKind::Docker
+        }
+    };
+    let network = match network.map(|network| network.to_ascii_uppercase()).as_deref() {
+        None | Some("HOST") => Network::Host,
+        Some("BRIDGE") => Network::Bridge(Vec::new()),
+        Some("NONE") => Network::None,
+        Some(_) => {
+            errors.push("/container/network", format!("must be HOST, BRIDGE or NONE: {NO_NAMED_NETWORKS}"));
+            Network::None
+        }
+    };
+    let force_pull = get("forcePullImage").and_then(|at| at.boolean(errors)).unwrap_or(false);
+    // Chronos ignores a container without an image, and runs the command on the node.
+    let reference = reference.unwrap_or_default();
+    if let Err(why) = check_reference(&reference) {
+        errors.push("/container/image", why);
+    }
+    // Items with errors are kept, so that the positions of the others stay correct.
+    let [volumes, parameters] = ["volumes", "parameters"].map(|name| get(name).and_then(|at| at.list(errors)).unwrap_or_default());
+    let volumes = volumes.iter().map(|item| read_volume(item, errors)).collect();
+    let parameters = parameters.iter().map(|item| read_parameter(item, errors)).collect();
+    let options = ContainerOptions { network, volumes, is_privileged: false, parameters };
+    for (part, why) in options.check() {
+        let path = match part {
+            OptionPart::PortMappings | OptionPart::PortMapping(_) => "networkInfos".to_owned(),
+            OptionPart::Volumes => "volumes".to_owned(),
+            OptionPart::ContainerPath(index) => format!("volumes/{index}/containerPath"),
+            OptionPart::HostPath(index) => format!("volumes/{index}/hostPath"),
+            OptionPart::Parameters => "parameters".to_owned(),
+            OptionPart::Parameter(index) => format!("parameters/{index}"),
+        };
+        errors.push(&format!("/container/{path}"), why);
+    }
+    Some(Container { source: ImageSource { reference, force_pull }, kind, options })
+}
+
+fn read_volume(at: &JsonField<'_>, errors: &mut ValidationErrors) -> HostVolume {
+    let object = at.object(errors);
+    let get = |name| member(object?, &at.path, name);
+    let [container_path, mut host_path, mode] = ["containerPath", "hostPath", "mode"].map(|name| get(name)?.text(errors));
+    if let Some(external) = get("external").filter(|external| !external.is_blank()) {
+        external.error(errors, HOST_VOLUMES_ONLY);
+        // Any valid path, so that there is no second error.
+        host_path = Some("/".to_owned());
+    }
+    // Without a mode it is writable, as in Docker.
+    let is_writable = mode.map_or(Ok(true), |mode| is_writable(&mode.to_ascii_uppercase()));
+    HostVolume {
+        container_path: container_path.unwrap_or_default(),
+        host_path: host_path.unwrap_or_default(),
+        is_writable: is_writable.map_err(|why| errors.push(&format!("{}/mode", at.path), why)).unwrap_or(false),
+    }
+}
+
+fn read_parameter(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Parameter {
+    let object = at.object(errors);
+    let mut word = |name| member(object?, &at.path, name)?.word(errors);
+    Parameter { key: word("key").unwrap_or_default(), value: word("value").unwrap_or_default() }
+}
+
+/// A container as it is returned.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ContainerView<'a> {
+    r#type: ContainerKind,
+    image: &'a str,
+    network: &'static str,
+    network_infos: [(); 0],
+    volumes: Vec<VolumeView<'a>>,
+    force_pull_image: bool,
+    parameters: &'a [Parameter],
+}
+
+impl<'a> ContainerView<'a> {
+    pub(super) fn of(Container { source, kind, options }: &'a Container) -> Self {
+        Self {
+            r#type: *kind,
+            image: &source.reference,
+            network: match options.network {
+                Network::Host => "HOST",
+                Network::None => "NONE",
+                Network::Bridge(_) => "BRIDGE",
+            },
+            network_infos: [],
+            volumes: options.volumes.iter().map(VolumeView::of).collect(),
+            force_pull_image: source.force_pull,
+            parameters: &options.parameters,
+        }
+    }
+}

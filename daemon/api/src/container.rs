@@ -1,0 +1,32 @@
+//! The parts of a container that Marathon and Chronos write in the same way.
+
+use drover_core::container::HostVolume;
+use serde::Serialize;
+
+/// The error of a volume that is not a path of the node or of the sandbox.
+pub(crate) const HOST_VOLUMES_ONLY: &str =
+    "is not supported: use `hostPath`, and a constraint that keeps the tasks on the nodes that have the data";
+
+/// Whether a volume with this `mode` is writable.
+pub(crate) fn is_writable(mode: &str) -> Result<bool, &'static str> {
+    match mode {
+        "RW" => Ok(true),
+        "RO" => Ok(false),
+        _ => Err("must be RO or RW"),
+    }
+}
+
+/// A volume as it is returned.
+#[derive(Debug, Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct VolumeView<'a> {
+    container_path: &'a str,
+    host_path: &'a str,
+    mode: &'static str,
+}
+
+impl<'a> VolumeView<'a> {
+    pub(crate) fn of(HostVolume { container_path, host_path, is_writable }: &'a HostVolume) -> Self {
+        Self { container_path, host_path, mode: if *is_writable { "RW" } else { "RO" } }
+    }
+}
