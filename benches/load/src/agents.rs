@@ -122,6 +122,8 @@ pub(crate) fn node(id: AgentId, host: String) -> AgentInfo {
         runs_executors: false,
         runs_executor_groups: false,
         runs_images: false,
+        supports_container_options: false,
+        has_bridge: false,
         address: None,
     }
 }

@@ -124,7 +124,7 @@ impl Images {
         let (node, droverd) =
             prepare(config, &facts.runtime).inspect_err(|why| info!("this node runs no images: {why}")).ok()?;
         let directory = node.settings.directory.to_string_lossy().into_owned();
-        facts.images = Some(ImageFacts { droverd: droverd.clone(), directory });
+        facts.images = Some(ImageFacts { droverd: droverd.clone(), directory, has_bridge: false });
         let due = Arc::new(Mutex::new(Due { layers: Instant::now(), images: Instant::now() }));
         let (facts, collect_interval) = (facts.clone(), config.collect_interval);
         Some(Self(Arc::new(Shared {

@@ -173,6 +173,8 @@ pub async fn run(
         runs_executors: executor_api.is_some(),
         runs_executor_groups: executor_api.is_some(),
         runs_images: images.is_some(),
+        supports_container_options: images.is_some(),
+        has_bridge: facts.images.as_ref().is_some_and(|images| images.has_bridge),
     };
     // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
     let span = info_span!("agent", agent_id = %info.id);

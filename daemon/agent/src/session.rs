@@ -488,6 +488,8 @@ pub(crate) mod tests {
             runs_executors: false,
             runs_executor_groups: false,
             runs_images: false,
+            supports_container_options: false,
+            has_bridge: false,
             address: None,
         }
     }

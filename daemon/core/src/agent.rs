@@ -74,6 +74,13 @@ pub struct AgentInfo {
     /// Whether it runs tasks with [images](crate::image). Replicated since [version](crate::state::ClusterVersion) 10.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub runs_images: bool,
+    /// Whether it supports the [options of containers](crate::container); earlier releases ignore them. Replicated since
+    /// [version](crate::state::ClusterVersion) 11.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub supports_container_options: bool,
+    /// Whether it can connect containers to a bridge. Replicated since [version](crate::state::ClusterVersion) 11.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_bridge: bool,
 }
 
 /// Ports on which programs listen that are not tasks of drover.
@@ -286,5 +293,7 @@ pub(crate) fn test_agent(host: &str) -> AgentInfo {
         runs_executors: false,
         runs_executor_groups: false,
         runs_images: false,
+        supports_container_options: false,
+        has_bridge: false,
     }
 }

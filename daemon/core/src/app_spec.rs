@@ -3,6 +3,7 @@
 
 use crate::agent::HOST_BYTES_MAX;
 use crate::app::{App, KILL_GRACE_DEFAULT};
+use crate::container::PortMapping;
 use crate::ids::TaskId;
 use crate::task::{Program, TaskSpec, Workload};
 use std::borrow::Cow;
@@ -13,8 +14,13 @@ const LABEL_BYTES_MAX: usize = 512;
 
 /// Describes the instance `task` of `app` on `host`. `ports`: its host ports, in the order of the app's definition.
 pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpec {
+    let (mut container, mut checks) = (app.container.clone(), app.checks.clone());
+    if let Some(network) = container.as_mut().map(|container| &mut container.options.network) {
+        network.assign(ports);
+        network.map_checks(&mut checks);
+    }
     let mut env = BTreeMap::new();
-    port_variables(app, ports, &mut env);
+    port_variables(app, ports, container.as_ref().map_or(&[], |container| container.options.network.mappings()), &mut env);
     app_variables(app, &mut env);
     env.insert("HOST".into(), host.into());
     env.insert("MESOS_TASK_ID".into(), task.as_str().into());
@@ -29,12 +35,12 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         run_time_max: None,
         properties: app.properties.clone(),
         lease: None,
-        checks: app.checks.of_instance(ports),
+        checks: checks.of_instance(ports),
         volumes: Vec::new(),
         executor: None,
         image: None,
     }
-    .in_container(app.container.as_deref(), matches!(app.program, Program::Shell(_)))
+    .in_container(container.as_deref(), matches!(app.program, Program::Shell(_)))
 }
 
 /// Whether a label is part of the environment.
@@ -54,7 +60,7 @@ const UNIQUE_BYTES: usize = 36;
 /// Names with values. Most of them are only copied once, into the description.
 type Environment<'a> = BTreeMap<Cow<'a, str>, Cow<'a, str>>;
 
-fn port_variables(app: &App, ports: &[u16], env: &mut Environment<'_>) {
+fn port_variables(app: &App, ports: &[u16], mappings: &[PortMapping], env: &mut Environment<'_>) {
     let Some(first) = ports.first() else { return };
     let all: Vec<String> = ports.iter().map(u16::to_string).collect();
     env.insert("PORT".into(), first.to_string().into());
@@ -62,7 +68,7 @@ fn port_variables(app: &App, ports: &[u16], env: &mut Environment<'_>) {
     for (index, port) in ports.iter().enumerate() {
         let mut set = |name: String| env.insert(name.into(), port.to_string().into());
         set(format!("PORT{index}"));
-        set(format!("PORT_{port}"));
+        set(format!("PORT_{}", mappings.get(index).map_or(*port, |mapping| mapping.container_port)));
         if let Some(name) = app.ports.get(index).and_then(|definition| definition.name.as_deref()) {
             // As in Marathon, a hyphen in the name is kept. Shells cannot read such a variable, and some remove it, so there is
             // a second one with `_`.
@@ -176,6 +182,21 @@ mod tests {
         );
         assert_eq!(crate::sandbox::check_env(spec.env.iter()), []);
         assert_eq!(spec.kill_grace, KILL_GRACE_DEFAULT);
+    }
+
+    #[test]
+    fn an_instance_on_a_bridge_gets_its_host_ports_by_the_ports_of_its_container() {
+        use crate::container::{ContainerOptions, Network};
+        use crate::image::{Container, ContainerKind, ImageSource};
+        let mapping = |host_port, container_port| PortMapping { host_port, container_port, protocol: "tcp".into() };
+        let options = ContainerOptions { network: Network::Bridge(vec![mapping(0, 80), mapping(0, 0)]), ..Default::default() };
+        let source = ImageSource { reference: "nginx".into(), force_pull: false };
+        let container = Some(Box::new(Container { source, kind: ContainerKind::Docker, options }));
+        let web = App { container, ports: vec![port(10000, None), port(10001, None)], ..app("/web") };
+        let spec = task_spec(&web, &TaskId::new("web.1"), &[31005, 31002], "n1");
+        let env: Vec<_> = spec.env.iter().filter(|(name, _)| name.starts_with("PORT_")).collect();
+        assert_eq!(env, [("PORT_31002", "31002"), ("PORT_80", "31005")]);
+        assert_eq!(spec.image.unwrap().options.network.mappings(), [mapping(31005, 80), mapping(31002, 31002)]);
     }
 
     #[test]

@@ -252,18 +252,17 @@ impl Checks {
 
     /// Returns the checks of an instance with these `ports`, which are in the order of the app's ports. Each port
     /// becomes a number.
-    pub fn of_instance(&self, ports: &[u16]) -> Self {
-        let mut checks = self.clone();
-        checks.endpoints_mut().for_each(|endpoint| {
+    pub fn of_instance(mut self, ports: &[u16]) -> Self {
+        self.endpoints_mut().for_each(|endpoint| {
             if let PortRef::Index(index) = endpoint.port {
                 // A definition with an invalid index is rejected when it is written.
                 endpoint.port = PortRef::Number(ports.get(usize::from(index)).copied().unwrap_or_default());
             }
         });
-        checks
+        self
     }
 
-    fn endpoints_mut(&mut self) -> impl Iterator<Item = &mut Endpoint> {
+    pub(crate) fn endpoints_mut(&mut self) -> impl Iterator<Item = &mut Endpoint> {
         let health = self.health.iter_mut().filter_map(|check| match &mut check.probe {
             Probe::Http { request, .. } => Some(&mut request.endpoint),
             Probe::Tcp(endpoint) => Some(endpoint),

@@ -1,5 +1,6 @@
 //! OCI images: the part of an app or a job that names one, and what a task runs in it (docs/images.md).
 
+use crate::container::ContainerOptions;
 use serde::{Deserialize, Serialize};
 
 /// Maximum length of a reference: a name of 255 bytes, a tag and a digest.
@@ -25,6 +26,9 @@ pub struct Container {
     pub source: ImageSource,
     /// Only stored for the API: both types run in the same way.
     pub kind: ContainerKind,
+    /// Its network, volumes and rights. Since cluster version 11.
+    #[serde(default, skip_serializing_if = "ContainerOptions::is_default")]
+    pub options: ContainerOptions,
 }
 
 /// The `type` of a container in the APIs of Marathon and Chronos.
@@ -51,6 +55,9 @@ pub struct TaskImage {
     pub replaces_entrypoint: bool,
     /// `USER` or `USER:GROUP` in the image, by name or number; `None`: the one that the image names.
     pub user: Option<String>,
+    /// Its network with all ports filled in, its volumes and its rights. Since cluster version 11.
+    #[serde(default, skip_serializing_if = "ContainerOptions::is_default")]
+    pub options: ContainerOptions,
 }
 
 /// Checks the characters and the length of a reference. The node that pulls the image checks its parts.

@@ -15,6 +15,7 @@ pub mod time;
 
 pub mod agent;
 pub mod app;
+pub mod container;
 pub mod event;
 pub mod failures_by_agent;
 pub mod framework;

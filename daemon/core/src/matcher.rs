@@ -1,8 +1,10 @@
 //! Whether an agent can take a task, with every reason why not, and which agent takes it best.
 
 use crate::agent::Agent;
+use crate::agent::AgentInfo;
 use crate::app::{App, Failures, PortDefinition};
 use crate::constraint::{CompiledConstraint, TaskCounts};
+use crate::container::{ContainerOptions, Network};
 use crate::ids::{AgentId, AppId, Role};
 use crate::job::Job;
 use crate::permissions::Privilege;
@@ -56,12 +58,57 @@ pub struct Requirements {
     pub privileges: Vec<Privilege>,
     /// Whether its agent must support health checks.
     pub has_checks: bool,
-    /// Whether its agent must run images.
-    pub has_image: bool,
+    /// What its agent must support of containers.
+    pub container: ContainerNeeds,
     /// Paths of the Nix store in its definition.
     pub store_paths: BTreeSet<StorePath>,
     /// Agents that probably have these paths. Others have to fetch them.
     pub agents_with_paths: BTreeSet<AgentId>,
+}
+
+/// What a task needs of its agent's support for containers. Each includes those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ContainerNeeds {
+    /// It has no container.
+    Nothing,
+    /// Images.
+    Images,
+    /// The [options of containers](crate::container).
+    Options,
+    /// A bridge.
+    Bridge,
+}
+
+impl ContainerNeeds {
+    /// The needs of a task whose container has these options; `None`: it has no container.
+    pub fn of(options: Option<&ContainerOptions>) -> Self {
+        match options {
+            None => Self::Nothing,
+            Some(options) if options.is_default() => Self::Images,
+            Some(ContainerOptions { network: Network::Bridge(_), .. }) => Self::Bridge,
+            Some(_) => Self::Options,
+        }
+    }
+
+    /// Why an agent cannot run the task; `None`: it can.
+    pub fn missing(self, agent: &AgentInfo) -> Option<NoMatchReason> {
+        let supported = [
+            (Self::Images, agent.runs_images, NoMatchReason::Images),
+            (Self::Options, agent.supports_container_options, NoMatchReason::ContainerOptions),
+            (Self::Bridge, agent.has_bridge, NoMatchReason::Bridge),
+        ];
+        supported.into_iter().find(|(level, is_supported, _)| self >= *level && !is_supported).map(|(.., reason)| reason)
+    }
+}
+
+/// The privileges of an app or a job. With a container, `user` is one of the image.
+fn privileges(
+    name: &str,
+    user: Option<&str>,
+    properties: &BTreeMap<String, String>,
+    container: Option<&ContainerOptions>,
+) -> Vec<Privilege> {
+    container.map_or_else(|| sandbox::privileges(name, user, properties), |options| options.privileges(name))
 }
 
 /// Added to the utilization of an agent, in thousandths, if it has to fetch the store paths of the task.
@@ -70,30 +117,28 @@ const FETCH_PENALTY: u64 = 250;
 impl Requirements {
     /// The requirements of one more instance of an app.
     pub fn of_app(app: &App, released_ports: Arc<ReleasedPorts>) -> Self {
-        let request = |port: &PortDefinition| match app.require_ports {
-            true => PortRequest::Fixed {
-                port: port.port,
-                tcp: port.protocol.split(',').any(|protocol| protocol == "tcp"),
-                udp: port.protocol.split(',').any(|protocol| protocol == "udp"),
-            },
-            false => PortRequest::Dynamic,
+        let container = app.container.as_ref().map(|container| &container.options);
+        let mappings = container.map_or(&[][..], |options| options.network.mappings());
+        let request = |(index, port): (usize, &PortDefinition)| {
+            let fixed = match mappings.get(index) {
+                Some(mapping) => Some(mapping.host_port).filter(|port| *port != 0),
+                None => app.require_ports.then_some(port.port),
+            };
+            let has = |wanted| port.protocol.split(',').any(|protocol| protocol == wanted);
+            fixed.map_or(PortRequest::Dynamic, |port| PortRequest::Fixed { port, tcp: has("tcp"), udp: has("udp") })
         };
         Self {
             scalars: app.resources.clone(),
-            ports: app.ports.iter().map(request).collect(),
+            ports: app.ports.iter().enumerate().map(request).collect(),
             app: Some(app.id.clone()),
             released_ports,
             constraints: app.constraints.iter().map(CompiledConstraint::new).collect(),
             accepted_roles: app.accepted_roles.clone(),
             systemd_min: sandbox::systemd_needed(&app.properties),
-            privileges: sandbox::privileges(
-                app.id.as_str(),
-                app.user.as_deref().filter(|_| app.container.is_none()),
-                &app.properties,
-            ),
+            privileges: privileges(app.id.as_str(), app.user.as_deref(), &app.properties, container),
             // Agents without support for health checks also reject units that may notify systemd.
             has_checks: !app.checks.is_empty() || sandbox::may_notify(&app.properties),
-            has_image: app.container.is_some(),
+            container: ContainerNeeds::of(container),
             store_paths: store_paths::of_app(app),
             agents_with_paths: BTreeSet::new(),
         }
@@ -101,6 +146,7 @@ impl Requirements {
 
     /// The requirements of a run. `arguments` are appended to those of the job.
     pub fn of_run(job: &Job, arguments: &[String], released_ports: Arc<ReleasedPorts>) -> Self {
+        let container = job.container.as_ref().map(|container| &container.options);
         Self {
             scalars: job.resources.clone(),
             ports: Vec::new(),
@@ -109,13 +155,9 @@ impl Requirements {
             constraints: job.constraints.iter().map(CompiledConstraint::new).collect(),
             accepted_roles: BTreeSet::new(),
             systemd_min: sandbox::systemd_needed(&job.properties),
-            privileges: sandbox::privileges(
-                job.name.as_str(),
-                job.user.as_deref().filter(|_| job.container.is_none()),
-                &job.properties,
-            ),
+            privileges: privileges(job.name.as_str(), job.user.as_deref(), &job.properties, container),
             has_checks: false,
-            has_image: job.container.is_some(),
+            container: ContainerNeeds::of(container),
             store_paths: store_paths::of_run(job, arguments),
             agents_with_paths: BTreeSet::new(),
         }
@@ -212,6 +254,10 @@ pub enum NoMatchReason {
     Nix,
     /// The node does not run images.
     Images,
+    /// The release of its agent does not support the options of containers.
+    ContainerOptions,
+    /// The node cannot connect containers to a bridge.
+    Bridge,
     /// The agent has its maximum number of tasks.
     Tasks {
         /// The maximum.
@@ -306,9 +352,7 @@ fn missing_resources(requirements: &Requirements, agent: &Agent, free: &Pools) -
     if !requirements.store_paths.is_empty() && agent.info.has_nix == Some(false) {
         reasons.push(NoMatchReason::Nix);
     }
-    if requirements.has_image && !agent.info.runs_images {
-        reasons.push(NoMatchReason::Images);
-    }
+    reasons.extend(requirements.container.missing(&agent.info));
     let accepted = accepted(requirements, free);
     let (total, wanted) = (accepted.total(), &requirements.scalars);
     if !total.contains(wanted) && free.total().contains(wanted) {
@@ -488,6 +532,14 @@ impl std::fmt::Display for NoMatchReason {
                 f,
                 "images: it does not run them; it needs crun, a drover that supports images, and no `enable = false` in \
                  [agent.images]; then restart droverd-agent"
+            ),
+            Self::ContainerOptions => {
+                write!(f, "container: its drover is too old for networks, volumes and parameters, install the newer one there")
+            }
+            Self::Bridge => write!(
+                f,
+                "bridge network: it needs the CNI plugins and iptables, and no `enable = false` in [agent.images.bridge]; then \
+                 restart droverd-agent"
             ),
             Self::Tasks { most } => write!(f, "tasks: it has {most} already, the most it takes"),
             Self::Quota { why } => write!(f, "{why}"),

@@ -27,11 +27,22 @@ pub struct Permissions {
     /// tasks. A directory does not include its subdirectories, because a task could replace one by a link to `/etc`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub writable: BTreeSet<String>,
-    /// Files and directory trees that tasks may read as credentials. The key is the id of an app or group, or the name
-    /// of a job. Replicated since [version](crate::state::ClusterVersion) 5.
+    /// Files and directory trees that tasks may read as credentials. Replicated since [version](crate::state::ClusterVersion) 5.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub credentials: BTreeMap<String, BTreeSet<String>>,
+    pub credentials: PathsByScope,
+    /// Files and directory trees that containers may read as volumes. Replicated since version 11, like the next two.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub volumes: PathsByScope,
+    /// Files and directory trees that containers may read and write as volumes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub writable_volumes: PathsByScope,
+    /// The apps, groups and jobs whose containers may be privileged.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub privileged: BTreeSet<String>,
 }
+
+/// Paths of a node, by the id of the app or group, or the name of the job, that may use them.
+pub type PathsByScope = BTreeMap<String, BTreeSet<String>>;
 
 /// Something that a task needs and its node must allow.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -51,16 +62,37 @@ pub enum Privilege {
         #[serde(rename = "owner")]
         workload: String,
     },
+    /// Have this file or directory as a volume of a container.
+    Volume {
+        /// Its path on the node.
+        path: String,
+        /// Whether the container may write it.
+        #[serde(rename = "writable")]
+        is_writable: bool,
+        /// The name of the app or job.
+        #[serde(rename = "owner")]
+        workload: String,
+    },
+    /// Run in a privileged container.
+    Container {
+        /// The name of the app or job.
+        #[serde(rename = "owner")]
+        workload: String,
+    },
 }
 
 impl Permissions {
     /// Allows everything, for a machine on which only its own administrator defines tasks.
     pub fn all(capabilities: impl IntoIterator<Item = &'static str>) -> Self {
+        let everything = || [(EVERYTHING.to_owned(), [EVERYTHING.to_owned()].into())].into();
         Self {
             users: [ANY_USER.to_owned()].into(),
             capabilities: capabilities.into_iter().map(str::to_owned).collect(),
             writable: [EVERYTHING.to_owned()].into(),
-            credentials: [(EVERYTHING.to_owned(), [EVERYTHING.to_owned()].into())].into(),
+            credentials: everything(),
+            volumes: PathsByScope::new(),
+            writable_volumes: everything(),
+            privileged: [EVERYTHING.to_owned()].into(),
         }
     }
 
@@ -70,11 +102,28 @@ impl Permissions {
             Privilege::User(user) => self.users.contains(ANY_USER) || self.users.contains(user),
             Privilege::Capability(name) => self.capabilities.contains(name),
             Privilege::Writable(path) => self.writable.contains(EVERYTHING) || self.writable.contains(path),
-            Privilege::Credential { path, workload } => self
-                .credentials
-                .iter()
-                .any(|(scope, paths)| is_within(workload, scope) && paths.iter().any(|allowed| is_within(path, allowed))),
+            Privilege::Credential { .. } | Privilege::Volume { .. } => self.granted_tree(privilege).is_some(),
+            Privilege::Container { workload } => self.privileged.iter().any(|scope| is_within(workload, scope)),
         }
+    }
+
+    /// The largest listed tree that has the path of a credential or a volume; `None`: the privilege is not granted, or is another.
+    pub fn granted_tree(&self, privilege: &Privilege) -> Option<&str> {
+        let (lists, path, workload): (&[&PathsByScope], _, _) = match privilege {
+            Privilege::Credential { path, workload } => (&[&self.credentials], path, workload),
+            Privilege::Volume { path, is_writable: true, workload } => (&[&self.writable_volumes], path, workload),
+            Privilege::Volume { path, workload, .. } => (&[&self.volumes, &self.writable_volumes], path, workload),
+            Privilege::User(_) | Privilege::Capability(_) | Privilege::Writable(_) | Privilege::Container { .. } => {
+                return None;
+            }
+        };
+        let own = lists.iter().copied().flatten().filter(|(scope, _)| is_within(workload, scope));
+        own.flat_map(|(_, trees)| trees).map(String::as_str).filter(|tree| is_within(path, tree)).min_by_key(|tree| tree.len())
+    }
+
+    /// Whether it has permissions for containers, which need cluster version 11.
+    pub(crate) fn concerns_containers(&self) -> bool {
+        !self.volumes.is_empty() || !self.writable_volumes.is_empty() || !self.privileged.is_empty()
     }
 }
 
@@ -86,6 +135,9 @@ impl Privilege {
             Self::Capability(_) => "capabilities",
             Self::Writable(_) => "writable",
             Self::Credential { .. } => "credentials",
+            Self::Volume { is_writable: false, .. } => "volumes",
+            Self::Volume { is_writable: true, .. } => "writable_volumes",
+            Self::Container { .. } => "privileged",
         }
     }
 }
@@ -105,6 +157,11 @@ impl std::fmt::Display for Privilege {
             Self::Credential { path, workload } => {
                 write!(f, "tasks of {workload} may not have {path} as a credential on this node")?;
             }
+            Self::Volume { path, is_writable, workload } => {
+                let verb = if *is_writable { "write" } else { "read" };
+                write!(f, "containers of {workload} may not {verb} {path} on this node")?;
+            }
+            Self::Container { workload } => write!(f, "containers of {workload} may not be privileged on this node")?,
         }
         write!(f, " ([agent.tasks] {} in its drover.toml)", self.key())
     }
@@ -129,7 +186,16 @@ mod tests {
                 ("backup".into(), ["/etc/backup.key".into()].into()),
             ]
             .into(),
+            volumes: [("/shop".into(), ["/etc/ssl".into()].into())].into(),
+            writable_volumes: [("/shop".into(), ["/srv/shop".into()].into())].into(),
+            privileged: ["/infra".into()].into(),
         };
+        let volume = |workload: &str, path: &str, is_writable| Privilege::Volume {
+            path: path.into(),
+            is_writable,
+            workload: workload.into(),
+        };
+        let container = |workload: &str| Privilege::Container { workload: workload.into() };
         let all = Permissions::all(["CAP_KILL"]);
         for (privilege, by_some, by_all) in [
             (user("backup"), true, true),
@@ -149,6 +215,13 @@ mod tests {
             (credential("backup", "/etc/backup.key"), true, true),
             (credential("backup2", "/etc/backup.key"), false, true),
             (credential("shop", "/run/secrets/shop/db"), false, true),
+            (volume("/shop/web", "/etc/ssl/certs", false), true, true),
+            (volume("/shop/web", "/etc/ssl/certs", true), false, true),
+            (volume("/shop/web", "/srv/shop", false), true, true),
+            (volume("/shop/web", "/srv/shop/a", true), true, true),
+            (volume("/blog", "/srv/shop", false), false, true),
+            (container("/infra/vpn"), true, true),
+            (container("/shop/web"), false, true),
         ] {
             assert!(!Permissions::default().grant(&privilege), "{privilege:?}");
             assert_eq!((some.grant(&privilege), all.grant(&privilege)), (by_some, by_all), "{privilege:?}");

@@ -17,6 +17,8 @@ mod property;
 mod table;
 mod value;
 
+pub use capabilities::all_capabilities;
+pub(crate) use capabilities::is_capability_of_its_own;
 pub use credentials::check_credential_path;
 pub use hidden::{KEPT_OF_SYSTEMD, NOTIFY_SOCKET, hide};
 pub use image::check_with_image;

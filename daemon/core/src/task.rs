@@ -351,12 +351,13 @@ impl TaskSpec {
     /// Moves its program and its user into the image of `container`, if there is one. `is_shell`: the program is a shell
     /// command, with or without arguments.
     pub(crate) fn in_container(mut self, container: Option<&Container>, is_shell: bool) -> Self {
-        let Some(Container { source, .. }) = container else { return self };
+        let Some(Container { source, options, .. }) = container else { return self };
         let arguments = match std::mem::replace(&mut self.program, Program::Argv(Vec::new())) {
             Program::Shell(line) => vec!["/bin/sh".to_owned(), "-c".to_owned(), line],
             Program::Argv(words) => words,
         };
-        let image = TaskImage { source: source.clone(), arguments, replaces_entrypoint: is_shell, user: self.user.take() };
+        let (source, options) = (source.clone(), options.clone());
+        let image = TaskImage { source, arguments, replaces_entrypoint: is_shell, user: self.user.take(), options };
         Self { image: Some(Box::new(image)), ..self }
     }
 

@@ -48,6 +48,8 @@ pub(crate) fn info() -> AgentInfo {
         runs_executors: true,
         runs_executor_groups: true,
         runs_images: false,
+        supports_container_options: false,
+        has_bridge: false,
         address: None,
     }
 }

@@ -169,6 +169,8 @@ impl Machine {
             runs_executors: false,
             runs_executor_groups: false,
             runs_images: false,
+            supports_container_options: false,
+            has_bridge: false,
             address: None,
         }
     }

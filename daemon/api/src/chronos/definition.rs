@@ -312,7 +312,7 @@ impl<'a> Reader<'a, '_> {
         if let Err(why) = check_reference(&reference) {
             self.errors.push("/container/image", why);
         }
-        Some(Box::new(Container { source: ImageSource { reference, force_pull }, kind }))
+        Some(Box::new(Container { source: ImageSource { reference, force_pull }, kind, options: Default::default() }))
     }
 
     fn program(&mut self, arguments: &[String], has_image: bool) -> Option<Program> {

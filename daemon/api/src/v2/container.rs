@@ -61,7 +61,7 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     if let Err(why) = check_reference(reference) {
         errors.push(&format!("{}/docker/image", at.path), why);
     }
-    Some(Container { source: ImageSource { reference: reference.to_owned(), force_pull }, kind })
+    Some(Container { source: ImageSource { reference: reference.to_owned(), force_pull }, kind, options: Default::default() })
 }
 
 /// A container as it is returned.
@@ -82,7 +82,7 @@ struct Docker<'a> {
 }
 
 impl<'a> ContainerView<'a> {
-    pub(super) fn of(Container { source, kind }: &'a Container) -> Self {
+    pub(super) fn of(Container { source, kind, .. }: &'a Container) -> Self {
         let docker =
             Docker { force_pull_image: source.force_pull, image: &source.reference, parameters: [], privileged: false };
         Self { r#type: *kind, docker, volumes: [] }

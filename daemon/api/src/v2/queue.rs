@@ -168,6 +168,8 @@ fn reasons(why: &[NoMatchReason]) -> Vec<&'static str> {
         | NoMatchReason::Privilege { .. }
         | NoMatchReason::HealthChecks
         | NoMatchReason::Images
+        | NoMatchReason::ContainerOptions
+        | NoMatchReason::Bridge
         | NoMatchReason::Nix => "UnfulfilledConstraint",
         NoMatchReason::Cpus { .. } => "InsufficientCpus",
         NoMatchReason::Memory { .. } => "InsufficientMemory",

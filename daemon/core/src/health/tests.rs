@@ -175,6 +175,19 @@ fn the_checks_of_an_instance_contain_its_port_numbers() {
     assert_eq!(request.endpoint.port, PortRef::Number(31_002));
 }
 
+#[test]
+fn a_check_of_mesos_names_a_port_of_the_container() {
+    use crate::container::{Network, PortMapping};
+    let mapping = |host_port, protocol: &str| PortMapping { host_port, container_port: 80, protocol: protocol.into() };
+    let network = Network::Bridge(vec![mapping(31_000, "udp"), mapping(31_001, "tcp")]);
+    for (address, expect) in [(AddressKind::Loopback, 31_001), (AddressKind::Node, 80)] {
+        let check = HealthCheck { probe: Probe::Tcp(Endpoint { port: PortRef::Number(80), address }), ..http(address) };
+        let mut checks = Checks { health: vec![check], readiness: None };
+        network.map_checks(&mut checks);
+        assert_eq!(checks.health[0].endpoint().unwrap().port, PortRef::Number(expect));
+    }
+}
+
 proptest! {
     /// Whatever the results, an instance fails only after more failures in a row than allowed, and probes are at least
     /// a second apart.

@@ -20,7 +20,7 @@ const NAMES_MAX: usize = 64;
 /// Maximum length of a path and of the name of a role or a user.
 const PATH_BYTES_MAX: usize = 4096;
 
-/// Maximum number of users, directories and roles of a node, and of paths for credentials.
+/// Maximum number of users, directories and roles of a node, and of paths for credentials and volumes.
 const ITEMS_MAX: usize = 256;
 
 /// Maximum number of port ranges.
@@ -64,12 +64,15 @@ pub(super) fn limit_info(info: &mut AgentInfo) {
         limit_set(&mut permissions.users, ITEMS_MAX, PATH_BYTES_MAX);
         limit_set(&mut permissions.capabilities, NAMES_MAX, NAME_BYTES_MAX);
         limit_set(&mut permissions.writable, ITEMS_MAX, PATH_BYTES_MAX);
+        limit_set(&mut permissions.privileged, ITEMS_MAX, PATH_BYTES_MAX);
         let mut paths_left = ITEMS_MAX;
-        permissions.credentials.retain(|scope, paths| {
-            limit_set(paths, paths_left, PATH_BYTES_MAX);
-            paths_left -= paths.len();
-            scope.len() <= PATH_BYTES_MAX && !paths.is_empty()
-        });
+        for by_scope in [&mut permissions.credentials, &mut permissions.volumes, &mut permissions.writable_volumes] {
+            by_scope.retain(|scope, paths| {
+                limit_set(paths, paths_left, PATH_BYTES_MAX);
+                paths_left -= paths.len();
+                scope.len() <= PATH_BYTES_MAX && !paths.is_empty()
+            });
+        }
     }
 }
 
@@ -191,6 +194,8 @@ mod tests {
             runs_executors: false,
             runs_executor_groups: false,
             runs_images: false,
+            supports_container_options: false,
+            has_bridge: false,
         }
     }
 
@@ -221,6 +226,9 @@ mod tests {
             capabilities: many(),
             writable: many(),
             credentials: many().into_iter().map(|scope| (scope, many())).take(3).collect(),
+            volumes: many().into_iter().map(|scope| (scope, many())).take(3).collect(),
+            writable_volumes: many().into_iter().map(|scope| (scope, many())).take(3).collect(),
+            privileged: many(),
         });
         limit_info(&mut said);
         assert_eq!(said.host, "€".repeat(HOST_BYTES_MAX / 3));

@@ -185,6 +185,15 @@ impl Session {
                     info.runs_images = false;
                     info.resources.scalars.iter_mut().for_each(|(_, part)| part.custom = CustomResources::NONE);
                 }
+                if state.version < ClusterVersion(11) {
+                    info.supports_container_options = false;
+                    info.has_bridge = false;
+                    if let Some(permissions) = &mut info.permissions {
+                        permissions.volumes.clear();
+                        permissions.writable_volumes.clear();
+                        permissions.privileged.clear();
+                    }
+                }
                 let is_known = state.agents.get(&info.id).is_some_and(|agent| agent.is_up() && *agent.info == *info);
                 if is_known || self.is_removed(state) {
                     (Pending::Admission, Vec::new())

@@ -31,6 +31,8 @@ fn agent(host: &str, rack: Option<&str>) -> Agent {
             runs_executors: false,
             runs_executor_groups: false,
             runs_images: false,
+            supports_container_options: false,
+            has_bridge: false,
             address: None,
         }),
         reachability: Reachability::Up,
@@ -57,7 +59,7 @@ fn needs(constraints: Vec<CompiledConstraint>) -> Requirements {
         systemd_min: 252,
         privileges: vec![],
         has_checks: false,
-        has_image: false,
+        container: ContainerNeeds::Nothing,
         store_paths: BTreeSet::new(),
         agents_with_paths: BTreeSet::new(),
     }
@@ -165,7 +167,7 @@ fn every_reason_is_told_at_once() {
     Arc::make_mut(&mut node.info).has_nix = Some(false);
     Arc::make_mut(&mut node.info).permissions = Some(Permissions { users: ["backup".into()].into(), ..Permissions::default() });
     let needs = Requirements {
-        has_image: false,
+        container: ContainerNeeds::Nothing,
         scalars: Scalars { cpus_milli: 1500, mem_bytes: 2 << 30, disk_bytes: 1 << 20, ..Scalars::default() },
         ports: vec![PortRequest::Fixed { port: 80, tcp: true, udp: false }, PortRequest::Dynamic],
         app: None,
@@ -390,7 +392,7 @@ fn the_host_name_is_also_the_address() {
 
 #[test]
 fn a_task_with_an_image_only_fits_a_node_that_runs_images() {
-    let (needs, mut node) = (Requirements { has_image: true, ..needs(vec![]) }, agent("a", None));
+    let (needs, mut node) = (Requirements { container: ContainerNeeds::Images, ..needs(vec![]) }, agent("a", None));
     for (runs_images, expect) in [(false, vec![NoMatchReason::Images]), (true, Vec::new())] {
         Arc::make_mut(&mut node.info).runs_images = runs_images;
         assert_eq!(no_match_reasons(&needs, &TaskCounts::default(), &node, &node.info.resources, 1), expect);

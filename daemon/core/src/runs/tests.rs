@@ -101,6 +101,8 @@ impl TestCluster {
             runs_executors: false,
             runs_executor_groups: false,
             runs_images: false,
+            supports_container_options: false,
+            has_bridge: false,
             address: None,
         };
         cluster.apply(Command::AdmitAgent { info: Box::new(info), at: cluster.now });

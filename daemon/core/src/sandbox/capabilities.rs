@@ -58,6 +58,16 @@ pub(super) fn capabilities() -> impl Iterator<Item = (&'static str, u32)> {
     CAPABILITIES.iter().copied()
 }
 
+/// The names of all capabilities of Linux.
+pub fn all_capabilities() -> impl Iterator<Item = &'static str> {
+    capabilities().map(|(name, _)| name).chain(CAPABILITIES_REFUSED.iter().map(|(name, _)| *name))
+}
+
+/// Whether it is one of [`CAPABILITIES_OF_ITS_OWN`].
+pub(crate) fn is_capability_of_its_own(name: &str) -> bool {
+    CAPABILITIES_OF_ITS_OWN.split_whitespace().any(|own| own == name)
+}
+
 /// Returns why a task may not have a capability.
 pub(super) fn why_no_capability(name: &str) -> String {
     match CAPABILITIES_REFUSED.iter().find(|(refused, _)| *refused == name) {

@@ -1,7 +1,7 @@
 //! Determines the privileges that a task needs from its node: an account, capabilities with effects beyond the task,
 //! access to paths that only the sandbox protects from such a task, and credentials.
 
-use super::capabilities::{CAPABILITIES_KEPT, CAPABILITIES_OF_ITS_OWN, capabilities};
+use super::capabilities::{CAPABILITIES_KEPT, capabilities, is_capability_of_its_own};
 use super::paths::{SERVICES, plain};
 use super::property::{credentials, look_up};
 use super::value::{PropertyValue, parse_bool};
@@ -42,11 +42,10 @@ fn besides_credentials(user: Option<&str>, properties: &BTreeMap<String, String>
     // For a dynamic user the bounding set grants nothing; root gets all capabilities in it.
     let of_account = if user.is_some() { held("CapabilityBoundingSet") & !mask_of(CAPABILITIES_KEPT) } else { 0 };
     let held = held("AmbientCapabilities") | of_account;
-    let is_own = |name: &str| CAPABILITIES_OF_ITS_OWN.split_whitespace().any(|own| own == name);
     let mut needed: BTreeSet<Privilege> = user.map(|user| Privilege::User(user.to_owned())).into_iter().collect();
     needed.extend(
         capabilities()
-            .filter(|(name, bit)| held & (1 << bit) != 0 && !is_own(name))
+            .filter(|(name, bit)| held & (1 << bit) != 0 && !is_capability_of_its_own(name))
             .map(|(name, _)| Privilege::Capability(name.to_owned())),
     );
     let paths = properties.get("ReadWritePaths").into_iter().flat_map(|text| text.split_whitespace()).map(plain);
@@ -79,6 +78,7 @@ mod tests {
         let name = |privilege| match privilege {
             Privilege::User(name) | Privilege::Capability(name) | Privilege::Writable(name) => name,
             Privilege::Credential { path, workload } => format!("{path} of {workload}"),
+            Privilege::Volume { .. } | Privilege::Container { .. } => unreachable!("only containers need them"),
         };
         privileges("/web", user, &properties).into_iter().map(name).collect()
     }

@@ -43,6 +43,8 @@ impl ClusterState {
                     info.runs_executors,
                     info.runs_executor_groups,
                     info.runs_images,
+                    info.supports_container_options,
+                    info.has_bridge,
                 ]
             };
             let has_changed = agent.info.used_ports != info.used_ports || supported(&agent.info) != supported(info);
@@ -54,6 +56,8 @@ impl ClusterState {
                 known.runs_executors,
                 known.runs_executor_groups,
                 known.runs_images,
+                known.supports_container_options,
+                known.has_bridge,
             ] = supported(info);
             if has_changed && known == info {
                 return Ok(());

@@ -8,9 +8,11 @@ use crate::app::App;
 use crate::deployment::Deployment;
 use crate::framework::{FrameworkInfo, Launch};
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, OwnerName, PrincipalName, Role, RunId, TaskId};
+use crate::image::Container;
 use crate::job::{Job, Run, Trigger};
 use crate::join_token::{JoinToken, NodeRole};
 use crate::ownership::Ownership;
+use crate::permissions::Permissions;
 use crate::principal::Principal;
 use crate::quota::Quota;
 use crate::reservation::ReservationChange;
@@ -268,7 +270,22 @@ impl Command {
         let has_credentials =
             |info: &AgentInfo| info.permissions.as_ref().is_some_and(|granted| !granted.credentials.is_empty());
         let needs_version_2 = |job: &Job| has_calendar(job) || job.lease.is_some();
+        let has_options = |container: Option<&Container>| container.is_some_and(|container| !container.options.is_default());
+        let app_has_options = |app: &App| has_options(app.container.as_deref());
+        // Tasks of frameworks have no images before version 11.
+        let needs_version_11 = |Launch { spec, .. }: &Launch| {
+            let is_of_framework = matches!(spec.workload, Workload::Framework { .. });
+            spec.image.as_ref().is_some_and(|image| is_of_framework || !image.options.is_default())
+        };
         match self {
+            Self::AdmitAgent { info, .. } if info.supports_container_options || info.has_bridge => 11,
+            Self::AdmitAgent { info, .. } if info.permissions.as_ref().is_some_and(Permissions::concerns_containers) => 11,
+            Self::ChangeApps { changes, .. } if changes.iter().filter_map(|change| change.to.as_ref()).any(app_has_options) => {
+                11
+            }
+            Self::PutJob { job, .. } if has_options(job.container.as_deref()) => 11,
+            Self::LaunchTask { launch, .. } if needs_version_11(launch) => 11,
+            Self::LaunchGroup { launches, .. } if launches.iter().any(needs_version_11) => 11,
             Self::LaunchGroup { launches, .. } if launches.iter().any(|launch| launch.spec.executor.is_some()) => 10,
             Self::AdmitAgent { info, .. } if info.runs_executor_groups => 10,
             Self::AdmitAgent { info, .. } if info.runs_images => 10,

@@ -82,13 +82,17 @@ mod tests {
     fn spec(change: impl FnOnce(&mut App)) -> TaskSpec {
         let mut app = App::new(AppId::parse("/web").unwrap(), Program::Shell("exec secret-command".into()));
         let source = ImageSource { reference: "nginx".into(), force_pull: false };
-        app.container = Some(Box::new(Container { source, kind: ContainerKind::Docker }));
+        app.container = Some(Box::new(Container { source, kind: ContainerKind::Docker, options: Default::default() }));
         change(&mut app);
         crate::app_spec::task_spec(&app, &TaskId::new("web.1"), &[], "n1")
     }
 
     fn planned(spec: &TaskSpec, has_images: bool) -> Result<UnitPlan, Vec<String>> {
-        let images = has_images.then(|| ImageFacts { droverd: "/usr/bin/droverd".into(), directory: "/srv/images".into() });
+        let images = has_images.then(|| ImageFacts {
+            droverd: "/usr/bin/droverd".into(),
+            directory: "/srv/images".into(),
+            has_bridge: false,
+        });
         let planned = plan(&TaskId::new("web.1"), spec, &NodeFacts { images, ..facts() }, &UnitsPerSlice::new());
         planned.map_err(|errors| errors.into_iter().map(|error| error.property).collect())
     }

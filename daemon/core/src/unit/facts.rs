@@ -42,6 +42,8 @@ pub struct ImageFacts {
     pub droverd: String,
     /// Directory of the images, and of what tasks write in them.
     pub directory: String,
+    /// Whether it has the programs that connect containers to a bridge.
+    pub has_bridge: bool,
 }
 
 impl NodeFacts {

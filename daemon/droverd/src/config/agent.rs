@@ -69,36 +69,46 @@ pub(super) fn permissions(reader: &mut Reader<'_>) -> Permissions {
         })
     });
     let capabilities = reader.value("capabilities", BTreeSet::new(), |value| set(value, sandbox::check_capability));
-    let writable = reader.value("writable", BTreeSet::new(), |value| {
-        set(value, |path| {
-            let is_plain = path == "/"
-                || path.strip_prefix('/').is_some_and(|path| path.split('/').all(|part| !["", ".", ".."].contains(&part)));
-            if is_plain {
-                Ok(())
-            } else {
-                Err(format!("{path:?} must be an absolute path without '..' and without a trailing '/'"))
-            }
-        })
+    let writable = reader.value("writable", BTreeSet::new(), |value| set(value, check_plain_path));
+    let writable_volumes = reader.values("writable_volumes", |scope, paths| {
+        check_scope(scope)?;
+        set(paths, check_plain_path)
     });
+    // If everything is writable, only tasks of root can write outside their directory. They do not need a link to read a file.
+    let written = || writable.iter().chain(writable_volumes.values().flatten()).filter(|path| *path != EVERYTHING);
+    let check_links = |path: &str, is_affected: &dyn Fn(&str) -> bool| match written().find(|other| is_affected(other)) {
+        Some(other) => Err(format!("{path:?} overlaps with {other:?}, in which a task could create a link to any file")),
+        None => Ok(()),
+    };
     let credentials = reader.values("credentials", |scope, paths| {
         check_scope(scope)?;
         set(paths, |path| {
             sandbox::check_credential_path(path).map_err(|why| format!("{path:?} {why}"))?;
-            // If everything is writable, only tasks of root can write outside their directory. They do not need a link to read
-            // a file.
-            let overlaps = |other: &&String| *other != EVERYTHING && (is_within(path, other) || is_within(other, path));
-            match writable.iter().find(overlaps) {
-                Some(other) => {
-                    Err(format!("{path:?} overlaps with {other:?} in writable: a task could create a link to any file there"))
-                }
-                None => Ok(()),
-            }
+            check_links(path, &|other| is_within(path, other) || is_within(other, path))
         })
     });
-    Permissions { users, capabilities, writable, credentials }
+    // Links in the tree of a volume cannot lead out of it, but links on the way to that tree are followed.
+    let check_tree = |path: &str| check_links(path, &|other| path != other && is_within(path, other));
+    let volumes = reader.values("volumes", |scope, paths| {
+        check_scope(scope)?;
+        set(paths, |path| check_plain_path(path).and_then(|()| check_tree(path)))
+    });
+    for why in writable_volumes.values().flatten().filter_map(|path| check_tree(path).err()) {
+        reader.error("writable_volumes", why);
+    }
+    let privileged = reader.value("privileged", BTreeSet::new(), |value| set(value, check_scope));
+    Permissions { users, capabilities, writable, credentials, volumes, writable_volumes, privileged }
 }
 
-/// Checks the name of an app, group or job that gets credentials.
+fn check_plain_path(path: &str) -> Result<(), String> {
+    let is_plain = |path: &str| path.is_empty() || path.split('/').all(|part| !["", ".", ".."].contains(&part));
+    match path.strip_prefix('/').is_some_and(is_plain) {
+        true => Ok(()),
+        false => Err(format!("{path:?} must be an absolute path without '..' and without a trailing '/'")),
+    }
+}
+
+/// Checks the name of an app, group or job that gets a permission.
 fn check_scope(scope: &str) -> Result<(), String> {
     let is_good = match scope.starts_with('/') {
         true => GroupId::parse(scope).is_ok_and(|group| group.as_str() == scope),

@@ -288,8 +288,11 @@ fn all_errors_are_reported_together() {
     );
     let links = "[agent.tasks]\nwritable = [\"/\", \"/srv/a\"]\ncredentials.\"/\" = [\"/srv\"]";
     let path = "agent.tasks.credentials./: \"/srv\"";
-    let why = "overlaps with \"/srv/a\" in writable: a task could create a link to any file there";
+    let why = "overlaps with \"/srv/a\", in which a task could create a link to any file";
     assert!(errors_in(links).contains(&format!("{path} {why}")), "{:?}", errors_in(links));
+    let trees = "[agent.tasks]\nwritable_volumes.a = [\"/srv/a\", \"/srv/a/b\"]\nvolumes.b = [\"/srv/a\", \"/srv/a/c\"]";
+    let nested = [("volumes.b", "/srv/a/c"), ("writable_volumes", "/srv/a/b")];
+    assert_eq!(errors_in(trees), nested.map(|(key, path)| format!("agent.tasks.{key}: {path:?} {why}")));
     assert!(errors_in("[master")[0].contains("is not TOML"));
     let one = parse("nmae = 1", &[]).unwrap_err().to_string();
     assert_eq!(one, "drover.toml has an error");

@@ -44,7 +44,8 @@ fn only_a_task_that_pulls_its_image_may_take_long_to_start() {
     use crate::image::{Container, ContainerKind, ImageSource};
     let source = ImageSource { reference: "nginx".into(), force_pull: false };
     check_launch_timeout(|app| {
-        app.container = Some(Box::new(Container { source: source.clone(), kind: ContainerKind::Docker }))
+        app.container =
+            Some(Box::new(Container { source: source.clone(), kind: ContainerKind::Docker, options: Default::default() }))
     });
 }
 

@@ -286,7 +286,8 @@ fn to_node_reason(reason: &NoMatchReason) -> NodeReason {
         NoMatchReason::Privilege { .. } => "permission",
         NoMatchReason::HealthChecks => "health-checks",
         NoMatchReason::Nix => "nix",
-        NoMatchReason::Images => "images",
+        NoMatchReason::Images | NoMatchReason::ContainerOptions => "images",
+        NoMatchReason::Bridge => "bridge",
         NoMatchReason::Tasks { .. } => "tasks",
         NoMatchReason::Quota { .. } => "quota",
     };
