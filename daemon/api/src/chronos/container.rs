@@ -41,7 +41,8 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
         errors.push("/container/image", why);
     }
     // Items with errors are kept, so that the positions of the others stay correct.
-    let [volumes, parameters] = ["volumes", "parameters"].map(|name| get(name).and_then(|at| at.list(errors)).unwrap_or_default());
+    let [volumes, parameters] =
+        ["volumes", "parameters"].map(|name| get(name).and_then(|at| at.list(errors)).unwrap_or_default());
     let volumes = volumes.iter().map(|item| read_volume(item, errors)).collect();
     let parameters = parameters.iter().map(|item| read_parameter(item, errors)).collect();
     let options = ContainerOptions { network, volumes, is_privileged: false, parameters };

@@ -45,7 +45,7 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     let volumes = read_list(at.get("volumes"), read_volume, errors);
     if docker.is_none() && kind == ContainerKind::Mesos {
         if !volumes.is_empty() {
-            let why = "needs an image in `docker`; an app without one can use BindPaths in `unit`";
+            let why = "must be empty, or the container needs an image in `docker`";
             errors.push(&format!("{}/volumes", at.path), why);
         }
         return None;

@@ -2,10 +2,12 @@
 //! defaults), and the result is validated as a whole, so that all errors are reported together.
 
 use super::error::{Error, ValidationErrors};
+use super::network::NetworkMembers;
 use super::read::JsonField;
 use super::{checks, container, fields};
 use crate::members::Known;
-use drover_core::app::{App, Backoff, Constraint, KillSelection, PortDefinition, UnreachableStrategy, UpgradeStrategy};
+use drover_core::app::{App, Backoff, Constraint, KillSelection, UnreachableStrategy, UpgradeStrategy};
+use drover_core::container::Network;
 use drover_core::exec::TooLarge;
 use drover_core::health::{HealthCheck, ReadinessCheck};
 use drover_core::ids::{AppId, GroupId, Role};
@@ -238,7 +240,7 @@ struct AppMembers {
     disk_bytes: Option<u64>,
     env: Option<BTreeMap<String, String>>,
     labels: Option<BTreeMap<String, String>>,
-    ports: Option<Vec<PortDefinition>>,
+    network: NetworkMembers,
     require_ports: Option<bool>,
     constraints: Option<Vec<Constraint>>,
     backoff_initial: Option<Millis>,
@@ -348,7 +350,7 @@ impl AppMembers {
             disk_bytes: mebibytes("disk", errors),
             env: at.get("env").and_then(|env| read_env(&env, errors)),
             labels: at.get("labels").and_then(|labels| labels.texts(errors)),
-            ports: fields::ports(at, errors),
+            network: NetworkMembers::read(at, errors),
             require_ports: at.get("requirePorts").and_then(|value| value.boolean(errors)),
             constraints: at.get("constraints").and_then(|value| fields::constraints(&value, errors)),
             backoff_initial: seconds("backoffSeconds", errors),
@@ -422,7 +424,6 @@ impl AppMembers {
         set(&mut app.resources.disk_bytes, self.disk_bytes);
         set(&mut app.env, self.env);
         set(&mut app.labels, self.labels);
-        set(&mut app.ports, self.ports);
         set(&mut app.require_ports, self.require_ports);
         set(&mut app.constraints, self.constraints);
         set(&mut app.kill_selection, self.kill_selection);
@@ -432,6 +433,11 @@ impl AppMembers {
         set(&mut app.role, self.role);
         set(&mut app.dependencies, self.dependencies);
         set(&mut app.properties, self.properties);
+        let mappings_path = self.network.mappings_path(path);
+        self.network.apply(&mut app, current.map_or(&Network::Host, App::network), path, errors);
+        if let Some(container) = &app.container {
+            container::check(&container.options, path, &mappings_path, errors);
+        }
         checks::resolve_ports(&mut app, path, errors);
         check_combinations(&app, path, errors);
         check_labels(&app, before, path, errors);

@@ -147,12 +147,14 @@ fn read_networks(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Mo
         "host" => Mode::Host,
         "container/bridge" => Mode::Bridge,
         _ => {
-            errors.push(&format!("{}/mode", network.path), format!("must be 'host' or 'container/bridge': {NO_NAMED_NETWORKS}"));
+            errors
+                .push(&format!("{}/mode", network.path), format!("must be 'host' or 'container/bridge': {NO_NAMED_NETWORKS}"));
             return None;
         }
     };
     for value in ["name", "labels"].into_iter().filter_map(|member| network.get(member)).filter(|value| !value.is_blank()) {
-        value.error(errors, format!("must not be given for the {} network", if mode == Mode::Host { "host" } else { "bridge" }));
+        value
+            .error(errors, format!("must not be given for the {} network", if mode == Mode::Host { "host" } else { "bridge" }));
     }
     Some(mode)
 }
@@ -179,8 +181,8 @@ fn read_mappings(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Ma
         if let Some(names) = item.get("networkNames").filter(|names| !names.is_blank()) {
             names.error(errors, format!("is not supported: {NO_NAMED_NETWORKS}"));
         }
-        let [host_port, container_port] =
-            ["hostPort", "containerPort"].map(|name| item.get(name).and_then(|at| fields::port_number(&at, errors)).unwrap_or(0));
+        let [host_port, container_port] = ["hostPort", "containerPort"]
+            .map(|name| item.get(name).and_then(|at| fields::port_number(&at, errors)).unwrap_or(0));
         // An instance gets a host port only once. `ContainerOptions::check` reports those with the same protocol.
         let other = protocols.insert(host_port, port.protocol.clone()).filter(|_| host_port != 0);
         if matches!((other.as_deref(), port.protocol.as_str()), (Some("tcp"), "udp") | (Some("udp"), "tcp")) {

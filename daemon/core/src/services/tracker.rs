@@ -4,7 +4,7 @@ use super::{InstanceState, Service, ServiceChange, ServiceDefinition, ServiceIns
 use crate::agent::Agent;
 use crate::app::{App, PortDefinition};
 use crate::event::{Event, EventKind};
-use crate::health::{PortRef, Probe};
+use crate::health::Probe;
 use crate::ids::{AgentId, AppId};
 use crate::settling::Settling;
 use crate::state::{AppRecord, ClusterState};
@@ -161,25 +161,23 @@ fn service_of(state: &ClusterState, record: &AppRecord, now: Timestamp) -> (Serv
 impl ServiceDefinition {
     /// Extracts the service from an app's definition.
     pub fn of(app: &App) -> Self {
-        let asked: BTreeSet<PortRef> = app
+        let asked: BTreeSet<usize> = app
             .checks
             .health
             .iter()
             .filter_map(|check| match &check.probe {
-                Probe::Http { request, .. } if !request.is_tls => Some(request.endpoint.port),
+                Probe::Http { request, .. } if !request.is_tls => app.checked_port(request.endpoint),
                 Probe::Http { .. } | Probe::Tcp(_) | Probe::Command(_) => None,
             })
             .collect();
         let port = |(index, port): (usize, &PortDefinition)| {
             let has_protocol = |wanted| port.protocol.split(',').any(|protocol| protocol.trim() == wanted);
-            let is_index = |asked: &PortRef| matches!(asked, PortRef::Index(asked) if usize::from(*asked) == index);
             ServicePort {
                 port: port.port,
                 name: port.name.clone(),
                 tcp: has_protocol("tcp"),
                 udp: has_protocol("udp"),
-                has_http_check: asked.iter().any(is_index)
-                    || (app.require_ports && asked.contains(&PortRef::Number(port.port))),
+                has_http_check: asked.contains(&index),
                 labels: port.labels.clone(),
             }
         };
