@@ -434,7 +434,7 @@ let
 
   faultsOfApp =
     name: app:
-    faultsOfBoth "apps" [ "cmd" "args" ] name app
+    faultsOfBoth "apps" [ "cmd" "args" "container" ] name app
     ++ faultIf (match "(/${label}(\\.${label})*)+" (idOf app.id) == null) "apps" name ".id"
       "${idOf app.id} must consist of lower-case letters, digits and inner hyphens, with slashes between groups"
     ++ concatMap (other: faultsOfAfter "apps" name allApps "write its full id, /${other}" other) (
@@ -458,7 +458,7 @@ let
       whyNot =
         if job.schedule != null then schedules.whyNot job.schedule else schedules.whyNotEvent (head job.startAt);
     in
-    faultsOfBoth "jobs" [ "command" ] name job
+    faultsOfBoth "jobs" [ "command" "container" ] name job
     ++ concatMap (faultsOfAfter "jobs" name allJobs "use `definition.parents`") job.after
     ++ faultIf (match "[A-Za-z0-9_.-]+" job.name == null) "jobs" name ".name"
       "'${job.name}' must consist of letters, digits, '_', '.' and '-'"

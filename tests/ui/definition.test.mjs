@@ -61,6 +61,10 @@ test("a field can parse its own text and keeps everything else", () => {
   }
 });
 
+test("the ports of a container on a bridge are only edited as JSON", () => {
+  assert.deepEqual([{ portMappings: [] }, { docker: {} }].map((container) => field("ports")?.fits?.({ container })), [false, true]);
+});
+
 test("invalid input is an error", () => {
   for (const [id, text] of [["instances", "four"], ["instances", "1.5"], ["cpus", "0,5"], ["env", "A 1"], ["ports", "a_b"], ["health", "health"], ["only", "zone"], ["minimumHealthCapacity", "101"]]) {
     assert.throws(() => field(id)?.read(text, {}), (/** @type {any} */ error) => /^must be/.test(error), `${id}: ${text}`);

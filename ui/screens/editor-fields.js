@@ -104,8 +104,9 @@ const PORTS = {
     };
     return set(app, "portDefinitions", text.split(/\s+/).filter(Boolean).map(read));
   },
-  // The protocol `udp,tcp` contains a comma, which would be read as two ports.
-  fits: (app) => (app.portDefinitions ?? []).every((/** @type {any} */ { protocol = "tcp" }) => /^(tcp|udp)$/.test(protocol)),
+  // The protocol `udp,tcp` contains a comma, which would be read as two ports. A container with its own network has no such ports.
+  fits: (app) => !app.container?.portMappings && app.container?.docker?.network !== "NONE"
+    && (app.portDefinitions ?? []).every((/** @type {any} */ { protocol = "tcp" }) => /^(tcp|udp)$/.test(protocol)),
   hint: (app) => (app.portDefinitions?.length === 0 ? "none" : `on each node $PORT0${(app.portDefinitions?.length ?? 1) > 1 ? ", $PORT1, …" : ""}`),
 };
 

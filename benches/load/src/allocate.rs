@@ -118,6 +118,7 @@ fn task_info(number: usize, agent: &AgentId) -> anyhow::Result<TaskInfo> {
         run_time_max: None,
         checks: Checks::default(),
         executor: None,
+        image: None,
     })
 }
 

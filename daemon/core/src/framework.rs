@@ -12,6 +12,7 @@
 
 use crate::health::Checks;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, Role, TaskId};
+use crate::image::TaskImage;
 use crate::reservation::{NamedResources, ReservationAction};
 use crate::resources::{Allocation, Scalars};
 use crate::task::{Program, Reason, TaskSpec, TaskState};
@@ -196,6 +197,8 @@ pub struct TaskInfo {
     pub checks: Checks,
     /// The executor that runs it. `None`: it is a program that drover runs.
     pub executor: Option<Box<ExecutorInfo>>,
+    /// The image that it runs in. Then `program` is empty and `user` is `None`.
+    pub image: Option<Box<TaskImage>>,
 }
 
 /// Tasks that a framework wants to launch together (Mesos `TaskGroupInfo`).

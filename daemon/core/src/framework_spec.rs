@@ -16,7 +16,7 @@ const EXECUTOR_KILL_SIGNAL: &str = "18";
 /// the caller, because they depend on the agent's reservations.
 ///
 /// `user`: the user account of the framework. Mesos frameworks send the name of whoever started them, so a node that does not
-/// allow this account runs the task as a dynamic user.
+/// allow this account runs the task as a dynamic user. It does not apply in an image.
 pub fn task_spec(info: &TaskInfo, framework: &FrameworkId, role: &Role, user: &str, agent: &AgentInfo) -> TaskSpec {
     let mut env: BTreeMap<&str, &str> = BTreeMap::new();
     // The variables of Mesos' command executor.
@@ -27,8 +27,14 @@ pub fn task_spec(info: &TaskInfo, framework: &FrameworkId, role: &Role, user: &s
     env.insert("MESOS_ALLOCATION_ROLE", role.as_str());
     let is_allowed = |user: &&str| {
         let privilege = Privilege::User((*user).to_owned());
-        !user.is_empty() && agent.permissions.as_ref().is_some_and(|permissions| permissions.grant(&privilege))
+        info.image.is_none()
+            && !user.is_empty()
+            && agent.permissions.as_ref().is_some_and(|permissions| permissions.grant(&privilege))
     };
+    let mut checks = info.checks.clone();
+    if let Some(image) = &info.image {
+        image.options.network.map_checks(&mut checks);
+    }
     TaskSpec {
         workload: Workload::Framework { framework: framework.clone(), task: info.task.clone(), role: role.clone() },
         program: info.program.clone(),
@@ -39,10 +45,10 @@ pub fn task_spec(info: &TaskInfo, framework: &FrameworkId, role: &Role, user: &s
         run_time_max: info.run_time_max,
         properties: BTreeMap::new(),
         lease: None,
-        checks: info.checks.clone(),
+        checks,
         volumes: Vec::new(),
         executor: None,
-        image: None,
+        image: info.image.clone(),
     }
 }
 

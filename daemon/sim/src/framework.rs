@@ -149,6 +149,7 @@ impl Framework {
             run_time_max: None,
             checks: Checks::default(),
             executor: None,
+            image: None,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Converts messages of Mesos to types of `drover_core`, and back. What drover does not support is an error with the name of the field, so
 //! that no task runs without something that it needs. All errors of a message are reported together.
 
+mod container;
 mod group;
 mod offer;
 mod operation;

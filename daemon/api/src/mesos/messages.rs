@@ -1,13 +1,14 @@
 //! Messages of Mesos' scheduler API and executor API (version 1), with Mesos' names and field numbers. Each type is used for
 //! both encodings.
 //!
-//! What belongs to features that drover does not have is missing, such as the fields of containers and inverse offers. Both encodings skip
+//! What belongs to features that drover does not have is missing, such as named networks and inverse offers. Both encodings skip
 //! unknown fields. [`Unread`] stands for a message of which only the presence matters.
 //!
 //! In a request `null` is the same as an unset field. So only types that drover sends leave unset fields out of their JSON.
 #![allow(missing_docs, reason = "the names of the fields explain them; each message is documented")]
 
 pub mod call;
+mod container;
 pub mod event;
 pub mod executor;
 mod offer;
@@ -16,14 +17,17 @@ mod status;
 mod task;
 
 pub use call::Call;
+pub use container::{
+    ContainerInfo, ContainerType, DockerImage, DockerInfo, DockerNetwork, Image, MesosInfo, Parameter, PortMapping,
+};
 pub use event::Event;
 pub use offer::{
     Attribute, Filters, Launch, LaunchGroup, Offer, Operation, OperationType, Reserve, TaskGroupInfo, Text, Unreserve, Url,
     Volumes,
 };
 pub use resource::{
-    AllocationInfo, DiskInfo, Persistence, Range, Ranges, ReservationInfo, ReservationType, Resource, Scalar, Set, ValueType,
-    Volume, VolumeMode,
+    AllocationInfo, DiskInfo, HostPath, Persistence, Range, Ranges, ReservationInfo, ReservationType, Resource, SandboxPath,
+    SandboxType, Scalar, Set, ValueType, Volume, VolumeMode, VolumeSource,
 };
 pub use status::{OperationState, OperationStatus, Reason, Source, TaskState, TaskStatus};
 pub use task::{

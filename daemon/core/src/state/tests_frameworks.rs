@@ -94,6 +94,7 @@ fn task_info(name: &str) -> TaskInfo {
         run_time_max: None,
         checks: Checks { health: vec![check], readiness: None },
         executor: None,
+        image: None,
     }
 }
 

@@ -1,5 +1,6 @@
 //! Reads the description of a task, and of its executor.
 
+use super::container::{check_endpoint, read_image};
 use super::resource::read_resources;
 use super::{Errors, MEGABYTE, NOT_SUPPORTED, duration, wire};
 use data_encoding::BASE64;
@@ -57,10 +58,9 @@ pub(super) fn task_in_custom_group(info: &wire::TaskInfo) -> Result<TaskInfo, St
 
 /// `id`: the field that contains the id. `has_executor`: whether an executor runs it. Returns `None` only after an error.
 fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut Errors) -> Option<TaskInfo> {
-    errors.add_if(info.container.is_some(), "container", NOT_SUPPORTED);
+    errors.add_if(info.container.is_some() && has_executor, "container", "is not supported in a task with an executor");
     errors.add_if(info.check.is_some(), "check", NOT_SUPPORTED);
     errors.add_if(!info.limits.is_empty(), "limits", NOT_SUPPORTED);
-    errors.add_if(info.command.is_none() && !has_executor, "command", "is missing");
     errors.add_if(info.command.is_some() && has_executor, "command", "must not be set with 'executor'");
     let task = errors.check(id, FrameworkTaskId::parse(&info.task_id.value));
     errors.add_if(info.agent_id.value.len() > AGENT_ID_BYTES_MAX, "agent_id", "is not that of an agent");
@@ -75,13 +75,17 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
     errors.check("resources.disk.disk.volume.container_path", check_container_paths(paths));
     let has_volume = parts.iter().any(|part| part.volume.is_some());
     errors.add_if(has_volume && has_executor, "resources.disk.disk", "must be among the resources of the executor");
+    let container = info.container.as_deref().filter(|_| !has_executor);
+    let image = container.and_then(|container| read_image(container, info.command.as_deref(), &ports, errors));
+    errors.add_if(has_volume && image.is_some(), "resources.disk.disk", "is not supported in a task with an image");
+    errors.add_if(info.command.is_none() && !has_executor && image.is_none(), "command", "is missing");
     let is_reserved = |part: &NamedResources| part.volume.is_some() || !part.reservations.is_empty() && !part.scalars.is_zero();
     let reserved = parts.into_iter().filter(is_reserved).collect();
-    let (program, env) = match &info.command {
-        Some(command) => read_command(command, errors),
-        None => (Program::Argv(Vec::new()), Variables::default()),
-    };
-    let user = info.command.as_ref().and_then(|command| command.user.clone()).filter(|user| !user.is_empty());
+    // An image has the program and the user.
+    let on_node = info.command.as_deref().filter(|_| image.is_none());
+    let program = on_node.map_or(Program::Argv(Vec::new()), |command| read_program(command, errors));
+    let env = info.command.as_ref().map(|command| read_environment(command, errors)).unwrap_or_default();
+    let user = on_node.and_then(|command| command.user.clone()).filter(|user| !user.is_empty());
     let user_error = user.as_deref().and_then(sandbox::check_user);
     errors.0.extend(user_error.map(|error| format!("command.user {}", error.why)));
     let grace_period = info.kill_policy.as_ref().and_then(|policy| policy.grace_period.as_ref());
@@ -91,6 +95,9 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
     let run_time_max = read_nanoseconds("max_completion_time", run_time_max, errors);
     let health = info.health_check.as_ref().filter(|_| !has_executor);
     let health = health.and_then(|check| read_health_check(check, errors));
+    if let Some((image, endpoint)) = image.as_ref().zip(health.as_ref().and_then(HealthCheck::endpoint)) {
+        errors.check("health_check", check_endpoint(&image.options.network, endpoint));
+    }
     let executor = info.executor.as_ref().and_then(|executor| read_executor(executor, info, errors));
     Some(TaskInfo {
         task: task?,
@@ -105,19 +112,20 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
         run_time_max,
         checks: Checks { health: health.into_iter().collect(), readiness: None },
         executor: executor.map(Box::new),
+        image: image.map(Box::new),
     })
 }
 
 /// Reads the executor of a task. Both are passed to the executor as the framework has sent them.
 pub(super) fn read_executor(executor: &wire::ExecutorInfo, task: &wire::TaskInfo, errors: &mut Errors) -> Option<ExecutorInfo> {
     errors.add_if(executor.r#type() == wire::ExecutorType::Default, "executor.type", "must be CUSTOM");
+    errors.add_if(executor.container.is_some(), "executor.container", NOT_SUPPORTED);
     let grace_period = executor.shutdown_grace_period.as_ref();
     let kill_grace = read_nanoseconds("executor.shutdown_grace_period", grace_period, errors).unwrap_or(SHUTDOWN_GRACE);
     let mut process = wire::TaskInfo {
         task_id: executor.executor_id.clone(),
         resources: executor.resources.clone(),
         command: executor.command.clone().map(Box::new),
-        container: executor.container.clone(),
         ..wire::TaskInfo::default()
     };
     if process.resources.is_empty() {
@@ -146,19 +154,23 @@ pub(super) fn encode(field: &str, message: &impl Message, errors: &mut Errors) -
     BASE64.encode(&message.encode_to_vec())
 }
 
-/// Reads the program and its environment.
-fn read_command(command: &wire::CommandInfo, errors: &mut Errors) -> (Program, Variables) {
-    errors.add_if(!command.uris.is_empty(), "command.uris", NOT_SUPPORTED);
+/// Reads the program of a task without an image.
+fn read_program(command: &wire::CommandInfo, errors: &mut Errors) -> Program {
     let value = command.value.clone().unwrap_or_default();
     errors.add_if(value.trim().is_empty(), "command.value", "must not be empty");
-    let has_zero_byte = value.contains('\0') || command.arguments.iter().any(|argument| argument.contains('\0'));
-    errors.add_if(has_zero_byte, "command", "must not contain a zero byte");
-    let program = if command.shell() {
+    if command.shell() {
         Program::Shell(value)
     } else {
         // The first argument is what the program sees as its own name. drover always passes `value` there.
         Program::Argv([value].into_iter().chain(command.arguments.iter().skip(1).cloned()).collect())
-    };
+    }
+}
+
+/// Checks what applies to all commands, and returns the environment.
+fn read_environment(command: &wire::CommandInfo, errors: &mut Errors) -> Variables {
+    errors.add_if(!command.uris.is_empty(), "command.uris", NOT_SUPPORTED);
+    let has_zero_byte = command.value.iter().chain(&command.arguments).any(|text| text.contains('\0'));
+    errors.add_if(has_zero_byte, "command", "must not contain a zero byte");
     let mut env = BTreeMap::new();
     for variable in command.environment.iter().flat_map(|environment| &environment.variables) {
         let field = format!("command.environment.{}", variable.name);
@@ -170,7 +182,7 @@ fn read_command(command: &wire::CommandInfo, errors: &mut Errors) -> (Program, V
     }
     let invalid = sandbox::check_env(env.iter().map(|(name, value)| (*name, *value)));
     errors.0.extend(invalid.into_iter().map(|error| format!("command.environment.{error}")));
-    (program, env.into())
+    env.into()
 }
 
 fn read_nanoseconds(field: &str, time: Option<&wire::Nanoseconds>, errors: &mut Errors) -> Option<Millis> {

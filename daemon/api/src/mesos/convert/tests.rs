@@ -15,6 +15,8 @@ use drover_core::time::Timestamp;
 use serde_json::{Value, json};
 use std::time::Duration;
 
+mod containers;
+
 const NOW: Timestamp = Timestamp(1_704_103_200_005);
 
 fn framework(capabilities: impl IntoIterator<Item = Capability>) -> Framework {
@@ -300,7 +302,7 @@ fn all_that_a_task_cannot_have_is_named() {
     for (fields, error) in [
         (
             json!({ "task_id": { "value": "a/b" }, "container": { "type": "DOCKER" }, "limits": { "cpus": { "value": 2 } } }),
-            "container is not supported; limits is not supported; task_id must not contain '/'",
+            "limits is not supported; task_id must not contain '/'; container must have the type DOCKER and 'docker'",
         ),
         (json!({ "executor": executor(json!({})) }), "command must not be set with 'executor'"),
         (

@@ -169,9 +169,48 @@ pub struct Volume {
     #[prost(message, optional, tag = "4")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image: Option<Unread>,
-    #[prost(message, optional, tag = "5")]
+    #[prost(message, optional, boxed, tag = "5")]
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub source: Option<Unread>,
+    pub source: Option<Box<VolumeSource>>,
+}
+
+/// What a volume of a container contains. Only the field for its type is set.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct VolumeSource {
+    #[prost(message, optional, tag = "3")]
+    pub sandbox_path: Option<SandboxPath>,
+    #[prost(message, optional, tag = "5")]
+    pub host_path: Option<HostPath>,
+}
+
+/// A path in a sandbox.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct SandboxPath {
+    #[prost(enumeration = "SandboxType", optional, tag = "1")]
+    #[serde(default, with = "OptionalName::<SandboxType>")]
+    pub r#type: Option<i32>,
+    #[prost(string, required, tag = "2")]
+    pub path: String,
+}
+
+/// Whose sandbox that is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+#[repr(i32)]
+pub enum SandboxType {
+    Unknown = 0,
+    #[serde(rename = "SELF")]
+    Own = 1,
+    Parent = 2,
+}
+
+/// A path of the node.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct HostPath {
+    #[prost(string, required, tag = "1")]
+    pub path: String,
+    #[prost(message, optional, tag = "2")]
+    pub mount_propagation: Option<Unread>,
 }
 
 /// Whether a task can write a volume.

@@ -1,6 +1,6 @@
 //! The description of a task, and of its executor.
 
-use super::{Id, Labels, Nanoseconds, Resource, Unread};
+use super::{ContainerInfo, Id, Labels, Nanoseconds, Resource, Unread};
 use crate::mesos::json::{OptionalBase64, OptionalName};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -28,12 +28,12 @@ pub struct TaskInfo {
     pub command: Option<Box<CommandInfo>>,
     #[prost(message, optional, boxed, tag = "8")]
     pub health_check: Option<Box<HealthCheck>>,
-    #[prost(message, optional, tag = "9")]
-    pub container: Option<Unread>,
+    #[prost(message, optional, boxed, tag = "9")]
+    pub container: Option<Box<ContainerInfo>>,
     #[prost(message, optional, boxed, tag = "10")]
     pub labels: Option<Box<Labels>>,
-    #[prost(message, optional, tag = "12")]
-    pub kill_policy: Option<KillPolicy>,
+    #[prost(message, optional, boxed, tag = "12")]
+    pub kill_policy: Option<Box<KillPolicy>>,
     #[prost(message, optional, tag = "13")]
     pub check: Option<Unread>,
     #[prost(message, optional, tag = "14")]

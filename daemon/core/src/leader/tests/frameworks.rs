@@ -15,6 +15,7 @@ use proptest::prelude::*;
 
 mod custom;
 mod groups;
+mod images;
 mod reservations;
 
 const START: Timestamp = Timestamp(1_000_000);
@@ -279,6 +280,7 @@ pub(super) fn task(name: &str, agent: &str, cpus_milli: u64, gib: u64) -> TaskIn
         run_time_max: None,
         checks: Checks::default(),
         executor: None,
+        image: None,
     }
 }
 

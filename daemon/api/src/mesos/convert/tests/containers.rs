@@ -1,0 +1,160 @@
+//! Tasks with images.
+
+use super::*;
+use drover_core::container::{HostVolume, Network, PortMapping};
+
+fn docker(fields: &Value) -> Value {
+    let mut container = json!({ "type": "DOCKER", "docker": fields });
+    container["docker"]["image"] = json!("nginx");
+    container
+}
+
+fn mesos() -> Value {
+    json!({ "type": "MESOS", "mesos": { "image": { "type": "DOCKER", "docker": { "name": "nginx" }, "cached": false } } })
+}
+
+fn ports() -> Value {
+    json!([{ "name": "ports", "type": "RANGES", "ranges": { "range": [{ "begin": 31000, "end": 31001 }] } }])
+}
+
+#[test]
+fn the_command_has_the_meaning_that_the_type_of_its_container_gives_it() {
+    let (docker, mesos) = (docker(&json!({})), mesos());
+    let with_value = json!({ "shell": false, "value": "run", "arguments": ["a", "b"] });
+    let without_value = json!({ "shell": false, "arguments": ["a", "b"] });
+    for (container, command, arguments, replaces_entrypoint) in [
+        (&docker, &Value::Null, "", false),
+        (&docker, &json!({ "value": "run", "arguments": ["a"] }), "/bin/sh -c run", true),
+        (&docker, &with_value, "run a b", false),
+        (&docker, &without_value, "a b", false),
+        (&mesos, &with_value, "run b", true),
+        (&mesos, &without_value, "a b", false),
+    ] {
+        let task = task(json!({ "container": container, "command": command })).unwrap();
+        let image = task.image.unwrap();
+        assert_eq!(
+            (image.arguments.join(" ").as_str(), image.replaces_entrypoint),
+            (arguments, replaces_entrypoint),
+            "{command}"
+        );
+        assert_eq!((task.program, image.source.force_pull), (Program::Argv(Vec::new()), *container == mesos));
+    }
+    assert_eq!(task(json!({ "container": { "type": "MESOS" } })), task(json!({})));
+}
+
+#[test]
+fn the_options_of_a_container_are_read() {
+    let mut container = docker(&json!({
+        "network": "BRIDGE", "port_mappings": [{ "host_port": 31001, "container_port": 80 }], "privileged": true,
+        "parameters": [{ "key": "shm-size", "value": "1k" }],
+    }));
+    container["hostname"] = json!("web");
+    container["volumes"] = json!([
+        { "container_path": "/a", "mode": "RO", "host_path": "/srv/a" },
+        { "container_path": "/b", "mode": "RW", "source": { "type": "HOST_PATH", "host_path": { "path": "/srv/b" } } },
+        { "container_path": "/c", "mode": "RW", "source": { "type": "SANDBOX_PATH", "sandbox_path": { "type": "SELF", "path": "c" } } },
+    ]);
+    let (command, check) = (json!({ "shell": false, "user": "7:web" }), json!({ "type": "TCP", "tcp": { "port": 80 } }));
+    let task =
+        task(json!({ "container": container, "command": command, "resources": ports(), "health_check": check })).unwrap();
+    let image = task.image.unwrap();
+    assert_eq!((task.user, image.user.as_deref(), image.options.is_privileged), (None, Some("7:web"), true));
+    let mapping = PortMapping { host_port: 31001, container_port: 80, protocol: "tcp".into() };
+    assert_eq!(image.options.network, Network::Bridge(vec![mapping]));
+    let volumes = [("/a", "/srv/a", false), ("/b", "/srv/b", true), ("/c", "c", true)];
+    let volume = |(inside, outside, is_writable): (&str, &str, bool)| HostVolume {
+        container_path: inside.into(),
+        host_path: outside.into(),
+        is_writable,
+    };
+    assert_eq!(image.options.volumes, volumes.map(volume));
+    let options = image.options.run_options().unwrap();
+    assert_eq!((options.hostname.as_deref(), options.shm_bytes), (Some("web"), 1024));
+}
+
+#[test]
+fn the_fields_of_a_container_have_the_numbers_of_mesos() {
+    let volumes = json!([
+        { "container_path": "a", "mode": "RO", "source": { "host_path": { "path": "/" } } },
+        { "container_path": "a", "mode": "RW", "source": { "sandbox_path": { "type": "SELF", "path": "b" } } },
+    ]);
+    let docker = json!({
+        "image": "i", "network": "BRIDGE", "port_mappings": [{ "host_port": 7, "container_port": 8, "protocol": "p" }],
+        "privileged": true, "parameters": [{ "key": "k", "value": "v" }], "force_pull_image": false,
+    });
+    for (document, bytes) in [
+        (
+            json!({ "type": "DOCKER", "docker": docker, "hostname": "h" }),
+            &b"\x08\x01\x1a\x1a\x0a\x01i\x10\x02\x1a\x07\x08\x07\x10\x08\x1a\x01p\x20\x01\x2a\x06\x0a\x01k\x12\x01v\x30\x00\x22\x01h"[..],
+        ),
+        (mesos(), b"\x08\x02\x2a\x0f\x0a\x0d\x08\x02\x1a\x07\x0a\x05nginx\x20\x00"),
+        (
+            json!({ "volumes": volumes }),
+            b"\x12\x0c\x0a\x01a\x18\x02\x2a\x05\x2a\x03\x0a\x01/\x12\x0e\x0a\x01a\x18\x01\x2a\x07\x1a\x05\x08\x01\x12\x01b",
+        ),
+    ] {
+        let expect: wire::ContainerInfo = json::read(document.to_string().as_bytes()).unwrap();
+        assert_eq!(wire::ContainerInfo::decode(bytes), Ok(expect));
+    }
+}
+
+#[test]
+fn what_a_container_cannot_have_is_named() {
+    let with = |field: &str, value: Value| {
+        let mut container = mesos();
+        container[field] = value;
+        json!({ "container": container })
+    };
+    let of_docker = |fields: Value| json!({ "container": docker(&fields), "resources": ports() });
+    let mapped = |host: u32, inside: u32, network: &str| {
+        of_docker(json!({ "network": network, "port_mappings": [{ "host_port": host, "container_port": inside }] }))
+    };
+    let checked = |mut task: Value, tcp: Value| {
+        task["health_check"] = json!({ "type": "TCP", "tcp": tcp });
+        task
+    };
+    let source = |source: Value| with("volumes", json!([{ "container_path": "/a", "mode": "RW", "source": source }]));
+    let disk = json!({ "persistence": { "id": "db" }, "volume": { "container_path": "db", "mode": "RW" } });
+    let disk = json!({ "name": "disk", "type": "SCALAR", "scalar": { "value": 1 }, "disk": disk });
+    for (fields, expect) in [
+        (with("network_infos", json!([{ "name": "n" }])), "container.network_infos is not supported"),
+        (with("linux_info", json!({})), "container.linux_info is not supported"),
+        (with("docker", json!({ "image": "a" })), "container must have the type"),
+        (with("hostname", json!("a b")), "container.hostname must have"),
+        (with("mesos", json!({ "image": { "type": "APPC" } })), "container.mesos.image must have the type DOCKER"),
+        (
+            with("mesos", json!({ "image": { "docker": { "name": "a", "config": {} } } })),
+            "container.mesos.image.docker must not",
+        ),
+        (json!({ "container": { "type": "MESOS", "hostname": "a" } }), "container.hostname needs an image"),
+        (source(json!({ "type": "SECRET" })), "container.volumes[0] must have one of"),
+        (source(json!({ "sandbox_path": { "type": "PARENT", "path": "a" } })), "container.volumes[0] must have one of"),
+        (source(json!({ "sandbox_path": { "type": "SELF", "path": "/etc" } })), "container.volumes[0] must have one of"),
+        (
+            source(json!({ "sandbox_path": { "type": "SELF", "path": "../a" } })),
+            "container.volumes[0].host_path must be a path",
+        ),
+        (of_docker(json!({ "network": "USER" })), "container.docker.network must be"),
+        (of_docker(json!({ "parameters": [{ "key": "pid", "value": "host" }] })), "container.docker.parameters[0] pid is not"),
+        (mapped(22, 80, "BRIDGE"), "container.docker.port_mappings[0].host_port must be among"),
+        (mapped(31000 + 65536, 80, "BRIDGE"), "container.docker.port_mappings[0].host_port must be among"),
+        (mapped(31000, 0, "BRIDGE"), "container.docker.port_mappings[0].container_port must be"),
+        (mapped(31000, 80, "HOST"), "container.docker.port_mappings need the network BRIDGE"),
+        (checked(mapped(31000, 80, "BRIDGE"), json!({ "port": 31000 })), "health_check must have the protocol IPv4 and"),
+        (
+            checked(mapped(31000, 80, "BRIDGE"), json!({ "port": 80, "protocol": "IPv6" })),
+            "health_check must have the protocol",
+        ),
+        (checked(of_docker(json!({ "network": "NONE" })), json!({ "port": 80 })), "health_check must be a command"),
+        (json!({ "container": mesos(), "command": {} }), "command.value must not be empty, unless"),
+        (json!({ "container": mesos(), "command": { "value": "a", "user": "a b" } }), "command.user must be"),
+        (json!({ "container": mesos(), "resources": [disk] }), "resources.disk.disk is not supported in a task with an image"),
+        (
+            json!({ "container": mesos(), "command": null, "executor": executor(json!({})) }),
+            "container is not supported in a task",
+        ),
+    ] {
+        let error = task(fields).unwrap_err();
+        assert!(error.starts_with(expect), "{expect}: {error}");
+    }
+}

@@ -1,0 +1,120 @@
+//! The container of a task.
+
+use super::{Unread, Volume};
+use crate::mesos::json::OptionalName;
+use serde::{Deserialize, Serialize};
+
+/// The image of a task, its network and its volumes.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct ContainerInfo {
+    #[prost(enumeration = "ContainerType", optional, tag = "1")]
+    #[serde(default, with = "OptionalName::<ContainerType>")]
+    pub r#type: Option<i32>,
+    #[prost(message, repeated, tag = "2")]
+    #[serde(default)]
+    pub volumes: Vec<Volume>,
+    #[prost(message, optional, tag = "3")]
+    pub docker: Option<DockerInfo>,
+    #[prost(string, optional, tag = "4")]
+    pub hostname: Option<String>,
+    #[prost(message, optional, tag = "5")]
+    pub mesos: Option<MesosInfo>,
+    #[prost(message, repeated, tag = "7")]
+    #[serde(default)]
+    pub network_infos: Vec<Unread>,
+    #[prost(message, optional, tag = "8")]
+    pub linux_info: Option<Unread>,
+    #[prost(message, optional, tag = "9")]
+    pub rlimit_info: Option<Unread>,
+    #[prost(message, optional, tag = "10")]
+    pub tty_info: Option<Unread>,
+}
+
+/// Which part of Mesos would run a container.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+#[repr(i32)]
+pub enum ContainerType {
+    Docker = 1,
+    Mesos = 2,
+}
+
+/// A container of the type `DOCKER`.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct DockerInfo {
+    #[prost(string, required, tag = "1")]
+    pub image: String,
+    #[prost(enumeration = "DockerNetwork", optional, tag = "2")]
+    #[serde(default, with = "OptionalName::<DockerNetwork>")]
+    pub network: Option<i32>,
+    #[prost(message, repeated, tag = "3")]
+    #[serde(default)]
+    pub port_mappings: Vec<PortMapping>,
+    #[prost(bool, optional, tag = "4")]
+    pub privileged: Option<bool>,
+    #[prost(message, repeated, tag = "5")]
+    #[serde(default)]
+    pub parameters: Vec<Parameter>,
+    #[prost(bool, optional, tag = "6")]
+    pub force_pull_image: Option<bool>,
+    #[prost(string, optional, tag = "7")]
+    pub volume_driver: Option<String>,
+}
+
+/// The network of such a container. The default is the first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+#[repr(i32)]
+pub enum DockerNetwork {
+    Host = 1,
+    Bridge = 2,
+    None = 3,
+    User = 4,
+}
+
+/// A port of the node that leads to a port of a container.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct PortMapping {
+    #[prost(uint32, required, tag = "1")]
+    pub host_port: u32,
+    #[prost(uint32, required, tag = "2")]
+    pub container_port: u32,
+    #[prost(string, optional, tag = "3", default = "tcp")]
+    pub protocol: Option<String>,
+}
+
+/// An option of `docker run`.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct Parameter {
+    #[prost(string, required, tag = "1")]
+    pub key: String,
+    #[prost(string, required, tag = "2")]
+    pub value: String,
+}
+
+/// A container of the type `MESOS`.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct MesosInfo {
+    #[prost(message, optional, tag = "1")]
+    pub image: Option<Image>,
+}
+
+/// Its image. Only one of the type `DOCKER` has `docker`.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct Image {
+    #[prost(message, optional, tag = "3")]
+    pub docker: Option<DockerImage>,
+    #[prost(bool, optional, tag = "4", default = "true")]
+    pub cached: Option<bool>,
+}
+
+/// The reference of an image.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct DockerImage {
+    #[prost(string, required, tag = "1")]
+    pub name: String,
+    #[prost(message, optional, tag = "2")]
+    pub credential: Option<Unread>,
+    #[prost(message, optional, tag = "3")]
+    pub config: Option<Unread>,
+}

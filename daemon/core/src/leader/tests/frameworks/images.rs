@@ -1,0 +1,72 @@
+//! Tasks with images.
+
+use super::*;
+use crate::container::{ContainerOptions, Network, PortMapping};
+use crate::framework::GroupInfo;
+use crate::health::{AddressKind, Endpoint, HealthCheck, PortRef, Probe};
+use crate::image::{ImageSource, TaskImage};
+use crate::leader::frameworks::LaunchError;
+use crate::state::ClusterVersion;
+
+/// A task on a bridge, with a check of the port 80 of its container.
+fn on_bridge() -> TaskInfo {
+    let network = Network::Bridge(vec![PortMapping { host_port: 31000, container_port: 80, protocol: "tcp".into() }]);
+    let image = TaskImage {
+        source: ImageSource { reference: "nginx".into(), force_pull: false },
+        arguments: Vec::new(),
+        replaces_entrypoint: false,
+        user: None,
+        options: ContainerOptions { network, ..ContainerOptions::default() },
+    };
+    let check = HealthCheck::new(Probe::Tcp(Endpoint { port: PortRef::Number(80), address: AddressKind::Loopback }));
+    TaskInfo {
+        program: Program::Argv(Vec::new()),
+        ports: vec![31000],
+        checks: Checks { health: vec![check], readiness: None },
+        image: Some(Box::new(image)),
+        ..task("t", "a", 1000, 1)
+    }
+}
+
+#[test]
+fn an_image_needs_the_cluster_version_and_a_node_that_supports_its_options() {
+    let group = GroupInfo { executor: FrameworkTaskId::parse("e").unwrap(), tasks: vec![on_bridge()], custom: None };
+    for operation in [Operation::Launch(Box::new(on_bridge())), Operation::LaunchGroup(group)] {
+        for (version, has_bridge, expect) in
+            [(11, true, None), (11, false, Some("cannot run its container: bridge")), (10, true, Some("cluster version 11"))]
+        {
+            let mut cluster = Cluster::new(&[("a", 4, 8)]);
+            let info = cluster.state.agents[&AgentId::new("a")].info.clone();
+            cluster.admit(AgentInfo { runs_images: true, supports_container_options: true, has_bridge, ..info });
+            cluster.subscribe(super::info("f", "*"));
+            cluster.settle();
+            cluster.state.version = ClusterVersion(version);
+            let offer = cluster.offers_of("f").remove(0);
+            cluster.operate(&offer, vec![operation.clone()], HOUR);
+            cluster.settle();
+            let error = cluster.sent.iter().find_map(|(_, _, event)| match event {
+                FrameworkEvent::NotLaunched { error: LaunchError::Invalid(why) | LaunchError::InvalidGroup(why), .. } => {
+                    Some(why)
+                }
+                _ => None,
+            });
+            match (cluster.state.tasks.values().next(), expect) {
+                (Some(task), None) => {
+                    assert_eq!(task.spec.image, on_bridge().image);
+                    assert_eq!(task.spec.checks.health[0].endpoint().unwrap().port, PortRef::Number(31000));
+                }
+                (None, Some(expect)) => assert!(error.is_some_and(|why| why.contains(expect)), "{error:?}"),
+                (task, _) => panic!("{expect:?}: {task:?}, {error:?}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn the_account_of_the_framework_does_not_apply_in_an_image() {
+    let permissions = Permissions { users: ["alice".to_owned()].into(), ..Permissions::default() };
+    let agent = Cluster::new(&[("a", 4, 8)]).state.agents[&AgentId::new("a")].info.clone();
+    let agent = AgentInfo { permissions: Some(permissions), ..agent };
+    let user = |info| crate::framework_spec::task_spec(&info, &FrameworkId::new("f"), &Role::any(), "alice", &agent).user;
+    assert_eq!((user(task("t", "a", 1000, 1)).as_deref(), user(on_bridge())), (Some("alice"), None));
+}
