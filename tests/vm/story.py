@@ -846,3 +846,67 @@ def fill_disk(machine):
 
 def free_disk(machine):
     machine.succeed(f"rm {STATE}/filler")
+
+
+# Images, for scenarios with `images=true`.
+
+REGISTRY = f"{masters[0].name}:5000"
+STORE = "/var/lib/drover/images"
+
+# The id on a node of root in a container.
+ROOT_ID = 0x70000000
+
+# The password of "shop" is "secret".
+REGISTRY_PASSWORDS = "shop:$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW\n"
+
+REGISTRY_SETTINGS = """
+version: 0.1
+storage: {filesystem: {rootdirectory: /var/lib/docker-registry}}
+http: {addr: ':5000'}
+auth: {htpasswd: {realm: lab, path: /etc/docker/registry/passwords}}
+"""
+
+BUSYBOX_SERVER = """#!/bin/sh
+trap 'echo stopped by USR1; exit 0' USR1
+echo "$(id -un) in $PWD as $$: $GREETING $WHO, $*" > /dev/stdout
+echo "$MESOS_TASK_ID" > mine
+httpd -f -p "$PORT0" &
+wait
+"""
+
+MAKE_BUSYBOX_IMAGES = """
+cd /root && umoci init --layout oci && umoci new --image oci:tools && umoci unpack --image oci:tools bundle && cd bundle/rootfs
+chmod 755 . && mkdir bin etc srv && cp /bin/busybox /root/serve bin && chmod +x bin/serve && chroot . /bin/busybox --install -s /bin
+printf 'root:x:0:0::/root:/bin/sh\\nweb:x:33:33::/srv:/bin/sh\\n' > etc/passwd && chown 33:33 srv && cd /root
+umoci repack --image oci:tools bundle
+umoci config --image oci:tools --tag web --config.entrypoint /bin/serve --config.cmd default --config.user web \\
+    --config.workingdir /srv --config.env GREETING=hello --config.env WHO=image --config.stopsignal SIGUSR1
+"""
+
+
+def push(image, name):
+    """Copies the image or index with the tag `image` in /root/oci of the first master to the registry, as `name`."""
+    options = "--quiet --all --dest-tls-verify=false --dest-creds shop:secret"
+    masters[0].succeed(f"skopeo copy {options} oci:/root/oci:{image} docker://{REGISTRY}/{name}")
+
+
+def bring_up_with_images(settings="", megabytes=512):
+    """Starts a cluster whose agents can pull from `REGISTRY` on the first master. That has two images of busybox: `tools`, and `web:1`
+    with `BUSYBOX_SERVER`. `settings` are lines of `[agent.images]`. Each agent has a disk of `megabytes` for its store."""
+    for agent in agents:
+        # The upper layer of an overlay cannot be on the node's root, which is one itself.
+        agent.give_disk(STORE, megabytes)
+    start_all()
+    master = masters[0]
+    write_file(master, "/root/serve", BUSYBOX_SERVER)
+    write_file(master, "/etc/docker/registry/passwords", REGISTRY_PASSWORDS)
+    write_file(master, "/etc/docker/registry/config.yml", REGISTRY_SETTINGS)
+    master.succeed("systemctl restart docker-registry.service", MAKE_BUSYBOX_IMAGES)
+    master.wait_for_open_port(5000)
+    push("tools", "tools")
+    push("web", "web:1")
+    registry = f'[agent.images.registries."{REGISTRY}"]\ninsecure = true\ncredentials_file = "/etc/drover/registry"\n'
+    for agent in agents:
+        write_file(agent, "/etc/drover/registry", "shop:secret\n")
+        write_file(agent, "/etc/drover/drover.toml", f"{config_of(agent)}\n[agent.images]\n{settings}\n{registry}")
+    bring_up_cluster()

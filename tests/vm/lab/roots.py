@@ -24,8 +24,10 @@ PACKAGES = [
 # Nix with its daemon, from Debian, for the few scenarios that need it.
 NIX_PACKAGES = ["nix-bin", "nix-setup-systemd"]
 
-# The runtime for images, a registry, and what images are made with and of.
-IMAGE_PACKAGES = ["crun", "docker-registry", "umoci", "skopeo", "busybox-static"]
+# The runtime for images and its networks, a registry, and what images are made with and of.
+IMAGE_PACKAGES = [
+    "crun", "containernetworking-plugins", "iptables", "docker-registry", "umoci", "skopeo", "busybox-static", "nginx-light",
+]  # fmt: skip
 
 # Units that are useless on a node of a lab. Edges have their own unit for HAProxy.
 MASKED = [
@@ -151,6 +153,8 @@ def _build_node_root(release: str, packages: list[str], target: Path) -> None:
         (units / name).symlink_to("/dev/null")
     wanted = units / "multi-user.target.wants"
     wanted.mkdir(parents=True, exist_ok=True)
+    # nginx runs only in images.
+    (wanted / "nginx.service").unlink(missing_ok=True)
     for name, text in {"lab-network.service": NETWORK_UNIT, "lab-shell.service": SHELL_UNIT}.items():
         (units / name).write_text(text)
         (wanted / name).symlink_to(f"/etc/systemd/system/{name}")

@@ -12,7 +12,7 @@ alone             (optional) `true`: other scenarios cannot use the machines bef
 timeout           (optional) maximum duration in seconds, by default 300. Scenarios with a longer one start first
 bare              (optional) `true`: the machines have nothing of drover except its Debian package and README.md in /root
 nix               (optional) `true`: the machines have Nix with its daemon, from Debian's packages
-images            (optional) `true`: the machines have crun, a registry, umoci, skopeo and busybox, from Debian's packages
+images            (optional) `true`: the machines have crun, CNI plugins, a registry, umoci, skopeo, busybox and nginx, from Debian's packages
 systemd           (optional) `252` or `257`: the scenario runs only on this version. `each`: it tests the behaviour of systemd
                   itself, and runs on each version. By default it runs once, on any version
 

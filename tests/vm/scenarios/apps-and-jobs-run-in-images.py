@@ -3,30 +3,6 @@
 other tasks. What it has written ends with it, and unused images are removed. A node without crun runs nothing in its place."""
 
 master, node = masters[0], agents[0]
-REGISTRY = f"{master.name}:5000"
-STORE = "/var/lib/drover/images"
-ROOT_ID = 0x70000000
-
-SERVER = """#!/bin/sh
-trap 'echo stopped by USR1; exit 0' USR1
-echo "$(id -un) in $PWD as $$: $GREETING $WHO, $*" > /dev/stdout
-echo "$MESOS_TASK_ID" > mine
-httpd -f -p "$PORT0" &
-wait
-"""
-
-MAKE_IMAGES = f"""
-cd /root && umoci init --layout oci && umoci new --image oci:tools && umoci unpack --image oci:tools bundle && cd bundle/rootfs
-chmod 755 . && mkdir bin etc srv && cp /bin/busybox /root/serve bin && chmod +x bin/serve && chroot . /bin/busybox --install -s /bin
-printf 'root:x:0:0::/root:/bin/sh\\nweb:x:33:33::/srv:/bin/sh\\n' > etc/passwd && chown 33:33 srv && cd /root
-umoci repack --image oci:tools bundle
-umoci config --image oci:tools --tag web --config.entrypoint /bin/serve --config.cmd default --config.user web \\
-    --config.workingdir /srv --config.env GREETING=hello --config.env WHO=image --config.stopsignal SIGUSR1
-"""
-
-
-def push(image, name):
-    master.succeed(f"skopeo copy --quiet --dest-tls-verify=false --dest-creds shop:secret oci:/root/oci:{image} docker://{REGISTRY}/{name}")
 
 
 def app(name, image, force=False, **more):
@@ -51,34 +27,7 @@ def names_in(directory):
     return node.succeed(f"ls {directory}").split()
 
 
-# The upper layer of an overlay cannot be on the node's root, which is one itself.
-node.give_disk(STORE, 512)
-start_all()
-write_file(master, "/root/serve", SERVER)
-# The password is "secret".
-write_file(master, "/etc/docker/registry/passwords", "shop:$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW\n")
-write_file(
-    master,
-    "/etc/docker/registry/config.yml",
-    "version: 0.1\nstorage: {filesystem: {rootdirectory: /var/lib/docker-registry}}\nhttp: {addr: ':5000'}\n"
-    "auth: {htpasswd: {realm: lab, path: /etc/docker/registry/passwords}}\n",
-)
-master.succeed("systemctl restart docker-registry.service", MAKE_IMAGES)
-master.wait_for_open_port(5000)
-push("tools", "tools")
-push("web", "web:1")
-write_file(node, "/etc/drover/registry", "shop:secret\n")
-settings = f"""
-[agent.images]
-max_unused_seconds = 3
-min_unused_seconds = 3
-collect_interval = "1s"
-[agent.images.registries."{REGISTRY}"]
-insecure = true
-credentials_file = "/etc/drover/registry"
-"""
-write_file(node, "/etc/drover/drover.toml", config_of(node) + settings)
-bring_up_cluster()
+bring_up_with_images('max_unused_seconds = 3\nmin_unused_seconds = 3\ncollect_interval = "1s"')
 
 with subtest("an app runs as its image says, and its checks run in its container"):
     check = {"protocol": "COMMAND", "command": {"value": 'test "$(cat mine)" = "$MESOS_TASK_ID"'}, "intervalSeconds": 1, "delaySeconds": 0}
