@@ -6,11 +6,13 @@
 //!  layers of stopped units, or `collect_interval` ─▶ droverd-images-collect.service: `droverd image collect`
 //! ```
 
+use crate::bridge::{self, BridgeConfig, NodeBridge, of_stopped_containers};
+use crate::programs;
 use crate::store::{FetchLimits, run};
 use drover_core::node::FetchOutcome;
 use drover_core::sandbox::{self, Manager};
 use drover_core::task::TaskState;
-use drover_core::unit::{CONTAINERS, ImageFacts, Ledger, LedgerTask, NodeFacts, PropertyValue, PullPlan, SKELETON, UnitPlan};
+use drover_core::unit::{ImageFacts, Ledger, LedgerTask, NodeFacts, PropertyValue, PullPlan, SKELETON, UnitPlan};
 use drover_images::{Image, Policy, Reference, Settings, Store};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
@@ -25,9 +27,6 @@ use tracing::{info, warn};
 
 /// Name of the file with the [`NodeImages`]: in the agent's runtime directory, and as a credential of a unit.
 pub const IMAGES_FILE: &str = "images.json";
-
-/// Where programs are looked for: on NixOS, and on other distributions.
-const PROGRAM_DIRECTORIES: &[&str] = &["/run/current-system/sw/bin", "/usr/local/bin", "/usr/bin", "/bin"];
 
 /// Time between two searches for the layers of stopped tasks, and most layers that one unit removes.
 const LAYERS_INTERVAL: Duration = Duration::from_secs(3);
@@ -48,6 +47,8 @@ pub struct ImagesConfig {
     pub policy: Policy,
     /// Time between two applications of the policy.
     pub collect_interval: Duration,
+    /// `None`: containers cannot have a bridge network.
+    pub bridge: Option<BridgeConfig>,
 }
 
 impl Default for ImagesConfig {
@@ -57,6 +58,7 @@ impl Default for ImagesConfig {
             settings: Settings::default(),
             policy: Policy::default(),
             collect_interval: Duration::from_secs(600),
+            bridge: Some(BridgeConfig::default()),
         }
     }
 }
@@ -74,6 +76,8 @@ pub struct NodeImages {
     pub cat: PathBuf,
     /// Path of rm(1).
     pub rm: PathBuf,
+    /// `None`: the node has no bridge network.
+    pub bridge: Option<NodeBridge>,
 }
 
 impl NodeImages {
@@ -108,6 +112,7 @@ struct Shared {
     use_limits: FetchLimits,
     /// Locked during a collection.
     due: Arc<Mutex<Due>>,
+    connections: bridge::Collector,
 }
 
 /// When the next search for garbage is due, and when a collection is due even if there are no layers to remove.
@@ -124,7 +129,8 @@ impl Images {
         let (node, droverd) =
             prepare(config, &facts.runtime).inspect_err(|why| info!("this node runs no images: {why}")).ok()?;
         let directory = node.settings.directory.to_string_lossy().into_owned();
-        facts.images = Some(ImageFacts { droverd: droverd.clone(), directory, has_bridge: false });
+        facts.images = Some(ImageFacts { droverd: droverd.clone(), directory, has_bridge: node.bridge.is_some() });
+        let connections = bridge::Collector::new(&droverd, &facts.runtime, &facts.task_slice);
         let due = Arc::new(Mutex::new(Due { layers: Instant::now(), images: Instant::now() }));
         let (facts, collect_interval) = (facts.clone(), config.collect_interval);
         Some(Self(Arc::new(Shared {
@@ -135,6 +141,7 @@ impl Images {
             limits: FetchLimits::default(),
             use_limits: FetchLimits::default(),
             due,
+            connections,
         })))
     }
 
@@ -186,6 +193,7 @@ impl Images {
 
     /// Starts a collection if one is due. It removes the layers of stopped tasks, and images that no task uses.
     pub(crate) fn collect_if_due(&self, ledger: &Ledger, systemd: &Systemd) {
+        self.0.connections.collect_if_due(systemd);
         let Some(mut due) = Arc::clone(&self.0.due).try_lock_owned().ok().filter(|due| due.layers <= Instant::now()) else {
             return;
         };
@@ -198,7 +206,8 @@ impl Images {
         let (images, systemd) = (self.clone(), systemd.clone());
         tokio::spawn(async move {
             let node = &images.0.node;
-            let layers = tokio::task::block_in_place(|| stopped_layers(&node.layers(), &Path::new("/run").join(CONTAINERS)));
+            let stopped = || of_stopped_containers(&node.layers()).take(LAYERS_PER_COLLECTION_MAX).collect();
+            let layers: Vec<String> = tokio::task::block_in_place(stopped);
             let mut delay = LAYERS_INTERVAL;
             if !layers.is_empty() || (due.images <= Instant::now() && node.settings.directory.exists()) {
                 if let Err(why) = images.collect(&needed, &layers, &systemd).await {
@@ -214,22 +223,11 @@ impl Images {
     async fn collect(&self, options: &BTreeSet<String>, layers: &[String], systemd: &Systemd) -> Result<(), String> {
         use PropertyValue as V;
         const UNIT: &str = "droverd-images-collect.service";
-        let text = |text: &str| V::Text(text.to_owned());
-        let own = [
-            ("Type", text("oneshot")),
-            ("Description", text("drover: unused images and layers")),
-            ("Slice", text(&self.0.facts.task_slice)),
-            ("TimeoutStartUSec", V::U64(COLLECT_TIMEOUT.as_secs() * 1_000_000)),
-            ("CollectMode", text("inactive-or-failed")),
-            ("AddRef", V::Bool(true)),
-            ("PrivateNetwork", V::Bool(true)),
-            // Without systemd's messages about each start.
-            ("SyslogLevel", V::I32(5)),
-            ("LogLevelMax", V::I32(5)),
-        ];
+        let own = programs::collector("drover: unused images and layers", &self.0.facts.task_slice, COLLECT_TIMEOUT);
+        let own = own.into_iter().chain([("PrivateNetwork", V::Bool(true))]);
         let arguments = ["collect"].into_iter().chain(options.iter().map(String::as_str)).chain(["--"]);
         let writer = self.writer(arguments.chain(layers.iter().map(String::as_str)), Vec::new());
-        let properties: Vec<_> = own.map(|(name, value)| (name.to_owned(), value)).into_iter().chain(writer).collect();
+        let properties: Vec<_> = own.map(|(name, value)| (name.to_owned(), value)).chain(writer).collect();
         match systemd.run(UNIT, &properties).await.map_err(|error| error_chain(&error))? {
             RunResult::Failed(_) => Err(format!("see `journalctl --unit={UNIT}`")),
             RunResult::Succeeded | RunResult::Cancelled(_) | RunResult::Exists => Ok(()),
@@ -273,21 +271,16 @@ impl Images {
 
 /// Finds the programs and writes [`IMAGES_FILE`]. Returns its content and the path of `droverd`.
 fn prepare(config: &ImagesConfig, runtime: &str) -> Result<(NodeImages, String), String> {
-    let find = |name: &str| {
-        let mut paths = PROGRAM_DIRECTORIES.iter().map(|directory| Path::new(directory).join(name));
-        paths.find(|path| path.exists()).ok_or_else(|| format!("{name} is not installed"))
-    };
-    let crun = match &config.crun {
-        Some(path) if !path.exists() => return Err(format!("{} does not exist", path.display())),
-        Some(path) => path.clone(),
-        None => find("crun")?,
-    };
+    let crun = programs::find("crun", config.crun.as_deref())?;
+    let bridge = config.bridge.as_ref().map(NodeBridge::find);
+    let bridge = bridge.and_then(|found| found.inspect_err(|why| info!("this node has no bridge network: {why}")).ok());
     let node = NodeImages {
         settings: config.settings.clone(),
         policy: config.policy.clone(),
         crun,
-        cat: find("cat")?,
-        rm: find("rm")?,
+        cat: programs::find("cat", None)?,
+        rm: programs::find("rm", None)?,
+        bridge,
     };
     let droverd = std::env::current_exe().map_err(|error| format!("the path of droverd is unknown: {error}"))?;
     // Units of the previous agent may be reading the file.
@@ -295,13 +288,6 @@ fn prepare(config: &ImagesConfig, runtime: &str) -> Result<(NodeImages, String),
     let write = || std::fs::write(&draft, serde_json::to_vec(&node)?).and_then(|()| std::fs::rename(&draft, &path));
     write().map_err(|error: io::Error| format!("cannot write {}: {error}", path.display()))?;
     Ok((node, droverd.to_string_lossy().into_owned()))
-}
-
-/// The names in `layers` that `containers` does not have. systemd creates a directory there before a unit creates its layer, and
-/// removes it when the unit has stopped.
-fn stopped_layers(layers: &Path, containers: &Path) -> Vec<String> {
-    let names = layers.read_dir().into_iter().flatten().filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-    names.filter(|name| matches!(containers.join(name).try_exists(), Ok(false))).take(LAYERS_PER_COLLECTION_MAX).collect()
 }
 
 #[cfg(test)]
@@ -324,7 +310,7 @@ mod tests {
         let settings =
             Settings { registries: registries.map(|(host, one)| (host.to_owned(), one)).into(), ..Settings::default() };
         let none = PathBuf::new;
-        let mut node = NodeImages { settings, policy: Policy::default(), crun: none(), cat: none(), rm: none() };
+        let mut node = NodeImages { settings, policy: Policy::default(), crun: none(), cat: none(), rm: none(), bridge: None };
         let files = node.files_of_pull(&"a.example/web".parse().unwrap());
         assert_eq!(format!("{files:?}"), r#"[("file-0", "/a"), ("file-1", "/m")]"#);
     }

@@ -33,6 +33,7 @@
 
 mod address;
 mod api_listener;
+mod bridge;
 mod clock;
 mod config;
 mod driver;
@@ -50,6 +51,7 @@ mod metrics_listener;
 mod operations;
 mod ports;
 mod prober;
+mod programs;
 mod queries;
 mod services;
 mod session;
@@ -61,6 +63,7 @@ mod task_credentials;
 mod usage;
 
 pub use api_listener::API_SOCKET;
+pub use bridge::{BridgeConfig, BridgeSettings, CONNECTIONS, NodeBridge, of_stopped_containers};
 pub use config::{AgentConfig, ApiListen, Limits, MetricsListen, ResourceOverrides};
 pub use drover_core::sandbox::Manager;
 pub use executor_listener::EXECUTOR_SOCKET;

@@ -1,9 +1,12 @@
 //! `droverd image`: the programs of the units that pull, run, check and remove images. Only the agent starts them
 //! (`drover_agent::images`).
 
+mod bridge;
 mod container;
 mod files;
+mod names;
 mod oci;
+mod volumes;
 
 use anyhow::Context;
 use drover_agent::{IMAGES_FILE, NodeImages};
@@ -40,6 +43,8 @@ enum Action {
     Run { plan: PathBuf },
     /// Run the shell command of a health check in a container.
     Check { container: String, number: usize, command: String },
+    /// Close the ports and release the addresses of stopped containers.
+    Disconnect,
     /// Remove these layers, and unused images.
     Collect {
         /// An image that a task needs.
@@ -59,6 +64,7 @@ pub(crate) fn main(Options { runtime, action }: Options) -> ExitCode {
             Action::Pull { force, reference } => pull(node, &directory, &reference, force).map(|()| ExitCode::SUCCESS),
             Action::Run { plan } => container::run(&node, &plan),
             Action::Check { container, number, command } => container::check(&node, &container, number, &command),
+            Action::Disconnect => bridge::disconnect_stopped().map(|()| ExitCode::SUCCESS),
             Action::Collect { keep, layers } => collect(&node, &keep, &layers).map(|()| ExitCode::SUCCESS),
         }
     })();

@@ -149,7 +149,7 @@ impl RunOptions {
             "cap-drop" if value.eq_ignore_ascii_case("all") => self.capabilities.clear(),
             "cap-drop" => {
                 let name = capability(value);
-                if all_capabilities().all(|known| known != name) {
+                if all_capabilities().all(|(known, _)| known != name) {
                     return Err("must have the name of a capability, or ALL, as its value".to_owned());
                 }
                 self.capabilities.remove(&name);

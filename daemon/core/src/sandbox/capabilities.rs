@@ -28,29 +28,29 @@ pub(super) const CAPABILITIES: &[(&str, u32)] = &[
 /// Capabilities that only affect the task itself: low ports, and locked memory within its limit.
 pub(super) const CAPABILITIES_OF_ITS_OWN: &str = "CAP_NET_BIND_SERVICE CAP_NET_BROADCAST CAP_IPC_LOCK";
 
-/// Capabilities that no task may have, with the reason.
-const CAPABILITIES_REFUSED: &[(&str, &str)] = &[
-    ("CAP_DAC_READ_SEARCH", "opens any file by its number, past every mount of the sandbox"),
-    ("CAP_LINUX_IMMUTABLE", "makes files that nobody can remove"),
-    ("CAP_SYS_MODULE", "loads code into the kernel"),
-    ("CAP_SYS_RAWIO", "writes memory and disks directly"),
-    ("CAP_SYS_PTRACE", "takes over other processes"),
-    ("CAP_SYS_PACCT", "writes the accounts of all processes"),
-    ("CAP_SYS_ADMIN", "mounts file systems and so undoes the sandbox"),
-    ("CAP_SYS_BOOT", "reboots the node"),
-    ("CAP_SYS_TIME", "sets the clock of the node"),
-    ("CAP_SYS_TTY_CONFIG", "takes over the node's terminals"),
-    ("CAP_MKNOD", "makes the devices of the node's disks"),
-    ("CAP_AUDIT_CONTROL", "switches the audit log off"),
-    ("CAP_AUDIT_READ", "reads the audit log"),
-    ("CAP_MAC_OVERRIDE", "passes by the node's security policy"),
-    ("CAP_MAC_ADMIN", "changes the node's security policy"),
-    ("CAP_SYSLOG", "reads the addresses of the kernel"),
-    ("CAP_WAKE_ALARM", "wakes the node from its sleep"),
-    ("CAP_BLOCK_SUSPEND", "keeps the node from its sleep"),
-    ("CAP_PERFMON", "watches other processes and the kernel"),
-    ("CAP_BPF", "loads code into the kernel"),
-    ("CAP_CHECKPOINT_RESTORE", "takes over the ids of other processes"),
+/// Capabilities that no task may have, with their numbers and the reason.
+const CAPABILITIES_REFUSED: &[(&str, u32, &str)] = &[
+    ("CAP_DAC_READ_SEARCH", 2, "opens any file by its number, past every mount of the sandbox"),
+    ("CAP_LINUX_IMMUTABLE", 9, "makes files that nobody can remove"),
+    ("CAP_SYS_MODULE", 16, "loads code into the kernel"),
+    ("CAP_SYS_RAWIO", 17, "writes memory and disks directly"),
+    ("CAP_SYS_PTRACE", 19, "takes over other processes"),
+    ("CAP_SYS_PACCT", 20, "writes the accounts of all processes"),
+    ("CAP_SYS_ADMIN", 21, "mounts file systems and so undoes the sandbox"),
+    ("CAP_SYS_BOOT", 22, "reboots the node"),
+    ("CAP_SYS_TIME", 25, "sets the clock of the node"),
+    ("CAP_SYS_TTY_CONFIG", 26, "takes over the node's terminals"),
+    ("CAP_MKNOD", 27, "makes the devices of the node's disks"),
+    ("CAP_AUDIT_CONTROL", 30, "switches the audit log off"),
+    ("CAP_AUDIT_READ", 37, "reads the audit log"),
+    ("CAP_MAC_OVERRIDE", 32, "passes by the node's security policy"),
+    ("CAP_MAC_ADMIN", 33, "changes the node's security policy"),
+    ("CAP_SYSLOG", 34, "reads the addresses of the kernel"),
+    ("CAP_WAKE_ALARM", 35, "wakes the node from its sleep"),
+    ("CAP_BLOCK_SUSPEND", 36, "keeps the node from its sleep"),
+    ("CAP_PERFMON", 38, "watches other processes and the kernel"),
+    ("CAP_BPF", 39, "loads code into the kernel"),
+    ("CAP_CHECKPOINT_RESTORE", 40, "takes over the ids of other processes"),
 ];
 
 /// Returns all capabilities that tasks may have, with their numbers.
@@ -58,9 +58,9 @@ pub(super) fn capabilities() -> impl Iterator<Item = (&'static str, u32)> {
     CAPABILITIES.iter().copied()
 }
 
-/// The names of all capabilities of Linux.
-pub fn all_capabilities() -> impl Iterator<Item = &'static str> {
-    capabilities().map(|(name, _)| name).chain(CAPABILITIES_REFUSED.iter().map(|(name, _)| *name))
+/// All capabilities of Linux, with their numbers.
+pub fn all_capabilities() -> impl Iterator<Item = (&'static str, u32)> {
+    capabilities().chain(CAPABILITIES_REFUSED.iter().map(|(name, number, _)| (*name, *number)))
 }
 
 /// Whether it is one of [`CAPABILITIES_OF_ITS_OWN`].
@@ -70,8 +70,8 @@ pub(crate) fn is_capability_of_its_own(name: &str) -> bool {
 
 /// Returns why a task may not have a capability.
 pub(super) fn why_no_capability(name: &str) -> String {
-    match CAPABILITIES_REFUSED.iter().find(|(refused, _)| *refused == name) {
-        Some((_, why)) => format!("may not name {name}, which {why}: whoever holds it owns the machine"),
+    match CAPABILITIES_REFUSED.iter().find(|(refused, ..)| *refused == name) {
+        Some((.., why)) => format!("may not name {name}, which {why}: whoever holds it owns the machine"),
         None => format!("must name capabilities as capabilities(7) does, and {name:?} is none"),
     }
 }

@@ -24,7 +24,7 @@ pub(super) const SERVICES: &[&str] = &[
 ];
 
 /// Keys, state and sockets of masters and agents. No node allows access to them.
-pub(super) const OF_DROVER: &[&str] = &["/etc/drover", "/run/drover", "/run/droverd", "/var/lib/droverd"];
+pub(crate) const OF_DROVER: &[&str] = &["/etc/drover", "/run/drover", "/run/droverd", "/var/lib/droverd"];
 
 /// Contains PID 1's private socket, and other files that programs need.
 pub(super) const SYSTEMD: &str = "/run/systemd";

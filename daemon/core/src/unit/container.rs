@@ -6,11 +6,12 @@
 
 use super::environment::EnvironmentFile;
 use super::exec_start::exec;
-use super::facts::NodeFacts;
+use super::facts::{ImageFacts, NodeFacts};
 use super::name::container_name;
+use crate::container::{HostVolume, Network};
 use crate::ids::TaskId;
 use crate::image::{SANDBOX, TaskImage};
-use crate::sandbox::PropertyValue;
+use crate::sandbox::{OF_DROVER, PropertyError, PropertyValue};
 use crate::task::TaskSpec;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -33,26 +34,53 @@ pub struct ContainerPlan {
     pub image: TaskImage,
     /// Variables that add to those of the image, or replace them.
     pub env: BTreeMap<String, String>,
+    /// For each volume, the tree that the node allows and in which its host path is resolved; `None`: the sandbox.
+    #[serde(default)]
+    pub trees: Vec<Option<String>>,
+    /// Directories of drover and of other tasks. Only a privileged container may have them as volumes.
+    #[serde(default)]
+    pub hidden: Vec<String>,
 }
 
-/// Changes the properties of a task's unit so that it runs the image. `droverd` is the path of that program. Returns the file
-/// that it reads.
+/// Returns why this node cannot run the container of a task, other than for its permissions.
+pub(super) fn check_container(spec: &TaskSpec, image: &TaskImage, facts: &NodeFacts) -> Vec<PropertyError> {
+    let mut errors: Vec<String> = image.options.check().into_iter().map(|(part, why)| format!("{part:?} {why}")).collect();
+    match &facts.images {
+        None => errors.push("this node does not run images".into()),
+        Some(images) if !images.has_bridge && matches!(image.options.network, Network::Bridge(_)) => {
+            errors.push("this node has no bridge network".into());
+        }
+        Some(_) => {}
+    }
+    if spec.user.is_some() || !spec.volumes.is_empty() {
+        errors.push("cannot be combined with an account or a persistent volume of the node".into());
+    }
+    errors.into_iter().map(|why| PropertyError { property: "container".into(), why }).collect()
+}
+
+/// Changes the properties of a task's unit so that it runs the image. Returns the file that `droverd` reads.
 pub(super) fn run_image(
     properties: &mut BTreeMap<&'static str, PropertyValue>,
     task: &TaskId,
     spec: &TaskSpec,
     image: &TaskImage,
-    droverd: &str,
+    images: &ImageFacts,
     facts: &NodeFacts,
 ) -> EnvironmentFile {
     use PropertyValue as V;
     let mut env: BTreeMap<String, String> = spec.env.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     env.entry("MESOS_SANDBOX".to_owned()).or_insert_with(|| SANDBOX.to_owned());
-    if let Some(address) = &facts.api {
+    // That address is on the node's loopback interface.
+    if let Some(address) = facts.api.as_ref().filter(|_| image.options.network == Network::Host) {
         env.entry("DROVER_ADDR".to_owned()).or_insert_with(|| format!("http://{address}"));
         env.entry("MESOS_MASTER".to_owned()).or_insert_with(|| address.clone());
     }
-    let plan = ContainerPlan { task: task.clone(), image: image.clone(), env };
+    let tree = |volume: &HostVolume| Some(facts.permissions.granted_tree(&volume.privilege(spec.workload.name())?)?.to_owned());
+    let trees = image.options.volumes.iter().map(tree).collect();
+    let of_tasks = ["drover", "private/drover"].map(|name| format!("{}/{name}", facts.state_root));
+    let own = [&facts.runtime, &facts.data_dir, &images.directory].into_iter().cloned();
+    let hidden = OF_DROVER.iter().map(ToString::to_string).chain(own).chain(of_tasks).collect();
+    let plan = ContainerPlan { task: task.clone(), image: image.clone(), env, trees, hidden };
     let content = serde_json::to_string(&plan).expect("all keys are strings");
     let file = EnvironmentFile { path: EnvironmentFile::path_of(task, facts), content };
     // systemd would give the task's directory to root. `droverd image run` creates it for the user in the image.
@@ -60,7 +88,10 @@ pub(super) fn run_image(
     properties.extend([
         ("Type", V::Text("notify".to_owned())),
         ("NotifyAccess", V::Text("main".to_owned())),
-        ("ExecStart", exec([droverd, "image", "--runtime", &facts.runtime, "run", &file.path].map(str::to_owned).into())),
+        (
+            "ExecStart",
+            exec([&images.droverd, "image", "--runtime", &facts.runtime, "run", &file.path].map(str::to_owned).into()),
+        ),
         // As in Docker, only the first process gets the stop signal.
         ("KillMode", V::Text("mixed".to_owned())),
         ("RuntimeDirectory", V::Texts(vec![format!("{CONTAINERS}/{}", container_name(task))])),
@@ -72,7 +103,7 @@ pub(super) fn run_image(
 #[cfg(test)]
 mod tests {
     use super::super::plan::tests::facts;
-    use super::super::{ImageFacts, UnitPlan, UnitsPerSlice, plan};
+    use super::super::{UnitPlan, UnitsPerSlice, plan};
     use super::*;
     use crate::app::App;
     use crate::ids::AppId;
@@ -121,9 +152,21 @@ mod tests {
     }
 
     #[test]
+    fn the_node_enforces_its_permissions_whatever_the_masters_assign() {
+        let volume = |path: &str| HostVolume { container_path: path.into(), host_path: path.into(), is_writable: false };
+        let (volumes, network) = (vec![volume("/srv/a"), volume("logs"), volume("/srv/../etc")], Network::Bridge(Vec::new()));
+        let options = crate::container::ContainerOptions { volumes, network, is_privileged: true, parameters: Vec::new() };
+        let spec = spec(|app| app.container.as_mut().unwrap().options = options);
+        assert_eq!(
+            planned(&spec, true).unwrap_err(),
+            ["container", "container", "container", "volumes", "volumes", "privileged"]
+        );
+    }
+
+    #[test]
     fn the_node_rejects_properties_that_would_affect_the_runtime() {
         let properties = [("LoadCredential", "a:/etc/shadow"), ("TasksMax", "9"), ("WorkingDirectory", "/root")];
         let spec = spec(|app| app.properties = properties.map(|(name, text)| (name.to_owned(), text.to_owned())).into());
-        assert_eq!(planned(&spec, true).unwrap_err(), ["credentials", "LoadCredential", "WorkingDirectory"]);
+        assert_eq!(planned(&spec, true).unwrap_err(), ["LoadCredential", "WorkingDirectory"]);
     }
 }

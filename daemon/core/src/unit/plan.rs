@@ -1,6 +1,6 @@
 //! Plans the transient unit of a task.
 
-use super::container::run_image;
+use super::container::{check_container, run_image};
 use super::environment::{Environment, EnvironmentFile};
 use super::exec_start::exec;
 use super::facts::NodeFacts;
@@ -57,19 +57,16 @@ pub fn plan(
         Some(image) => sandbox::resolve_with_image(&spec.properties, image.user.as_deref()),
         None => sandbox::resolve(&spec.properties, spec.user.as_deref(), facts.manager, facts.systemd),
     };
-    if spec.image.is_some() {
-        if facts.images.is_none() {
-            errors.push(PropertyError { property: "container".into(), why: "this node does not run images".into() });
-        }
-        if spec.user.is_some() || !spec.volumes.is_empty() {
-            let why = "cannot be combined with an account or a volume of the node".into();
-            errors.push(PropertyError { property: "container".into(), why });
-        }
+    if let Some(image) = &spec.image {
+        errors.extend(check_container(spec, image, facts));
     } else if matches!(&spec.program, Program::Argv(argv) if argv.first().is_none_or(|program| program.is_empty())) {
         errors.push(PropertyError { property: "args".into(), why: "the program is missing".into() });
     }
-    let needed = sandbox::privileges(spec.workload.name(), spec.user.as_deref(), &spec.properties).into_iter();
-    let missing = needed.filter(|privilege| !facts.permissions.grant(privilege));
+    let needed = match &spec.image {
+        Some(image) => image.options.privileges(spec.workload.name()),
+        None => sandbox::privileges(spec.workload.name(), spec.user.as_deref(), &spec.properties),
+    };
+    let missing = needed.into_iter().filter(|privilege| !facts.permissions.grant(privilege));
     errors.extend(missing.map(|privilege| PropertyError { property: privilege.key().to_owned(), why: privilege.to_string() }));
     let images = facts.images.as_ref().map(|images| &images.directory);
     let own: Vec<&str> = [&facts.runtime, &facts.data_dir].into_iter().chain(images).map(String::as_str).collect();
@@ -92,7 +89,7 @@ pub fn plan(
     let description = describe(&spec.workload);
     let mut properties = BTreeMap::from(base_properties(task, spec, facts));
     let environment = match spec.image.as_deref().zip(facts.images.as_ref()) {
-        Some((image, images)) => run_image(&mut properties, task, spec, image, &images.droverd, facts),
+        Some((image, images)) => run_image(&mut properties, task, spec, image, images, facts),
         None => {
             let (argv, environment) = command(task, spec, facts);
             properties.insert("ExecStart", exec(argv));

@@ -2,8 +2,10 @@
 
 use super::reader::{Reader, boolean, count, size, text, texts};
 use super::values::{absolute, fit, span, unless_off};
-use drover_agent::ImagesConfig;
+use drover_agent::{BridgeConfig, BridgeSettings, ImagesConfig};
 use drover_images::{Limits, Policy, Registry, Settings};
+use ipnet::Ipv4Net;
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 
 /// The lowest first id: accounts of the node and systemd's dynamic users are below it.
@@ -43,7 +45,33 @@ pub(super) fn images(reader: &mut Reader<'_>) -> Option<ImagesConfig> {
     };
     let collect_interval = reader.value("collect_interval", collect_interval, span);
     let crun = reader.optional("crun", path);
-    is_enabled.then_some(ImagesConfig { crun, settings, policy, collect_interval })
+    let bridge = reader.table("bridge", bridge);
+    is_enabled.then_some(ImagesConfig { crun, settings, policy, collect_interval, bridge })
+}
+
+/// `None`: containers cannot have a bridge network.
+fn bridge(reader: &mut Reader<'_>) -> Option<BridgeConfig> {
+    let default = BridgeSettings::default();
+    let is_enabled = reader.value("enable", true, boolean);
+    let subnet = |value: &toml::Value| {
+        let subnet =
+            text(value)?.parse::<Ipv4Net>().ok().filter(|net| *net == net.trunc() && (8..=29).contains(&net.prefix_len()));
+        let why =
+            || format!("must be an IPv4 network with a prefix of 8 to 29 bits, such as {:?}", BridgeSettings::default().subnet);
+        subnet.map(|net| net.to_string()).ok_or_else(why)
+    };
+    let servers = |value: &toml::Value| {
+        let parse = |text: &String| text.parse::<Ipv4Addr>().ok().filter(|address| !address.is_loopback()).map(Into::into);
+        let servers: Option<_> = texts(value)?.iter().map(parse).collect();
+        servers.ok_or_else(|| "must be IPv4 addresses, and no loopback addresses, which would mean the container".to_owned())
+    };
+    let settings = BridgeSettings {
+        subnet: reader.value("subnet", default.subnet, subnet),
+        mtu: reader.value("mtu", default.mtu.into(), count(576..=65_535)) as u32,
+        name_servers: reader.value("name_servers", default.name_servers, servers),
+    };
+    let (plugins, iptables) = (reader.optional("plugins", path), reader.optional("iptables", path));
+    is_enabled.then_some(BridgeConfig { plugins, iptables, settings })
 }
 
 fn limits(reader: &mut Reader<'_>, default: Limits) -> Limits {

@@ -36,10 +36,13 @@ fn images_are_configured_or_disabled() {
     assert_eq!((config.policy.max_unused_seconds, config.settings.limits.max_download_bytes), (7200, 1 << 30));
     assert!(config.settings.registries["r.example:5000"].insecure);
     let errors = errors_in(
-        "[agent.images]\nid_base = 1000\nlimits.idle_timeout_seconds = '48h'\nregistries.'https://r'.insecure = true",
+        "[agent.images]\nid_base = 1000\nbridge.subnet = '10.0.0.1/8'\nlimits.idle_timeout_seconds = '48h'\nregistries.'https://r'.insecure = true",
     );
     let paths: Vec<&str> = errors.iter().map(|error| error.split(':').next().unwrap()).collect();
-    assert_eq!(paths, ["agent.images.id_base", "agent.images.limits.idle_timeout_seconds", "agent.images.registries"]);
+    assert_eq!(
+        paths,
+        ["id_base", "limits.idle_timeout_seconds", "registries", "bridge.subnet"].map(|key| format!("agent.images.{key}"))
+    );
 }
 
 #[test]

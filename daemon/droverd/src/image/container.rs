@@ -1,7 +1,7 @@
 //! Starts the container of a task inside the task's unit.
 //!
 //! ```text
-//! mount the layer ─▶ crun create ─▶ MAINPID=, READY=1 ─▶ crun start ─▶ this process becomes cat(1)
+//! mount the layer and the volumes ─▶ crun create ─▶ connect ─▶ MAINPID=, READY=1 ─▶ crun start ─▶ this process becomes cat(1)
 //! ```
 //!
 //! After `crun create` the container's first process is a child of PID 1, and waits. It is the unit's main process before it
@@ -10,25 +10,30 @@
 //! The container writes to a pipe, which cat copies to the journal. It cannot have the journal's socket itself: many images
 //! open `/dev/stdout`, and a socket cannot be opened.
 
+use super::bridge;
 use super::files::{DIGEST_FILE, read_json};
-use super::oci;
+use super::names::NodeNames;
+use super::oci::{self, Container, MountedVolume};
+use super::volumes::OpenVolume;
 use anyhow::{Context, ensure};
 use drover_agent::NodeImages;
+use drover_core::container::{HostVolume, Network};
 use drover_core::unit::{CONTAINERS, ContainerPlan, EXIT_NOT_STARTED, container_name, sandbox_directory};
-use drover_images::{Image, Store, User};
+use drover_images::{Image, Store};
 use drover_systemd::main_process;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::stat::{Mode, fchmod};
 use std::fs::{self, DirBuilder};
 use std::io::{self, PipeReader};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown, symlink};
+use std::net::Ipv4Addr;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown, lchown, symlink};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
-/// Where the root and the sandbox of a container are mounted for crun, which reaches them with the rights of the container.
-/// Outside the namespace of that container the directory is empty.
+/// Where the root, the sandbox and the volumes of a container are mounted for crun, which reaches them with the rights of the
+/// container. Outside the namespace of that container the directory is empty.
 const MOUNTS: &str = "/run/drover-container";
 
 /// crun's name of the container. Each has a directory of its own for crun's state.
@@ -49,8 +54,7 @@ pub(super) fn run(node: &NodeImages, plan: &Path) -> anyhow::Result<ExitCode> {
     };
     main_process::hand_over(pid).context("cannot notify systemd")?;
     if !crun(node, &directory).args(["start", ID]).status().is_ok_and(|status| status.success()) {
-        // Otherwise it would wait for ever.
-        crun(node, &directory).args(["kill", ID, "KILL"]).status()?;
+        kill(node, &directory);
     }
     Err(Command::new(&node.cat).env_clear().current_dir("/").stdin(output).exec()).context("cannot start cat")
 }
@@ -70,17 +74,21 @@ pub(super) fn check(node: &NodeImages, container: &str, number: usize, command: 
 /// Returns the runtime directory of the new container, its first process and its output.
 fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeReader)> {
     let plan: ContainerPlan = read_json(plan)?;
+    let options = plan.image.options.run_options().ok().context("its parameters are of another release of drover")?;
     let image = Store::open(&node.settings)?.find(&plan.image.source.reference.parse()?)?;
     let image = image.context("its image was removed from the node")?;
-    let user = image.resolve_user(plan.image.user.as_deref().or(image.config.user.as_deref()).unwrap_or_default())?;
-    let config = oci::config(&plan, &image.config, &user, &node.settings, MOUNTS)?;
+    let user = [&options.user, &plan.image.user, &image.config.user].into_iter().find_map(Option::as_deref);
+    let user = image.resolve_user(user.unwrap_or_default())?;
+    let container = Container::new(&plan, &options, &image.config, &user, &node.settings)?;
     let name = container_name(&plan.task);
-    let sandbox = create_sandbox(&plan, &user, node.settings.id_base).context("cannot create its directory")?;
+    let sandbox = create_sandbox(&plan, container.owner()).context("cannot create its directory")?;
     create_layer(&node.layers().join(&name), &image).context("cannot create its layer")?;
-    mount_all(&node.layers().join(&name), &sandbox)?;
+    mount_all(&node.layers().join(&name), &sandbox, &container)?;
+    let volumes = mount_volumes(&sandbox, &container)?;
+    write_names(node, &container, Ipv4Addr::LOCALHOST)?;
 
     let directory = runtime_directory(&name);
-    fs::write(directory.join("config.json"), config.to_string())?;
+    fs::write(directory.join("config.json"), container.config(MOUNTS, &volumes)?.to_string())?;
     let (output, input) = io::pipe()?;
     // Any user in the container may open it again.
     fchmod(&input, Mode::from_bits_truncate(0o622))?;
@@ -92,12 +100,42 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeR
         .context("cannot start crun")?;
     ensure!(status.success(), "{}", io::read_to_string(output)?.trim());
     let pid = fs::read_to_string(directory.join("pid"))?.trim().parse()?;
+    if let Network::Bridge(mappings) = &plan.image.options.network {
+        let bridge = node.bridge.as_ref().context("the node has no bridge network");
+        let address = bridge.and_then(|bridge| bridge::connect(bridge, &name, pid, mappings));
+        let connected = address.and_then(|address| write_names(node, &container, address));
+        connected.context("cannot connect it to the bridge").inspect_err(|_| kill(node, &directory))?;
+    }
     Ok((directory, pid, output))
+}
+
+/// Ends a container that was not started. Otherwise it would wait for ever.
+fn kill(node: &NodeImages, directory: &Path) {
+    if let Err(error) = crun(node, directory).args(["kill", ID, "KILL"]).status() {
+        eprintln!("cannot start crun: {error}");
+    }
+}
+
+/// Writes the container's files for `/etc`. `address`: its own, if it has a network of its own.
+fn write_names(node: &NodeImages, container: &Container<'_>, address: Ipv4Addr) -> anyhow::Result<()> {
+    let (names, hostname, has_own_network) = (NodeNames::read(), container.hostname(), container.has_own_network());
+    let of_bridge = node.bridge.as_ref().map_or(&[][..], |bridge| &bridge.settings.name_servers);
+    let contents = [
+        format!("{hostname}\n"),
+        names.hosts(container.options, has_own_network.then_some((address.into(), &hostname))),
+        names.resolver(container.options, has_own_network.then_some(of_bridge)),
+    ];
+    for (name, content) in oci::NAME_FILES.into_iter().zip(contents) {
+        let path = Path::new(MOUNTS).join(name);
+        fs::write(&path, content)?;
+        chown(&path, Some(container.id_base()), Some(container.id_base()))?;
+    }
+    Ok(())
 }
 
 /// Creates the task's directory where systemd has those of dynamic users. Only root can enter `private`, which matters because
 /// all containers share their ids on the node.
-fn create_sandbox(plan: &ContainerPlan, user: &User, id_base: u32) -> io::Result<PathBuf> {
+fn create_sandbox(plan: &ContainerPlan, (uid, gid): (u32, u32)) -> io::Result<PathBuf> {
     let relative = sandbox_directory(&plan.task);
     let (private, link) = (Path::new("/var/lib/private"), Path::new("/var/lib").join(&relative));
     let path = private.join(&relative);
@@ -105,7 +143,7 @@ fn create_sandbox(plan: &ContainerPlan, user: &User, id_base: u32) -> io::Result
     create(private, 0o700)?;
     [&path, &link].into_iter().filter_map(|path| path.parent()).try_for_each(|parent| create(parent, 0o755))?;
     create(&path, 0o750)?;
-    chown(&path, Some(id_base + user.uid), Some(id_base + user.gid))?;
+    chown(&path, Some(uid), Some(gid))?;
     if !link.is_symlink() {
         symlink(Path::new("../private").join(&relative), link)?;
     }
@@ -128,7 +166,7 @@ fn keep_mounts_private() -> anyhow::Result<()> {
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE).context("cannot keep its mounts from the node")
 }
 
-fn mount_all(layer: &Path, sandbox: &Path) -> anyhow::Result<()> {
+fn mount_all(layer: &Path, sandbox: &Path, container: &Container<'_>) -> anyhow::Result<()> {
     keep_mounts_private()?;
     fs::create_dir_all(MOUNTS)?;
     mount(Some("tmpfs"), MOUNTS, Some("tmpfs"), MsFlags::empty(), Some("mode=755")).context("cannot mount a tmpfs")?;
@@ -138,9 +176,62 @@ fn mount_all(layer: &Path, sandbox: &Path) -> anyhow::Result<()> {
     // Relative paths need no escaping. Without `volatile`, the end of each task would sync the whole file system. Equal files
     // of an image are hard links: with an index, the default of some kernels, a write to one would change the others.
     std::env::set_current_dir(layer)?;
-    let options = "lowerdir=lower,upperdir=upper,workdir=work,index=off,volatile";
-    mount(Some("overlay"), &root, Some("overlay"), MsFlags::MS_NODEV | MsFlags::MS_NOSUID, Some(options))
-        .context("cannot mount an overlay; `directory` of [agent.images] must be on a file system such as ext4, XFS or Btrfs")
+    // With `metacopy`, a file whose owner is changed is not copied.
+    let metacopy = if container.is_privileged() { ",metacopy=on" } else { "" };
+    let options = format!("lowerdir=lower,upperdir=upper,workdir=work,index=off,volatile{metacopy}");
+    mount(Some("overlay"), &root, Some("overlay"), MsFlags::MS_NODEV | MsFlags::MS_NOSUID, Some(options.as_str())).context(
+        "cannot mount an overlay; `directory` of [agent.images] must be on a file system such as ext4, XFS or Btrfs",
+    )?;
+    if container.is_privileged() {
+        unshift_owners(&root, container.node.id_base).context("cannot change the owners of its files")?;
+    }
+    Ok(())
+}
+
+/// Gives the files of a container without a user namespace the owners that they have in the image. The store limits the depth.
+fn unshift_owners(path: &Path, id_base: u32) -> io::Result<()> {
+    let metadata = path.symlink_metadata()?;
+    lchown(path, metadata.uid().checked_sub(id_base), metadata.gid().checked_sub(id_base))?;
+    if metadata.is_dir() {
+        let entries: Vec<_> = path.read_dir()?.collect();
+        entries.into_iter().try_for_each(|entry| unshift_owners(&entry?.path(), id_base))?;
+    }
+    Ok(())
+}
+
+/// Mounts each volume below [`MOUNTS`].
+fn mount_volumes<'a>(sandbox: &Path, container: &Container<'a>) -> anyhow::Result<Vec<MountedVolume<'a>>> {
+    let plan = container.plan;
+    let mount_one = |index, volume: &'a HostVolume, tree: Option<&str>| {
+        let path = Path::new(&volume.host_path);
+        let opened = match tree {
+            Some(tree) => OpenVolume::open(Path::new(tree), path.strip_prefix(tree)?, volume.is_writable)?,
+            None => OpenVolume::open(sandbox, path, true)?,
+        };
+        let is_of_node = tree.is_some() && !container.is_privileged();
+        if is_of_node {
+            opened.check_outside(&plan.hidden)?;
+        }
+        let maps_ids = is_of_node && opened.can_map_ids();
+        if opened.is_new {
+            let (uid, gid) = if maps_ids { (container.user.uid, container.user.gid) } else { container.owner() };
+            chown(opened.path(), Some(uid), Some(gid))?;
+        }
+        let source = format!("{MOUNTS}/volume-{index}");
+        if opened.path().is_dir() {
+            fs::create_dir(&source)?
+        } else {
+            fs::write(&source, "")?
+        }
+        let flags = if container.is_privileged() { MsFlags::MS_BIND | MsFlags::MS_REC } else { MsFlags::MS_BIND };
+        mount(Some(&opened.path()), source.as_str(), NONE, flags, NONE)?;
+        anyhow::Ok(MountedVolume { volume, source, maps_ids })
+    };
+    let volumes = plan.image.options.volumes.iter().zip(&plan.trees).enumerate();
+    let mounted = volumes.map(|(index, (volume, tree))| {
+        mount_one(index, volume, tree.as_deref()).with_context(|| format!("cannot mount the volume {}", volume.host_path))
+    });
+    mounted.collect()
 }
 
 /// The directory of a container's configuration and of crun's state, which only root can read.

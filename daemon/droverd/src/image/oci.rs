@@ -1,7 +1,9 @@
 //! The configuration of a container for crun (OCI runtime specification): what it runs, by Docker's rules, and its sandbox.
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
+use drover_core::container::{HostVolume, Network, RunOptions};
 use drover_core::image::SANDBOX;
+use drover_core::sandbox::all_capabilities;
 use drover_core::unit::ContainerPlan;
 use drover_images::{Config, Settings, User};
 use nix::errno::Errno;
@@ -12,20 +14,6 @@ use std::path::Path;
 
 /// The `PATH` of an image that has none.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
-
-/// What root needs in a container to prepare files and to become another user. They only apply in its user namespace.
-const CAPABILITIES: &[&str] = &[
-    "CAP_CHOWN",
-    "CAP_DAC_OVERRIDE",
-    "CAP_FOWNER",
-    "CAP_FSETID",
-    "CAP_KILL",
-    "CAP_NET_BIND_SERVICE",
-    "CAP_SETGID",
-    "CAP_SETPCAP",
-    "CAP_SETUID",
-    "CAP_SYS_CHROOT",
-];
 
 /// System calls that need no capability, and reach what containers share (keyrings) or large parts of the kernel.
 const DENIED_CALLS: &[&str] = &[
@@ -42,88 +30,221 @@ const DENIED_CALLS: &[&str] = &[
     "userfaultfd",
 ];
 
-/// Files of the node that a container gets, because it uses the node's network.
-const NETWORK_FILES: &[&str] = &["/etc/hostname", "/etc/hosts", "/etc/resolv.conf"];
+/// What a container cannot read.
+const MASKED: &[&str] = &[
+    "/proc/acpi",
+    "/proc/kcore",
+    "/proc/keys",
+    "/proc/latency_stats",
+    "/proc/sched_debug",
+    "/proc/scsi",
+    "/proc/timer_list",
+    "/sys/devices/virtual/powercap",
+    "/sys/firmware",
+];
 
-/// Returns the content of `config.json`. The directory `mounts` has the container's `root` and its `sandbox`.
-///
-/// # Errors
-/// There is no program, or the user is outside the node's range of ids.
-pub(super) fn config(
-    plan: &ContainerPlan,
-    image: &Config,
-    user: &User,
-    node: &Settings,
-    mounts: &str,
-) -> anyhow::Result<Value> {
-    let arguments = arguments(plan, image);
-    ensure!(!arguments.is_empty(), "the image names no program, so the app or job needs a command");
-    let User { uid, gid, additional_gids, home } = user;
-    let count = node.id_count;
-    ensure!(*uid.max(gid) < count, "its user is {uid}:{gid}, and ids must be below {count} (`id_count` of [agent.images])");
-    let additional_gids: Vec<_> = additional_gids.iter().filter(|gid| **gid < count).collect();
+/// Mounts that cover the node's devices and file systems: the destination, the type, the source and the options.
+const DEV: (&str, &str, &str, &str) = ("/dev", "tmpfs", "tmpfs", "nosuid,mode=755,size=64m");
+const SYS_FS: (&str, &str, &str, &str) = ("/sys/fs", "tmpfs", "tmpfs", "ro,nosuid,noexec,nodev,mode=755,size=4k");
 
-    let host = droverd::config::host_name();
-    let mut env = BTreeMap::from([("PATH", PATH), ("HOME", home), ("HOSTNAME", &host)]);
-    env.extend(image.env.iter().filter_map(|variable| variable.split_once('=')));
-    env.extend(plan.env.iter().map(|(name, value)| (name.as_str(), value.as_str())));
-    let env: Vec<String> = env.iter().map(|(name, value)| format!("{name}={value}")).collect();
+/// The files in `/etc` of which a container has its own.
+pub(super) const NAME_FILES: [&str; 3] = ["hostname", "hosts", "resolv.conf"];
 
-    let held = if *uid == 0 { CAPABILITIES } else { &[] };
-    let ids = json!([{ "containerID": 0, "hostID": node.id_base, "size": count }]);
-    let namespaces = ["user", "mount", "pid", "ipc", "uts", "cgroup"].map(|kind| json!({ "type": kind }));
-    Ok(json!({
-        "ociVersion": "1.0.2",
-        "root": { "path": format!("{mounts}/root") },
-        "process": {
+/// Everything that determines a container.
+pub(super) struct Container<'a> {
+    pub(super) plan: &'a ContainerPlan,
+    pub(super) options: &'a RunOptions,
+    image: &'a Config,
+    pub(super) user: &'a User,
+    pub(super) node: &'a Settings,
+}
+
+/// A volume that crun can reach.
+#[derive(Debug)]
+pub(super) struct MountedVolume<'a> {
+    pub(super) volume: &'a HostVolume,
+    pub(super) source: String,
+    /// Whether an id in the container is the same id on the node for its files, instead of a shifted one.
+    pub(super) maps_ids: bool,
+}
+
+impl<'a> Container<'a> {
+    /// # Errors
+    /// The user is outside the node's range of ids.
+    pub(super) fn new(
+        plan: &'a ContainerPlan,
+        options: &'a RunOptions,
+        image: &'a Config,
+        user: &'a User,
+        node: &'a Settings,
+    ) -> anyhow::Result<Self> {
+        let (User { uid, gid, .. }, count) = (user, node.id_count);
+        ensure!(*uid.max(gid) < count, "its user is {uid}:{gid}, and ids must be below {count} (`id_count` of [agent.images])");
+        Ok(Self { plan, options, image, user, node })
+    }
+
+    pub(super) fn is_privileged(&self) -> bool {
+        self.plan.image.options.is_privileged
+    }
+
+    pub(super) fn has_own_network(&self) -> bool {
+        self.plan.image.options.network != Network::Host
+    }
+
+    /// The id of its root on the node.
+    pub(super) fn id_base(&self) -> u32 {
+        if self.is_privileged() { 0 } else { self.node.id_base }
+    }
+
+    /// The ids of its user and its group on the node.
+    pub(super) fn owner(&self) -> (u32, u32) {
+        (self.id_base() + self.user.uid, self.id_base() + self.user.gid)
+    }
+
+    /// In a network of its own it must not have the node's name, with which it reaches the node (`$HOST`).
+    pub(super) fn hostname(&self) -> String {
+        let default = || match self.has_own_network() {
+            true => {
+                let id: Vec<char> = self.plan.task.as_str().chars().filter(char::is_ascii_alphanumeric).collect();
+                "task-".chars().chain(id[id.len().saturating_sub(12)..].iter().copied()).collect()
+            }
+            false => droverd::config::host_name(),
+        };
+        self.options.hostname.clone().unwrap_or_else(default)
+    }
+
+    /// Returns the content of `config.json`. The directory `mounts` has its `root`, its `sandbox` and the [`NAME_FILES`].
+    ///
+    /// # Errors
+    /// There is no program.
+    pub(super) fn config(&self, mounts: &str, volumes: &[MountedVolume<'_>]) -> anyhow::Result<Value> {
+        Ok(json!({
+            "ociVersion": "1.0.2",
+            "root": { "path": format!("{mounts}/root"), "readonly": self.options.is_read_only },
+            "hostname": self.hostname(),
+            "process": self.process()?,
+            "mounts": self.file_systems(mounts, volumes),
+            "linux": self.sandbox(),
+        }))
+    }
+
+    fn process(&self) -> anyhow::Result<Value> {
+        let Self { plan, options, image, user: User { uid, gid, additional_gids, home }, node } = self;
+        let arguments = self.arguments();
+        ensure!(!arguments.is_empty(), "the image names no program, so the app or job needs a command");
+        let additional_gids: Vec<_> = additional_gids.iter().filter(|gid| **gid < node.id_count).collect();
+
+        let host = self.hostname();
+        let mut env = BTreeMap::from([("PATH", PATH), ("HOME", home), ("HOSTNAME", &host)]);
+        env.extend(image.env.iter().filter_map(|variable| variable.split_once('=')));
+        env.extend(plan.env.iter().chain(&options.env).map(|(name, value)| (name.as_str(), value.as_str())));
+        let env: Vec<String> = env.iter().map(|(name, value)| format!("{name}={value}")).collect();
+
+        let bounding: Vec<&str> = match self.is_privileged() {
+            true => own_capabilities()?,
+            false => options.capabilities.iter().map(String::as_str).collect(),
+        };
+        let held = if *uid == 0 { &bounding[..] } else { &[] };
+        let directory = options.working_dir.as_ref().or(image.working_dir.as_ref());
+        Ok(json!({
             "args": arguments,
             "env": env,
-            "cwd": Path::new("/").join(image.working_dir.as_deref().unwrap_or_default()),
+            "cwd": Path::new("/").join(directory.map_or("", String::as_str)),
             "user": { "uid": uid, "gid": gid, "additionalGids": additional_gids },
-            "noNewPrivileges": true,
-            "capabilities": { "bounding": CAPABILITIES, "effective": held, "permitted": held },
-        },
-        "mounts": file_systems(mounts),
-        "linux": {
-            "namespaces": namespaces,
-            "uidMappings": ids,
-            "gidMappings": ids,
-            "maskedPaths": [
-                "/proc/acpi", "/proc/kcore", "/proc/keys", "/proc/latency_stats", "/proc/sched_debug", "/proc/scsi",
-                "/proc/timer_list", "/sys/devices/virtual/powercap", "/sys/firmware",
-            ],
-            "readonlyPaths": ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"],
-            "seccomp": system_call_filter(),
-        },
-    }))
-}
+            "noNewPrivileges": !self.is_privileged(),
+            "capabilities": { "bounding": bounding, "effective": held, "permitted": held },
+        }))
+    }
 
-fn arguments<'a>(plan: &'a ContainerPlan, image: &'a Config) -> Vec<&'a String> {
-    let entrypoint = image.entrypoint.iter().filter(|_| !plan.image.replaces_entrypoint);
-    entrypoint.chain(if plan.image.arguments.is_empty() { &image.cmd } else { &plan.image.arguments }).collect()
-}
+    fn arguments(&self) -> Vec<&String> {
+        let own = &self.plan.image.arguments;
+        match &self.options.entrypoint {
+            _ if self.plan.image.replaces_entrypoint => own.iter().collect(),
+            Some(entrypoint) => Some(entrypoint).filter(|text| !text.is_empty()).into_iter().chain(own).collect(),
+            None => self.image.entrypoint.iter().chain(if own.is_empty() { &self.image.cmd } else { own }).collect(),
+        }
+    }
 
-fn file_systems(mounts: &str) -> Vec<Value> {
-    let sandbox = format!("{mounts}/sandbox");
-    let fixed = [
-        ("/proc", "proc", "proc", "nosuid,noexec,nodev"),
-        ("/dev", "tmpfs", "tmpfs", "nosuid,mode=755,size=64m"),
-        ("/dev/pts", "devpts", "devpts", "nosuid,noexec,newinstance,ptmxmode=0666,mode=0620"),
-        ("/dev/shm", "tmpfs", "shm", "nosuid,noexec,nodev,mode=1777,size=64m"),
-        ("/dev/mqueue", "mqueue", "mqueue", "nosuid,noexec,nodev"),
-        // Only a container with a network namespace could mount a sysfs of its own.
-        ("/sys", "bind", "/sys", "rbind,rro,nosuid,noexec,nodev"),
+    fn file_systems(&self, mounts: &str, volumes: &[MountedVolume<'_>]) -> Vec<Value> {
+        let mut all = Vec::new();
+        let mut add = |destination: &Path, kind: &str, source: &str, options: &str| {
+            let options: Vec<&str> = options.split(',').filter(|option| !option.is_empty()).collect();
+            let mount = json!({ "destination": destination, "type": kind, "source": source, "options": options });
+            all.push((destination.components().count(), mount));
+        };
+        let of_kernel: &[_] = match (self.is_privileged(), self.has_own_network()) {
+            (true, true) => &[("/dev", "bind", "/dev", "rbind"), ("/sys", "sysfs", "sysfs", "")],
+            (true, false) => &[("/dev", "bind", "/dev", "rbind"), ("/sys", "bind", "/sys", "rbind")],
+            (false, true) => &[DEV, ("/sys", "sysfs", "sysfs", "ro,nosuid,noexec,nodev"), SYS_FS],
+            // Only a container with a network namespace can mount a sysfs of its own.
+            (false, false) => &[DEV, ("/sys", "bind", "/sys", "rbind,rro,nosuid,noexec,nodev"), SYS_FS],
+        };
+        let shm = format!("nosuid,noexec,nodev,mode=1777,size={}", self.options.shm_bytes);
+        let sandbox = format!("{mounts}/sandbox");
+        let common = [
+            ("/proc", "proc", "proc", "nosuid,noexec,nodev"),
+            ("/dev/pts", "devpts", "devpts", "nosuid,noexec,newinstance,ptmxmode=0666,mode=0620"),
+            ("/dev/shm", "tmpfs", "shm", &shm),
+            ("/dev/mqueue", "mqueue", "mqueue", "nosuid,noexec,nodev"),
+            (SANDBOX, "bind", &sandbox, "bind,nosuid,nodev"),
+        ];
+        for (destination, kind, source, options) in of_kernel.iter().chain(&common) {
+            add(Path::new(destination), kind, source, options);
+        }
         // Instead of all control groups it sees that of its unit, in which programs look for their limits.
-        ("/sys/fs", "tmpfs", "tmpfs", "ro,nosuid,noexec,nodev,mode=755,size=4k"),
-        ("/sys/fs/cgroup", "cgroup2", "cgroup2", "ro,nosuid,noexec,nodev"),
-        (SANDBOX, "bind", &sandbox, "bind,nosuid,nodev"),
-    ];
-    let network = NETWORK_FILES.iter().filter(|path| Path::new(path).exists()).map(|path| (*path, "bind", *path, "bind,ro"));
-    let describe = |(destination, kind, source, options): (&str, &str, &str, &str)| {
-        let options: Vec<&str> = options.split(',').collect();
-        json!({ "destination": destination, "type": kind, "source": source, "options": options })
-    };
-    fixed.into_iter().chain(network).map(describe).collect()
+        if !self.is_privileged() || self.has_own_network() {
+            add(Path::new("/sys/fs/cgroup"), "cgroup2", "cgroup2", "ro,nosuid,noexec,nodev");
+        }
+        for name in NAME_FILES {
+            let options = if self.options.is_read_only { "bind,ro" } else { "bind" };
+            add(&Path::new("/etc").join(name), "bind", &format!("{mounts}/{name}"), options);
+        }
+        for (path, options) in &self.options.tmpfs {
+            add(Path::new(path), "tmpfs", "tmpfs", &options.join(","));
+        }
+        for MountedVolume { volume, source, maps_ids } in volumes {
+            let options = [
+                if self.is_privileged() { "rbind" } else { "bind,nosuid" },
+                if volume.is_writable { "rw" } else { "ro,rro" },
+                if *maps_ids { "idmap" } else { "" },
+            ];
+            add(&Path::new(SANDBOX).join(&volume.container_path), "bind", source, &options.join(","));
+        }
+        // A mount would cover those below it.
+        all.sort_by_key(|(depth, _)| *depth);
+        all.into_iter().map(|(_, mount)| mount).collect()
+    }
+
+    fn sandbox(&self) -> Value {
+        let optional = [("user", !self.is_privileged()), ("network", self.has_own_network())];
+        let optional = optional.into_iter().filter_map(|(kind, is_own)| is_own.then_some(kind));
+        let kinds = ["mount", "pid", "ipc", "uts", "cgroup"].into_iter().chain(optional);
+        let mut linux = json!({ "namespaces": kinds.map(|kind| json!({ "type": kind })).collect::<Vec<_>>() });
+        if self.has_own_network() {
+            // As in Docker, every user may listen on port 80, and ping.
+            let groups = format!("0 {}", self.node.id_count - 1);
+            let mut sysctls =
+                BTreeMap::from([("net.ipv4.ip_unprivileged_port_start", "0"), ("net.ipv4.ping_group_range", &groups)]);
+            sysctls.extend(self.options.sysctls.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+            linux["sysctl"] = json!(sysctls);
+        }
+        if !self.is_privileged() {
+            let ids = json!([{ "containerID": 0, "hostID": self.node.id_base, "size": self.node.id_count }]);
+            (linux["uidMappings"], linux["gidMappings"]) = (ids.clone(), ids);
+            linux["maskedPaths"] = json!(MASKED);
+            linux["readonlyPaths"] = json!(["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"]);
+            linux["seccomp"] = system_call_filter();
+        }
+        linux
+    }
+}
+
+/// The capabilities of this process. A node that is a container itself does not have all.
+fn own_capabilities() -> anyhow::Result<Vec<&'static str>> {
+    let status = std::fs::read_to_string("/proc/self/status")?;
+    let mask = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapPrm:")?.trim(), 16).ok());
+    let mask = mask.context("the capabilities of this process are unknown")?;
+    Ok(all_capabilities().filter(|(_, number)| mask & (1 << number) != 0).map(|(name, _)| name).collect())
 }
 
 /// Denies new user namespaces, as `RestrictNamespaces=` does for other tasks. The other kinds need `CAP_SYS_ADMIN`.
@@ -153,10 +274,20 @@ mod tests {
     use super::*;
 
     fn process(arguments: &[&str], replaces_entrypoint: bool, image: Value, uid: u32) -> anyhow::Result<Value> {
+        process_with(&RunOptions::default(), arguments, replaces_entrypoint, image, uid)
+    }
+
+    fn process_with(
+        options: &RunOptions,
+        arguments: &[&str],
+        replaces_entrypoint: bool,
+        image: Value,
+        uid: u32,
+    ) -> anyhow::Result<Value> {
         let own = json!({ "source": { "reference": "a" }, "arguments": arguments, "replaces_entrypoint": replaces_entrypoint });
         let plan = serde_json::from_value(json!({ "task": "a.1", "image": own, "env": { "B": "task" } })).unwrap();
         let user = User { uid, gid: 0, additional_gids: Vec::new(), home: "/home/a".into() };
-        Ok(config(&plan, &serde_json::from_value(image).unwrap(), &user, &Settings::default(), "/m")?["process"].take())
+        Container::new(&plan, options, &serde_json::from_value(image).unwrap(), &user, &Settings::default())?.process()
     }
 
     #[test]
@@ -166,6 +297,12 @@ mod tests {
             [(&[][..], false, &["entry", "default"][..]), (&["own"], false, &["entry", "own"]), (&["sh"], true, &["sh"])]
         {
             assert_eq!(process(arguments, replaces_entrypoint, image.clone(), 0).unwrap()["args"], json!(expect));
+        }
+        for (entrypoint, arguments, expect) in
+            [("other", &[][..], &["other"][..]), ("other", &["a"], &["other", "a"]), ("", &["a"], &["a"])]
+        {
+            let options = RunOptions { entrypoint: Some(entrypoint.into()), ..RunOptions::default() };
+            assert_eq!(process_with(&options, arguments, false, image.clone(), 0).unwrap()["args"], json!(expect));
         }
         assert!(process(&[], false, json!({}), 0).unwrap_err().to_string().contains("names no program"));
     }

@@ -1,0 +1,175 @@
+//! Connects containers to the node's bridge, with the reference plugins of the Container Network Interface (CNI): `bridge` with
+//! `host-local` gives a container its interface and its address, and `portmap` publishes its ports.
+//!
+//! The interface ends with the container. Its address and its ports stay until [`disconnect_stopped`], so a [`Connection`] is
+//! recorded before the plugins run. All of that is in `/run` or in the kernel, and ends with a reboot.
+
+use super::files::read_json;
+use anyhow::{Context, ensure};
+use drover_agent::{CONNECTIONS, NodeBridge, of_stopped_containers};
+use drover_core::container::PortMapping;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+/// The name of the bridge, and that of its network in CNI.
+const BRIDGE: &str = "drover0";
+
+/// What the plugins get to make a connection, and again to remove it.
+#[derive(Debug, Serialize, Deserialize)]
+struct Connection {
+    /// The plugins allow fewer characters than the name of a container has.
+    id: uuid::Uuid,
+    bridge: NodeBridge,
+    ports: Vec<PublishedPort>,
+}
+
+/// An entry of the `portMappings` of CNI.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct PublishedPort {
+    host_port: u16,
+    container_port: u16,
+    protocol: String,
+}
+
+/// Connects the container `name`, whose first process is `pid`, and returns its address.
+pub(super) fn connect(bridge: &NodeBridge, name: &str, pid: u32, mappings: &[PortMapping]) -> anyhow::Result<Ipv4Addr> {
+    let ports = mappings.iter().flat_map(|mapping| {
+        let PortMapping { host_port, container_port, .. } = *mapping;
+        mapping.protocols().map(move |protocol| PublishedPort { host_port, container_port, protocol: protocol.to_owned() })
+    });
+    let connection = Connection { id: uuid::Uuid::new_v4(), bridge: bridge.clone(), ports: ports.collect() };
+    let lock = lock()?;
+    // The ports now belong to this task, and the older rule for a port would win. A unit that was started again has the same name.
+    for entry in fs::read_dir(CONNECTIONS)? {
+        let path = entry?.path();
+        if path.ends_with(name) || read_json::<Connection>(&path).is_ok_and(|other| other.shares_port_with(&connection)) {
+            disconnect(&path)?;
+        }
+    }
+    let draft = Path::new(CONNECTIONS).with_file_name("draft");
+    fs::write(&draft, serde_json::to_vec(&connection)?)?;
+    fs::rename(draft, Path::new(CONNECTIONS).join(name))?;
+    configure_firewall(bridge)?;
+    drop(lock);
+
+    let namespace = format!("/proc/{pid}/ns/net");
+    let result = connection.call("ADD", &namespace, connection.bridge_config())?;
+    let address = result["ips"][0]["address"].as_str().and_then(|text| text.split('/').next()?.parse().ok());
+    let address = address.context("the CNI plugin bridge returned no address")?;
+    let mut portmap = connection.portmap_config();
+    portmap["prevResult"] = result;
+    connection.call("ADD", &namespace, portmap)?;
+    Ok(address)
+}
+
+/// Closes the ports and releases the addresses of all containers whose unit has stopped. One failure does not keep the others.
+pub(super) fn disconnect_stopped() -> anyhow::Result<()> {
+    let mut result = Ok(());
+    for name in of_stopped_containers(Path::new(CONNECTIONS)) {
+        let (_lock, path) = (lock()?, Path::new(CONNECTIONS).join(&name));
+        // A new task with one of its ports may have removed it.
+        if path.exists() {
+            result = result.and(disconnect(&path).with_context(|| format!("cannot disconnect {name}")));
+        }
+    }
+    result
+}
+
+/// Removes the connection that a file describes. The caller has the [`lock`].
+fn disconnect(path: &Path) -> anyhow::Result<()> {
+    let connection: Connection = read_json(path)?;
+    connection.call("DEL", "", connection.portmap_config())?;
+    connection.call("DEL", "", connection.bridge_config())?;
+    Ok(fs::remove_file(path)?)
+}
+
+/// Waits until no other unit changes the connections or the rules that all of them share.
+fn lock() -> anyhow::Result<File> {
+    fs::create_dir_all(CONNECTIONS)?;
+    let file = File::create(Path::new(CONNECTIONS).with_file_name("lock"))?;
+    file.lock()?;
+    Ok(file)
+}
+
+/// Adds the rules of the bridge that are missing, for example after the firewall was reloaded. Containers can connect to
+/// everything, and other machines only to published ports.
+///
+/// The plugin could masquerade each container itself, but cannot remove that rule after the container has ended.
+fn configure_firewall(bridge: &NodeBridge) -> anyhow::Result<()> {
+    let iptables = |arguments: String| {
+        let output = Command::new(&bridge.iptables).env_clear().arg("--wait").args(arguments.split(' ')).output()?;
+        ensure!(output.status.success(), "iptables {arguments}: {}", String::from_utf8_lossy(&output.stderr).trim());
+        Ok(())
+    };
+    // The plugin turns forwarding on. That must not make the node a router between its other networks.
+    if fs::read_to_string("/proc/sys/net/ipv4/ip_forward")?.trim() == "0" {
+        iptables("--policy FORWARD DROP".to_owned())?;
+    }
+    let rules = [
+        ("nat", format!("POSTROUTING -s {} ! -o {BRIDGE} -j MASQUERADE", bridge.settings.subnet)),
+        ("filter", format!("FORWARD -i {BRIDGE} -j ACCEPT")),
+        ("filter", format!("FORWARD -o {BRIDGE} -m conntrack --ctstate DNAT,ESTABLISHED,RELATED -j ACCEPT")),
+        ("filter", format!("FORWARD ! -i {BRIDGE} -o {BRIDGE} -m conntrack ! --ctstate DNAT,ESTABLISHED,RELATED -j DROP")),
+    ];
+    for (table, rule) in rules {
+        iptables(format!("--table {table} --check {rule}"))
+            .or_else(|_| iptables(format!("--table {table} --insert {rule}")))?;
+    }
+    Ok(())
+}
+
+impl Connection {
+    fn shares_port_with(&self, other: &Self) -> bool {
+        let is_same = |a: &PublishedPort, b: &PublishedPort| a.host_port == b.host_port && a.protocol == b.protocol;
+        self.ports.iter().any(|own| other.ports.iter().any(|port| is_same(own, port)))
+    }
+
+    fn bridge_config(&self) -> Value {
+        let settings = &self.bridge.settings;
+        let ipam = json!({
+            "type": "host-local",
+            "ranges": [[{ "subnet": settings.subnet }]],
+            "dataDir": Path::new(CONNECTIONS).with_file_name("addresses"),
+        });
+        // In hairpin mode a container can reach its own published ports.
+        json!({ "type": "bridge", "bridge": BRIDGE, "isDefaultGateway": true, "hairpinMode": true, "mtu": settings.mtu, "ipam": ipam })
+    }
+
+    fn portmap_config(&self) -> Value {
+        json!({ "type": "portmap", "runtimeConfig": { "portMappings": self.ports } })
+    }
+
+    /// Runs the plugin that `config` names, and returns its result.
+    fn call(&self, command: &str, namespace: &str, mut config: Value) -> anyhow::Result<Value> {
+        let plugin = config["type"].as_str().unwrap_or_default().to_owned();
+        config["cniVersion"] = "1.0.0".into();
+        config["name"] = BRIDGE.into();
+        let mut child = Command::new(self.bridge.plugins.join(&plugin))
+            .env_clear()
+            .envs([("CNI_COMMAND", command), ("CNI_NETNS", namespace), ("CNI_IFNAME", "eth0")])
+            .env("CNI_CONTAINERID", self.id.to_string())
+            .env("CNI_PATH", &self.bridge.plugins)
+            .env("PATH", self.bridge.iptables.parent().unwrap_or(Path::new("/")))
+            // Its threads count for the limit of the task.
+            .env("GOMAXPROCS", "1")
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .with_context(|| format!("cannot start the CNI plugin {plugin}"))?;
+        match child.stdin.take().expect("it is a pipe").write_all(config.to_string().as_bytes()) {
+            Err(error) if error.kind() != ErrorKind::BrokenPipe => return Err(error.into()),
+            _ => {}
+        }
+        let output = child.wait_with_output()?;
+        let result: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        let why = result["msg"].as_str().map_or_else(|| output.status.to_string(), str::to_owned);
+        ensure!(output.status.success(), "the CNI plugin {plugin} failed: {why}");
+        Ok(result)
+    }
+}
