@@ -53,6 +53,41 @@ fn only_a_shell_command_replaces_the_entry_point_of_an_image() {
     }
 }
 
+#[test]
+fn the_options_of_a_container_are_returned_and_can_be_sent_back() {
+    for (network, shown) in [("host", "HOST"), ("BRIDGE", "BRIDGE"), ("NONE", "NONE")] {
+        let container = json!({
+            "image": "alpine", "network": network, "parameters": [{"key": "read-only", "value": true}],
+            "volumes": [{"containerPath": "/a", "hostPath": "/srv/a", "mode": "RO"}, {"containerPath": "/b", "hostPath": "b"}],
+        });
+        let mut state = state(&[json!({"name": "a", "container": container})]);
+        let entry = entry_mut(&mut state, "a");
+        let document = serde_json::to_value(shown::job(entry, Version::Three)).unwrap();
+        let expect = json!({
+            "type": "DOCKER", "image": "alpine", "network": shown, "networkInfos": [], "forcePullImage": false,
+            "parameters": [{"key": "read-only", "value": "true"}],
+            "volumes": [{"containerPath": "/a", "hostPath": "/srv/a", "mode": "RO"}, {"containerPath": "/b", "hostPath": "b", "mode": "RW"}],
+        });
+        assert_eq!(document["container"], expect);
+        assert_eq!(scheduled(document).container, entry.job.container);
+    }
+}
+
+#[test]
+fn what_a_container_cannot_have_is_rejected_by_name() {
+    for (member, value, expect) in [
+        ("networkInfos", json!([{"name": "n"}]), "/container/networkInfos"),
+        ("volumes", json!([{"containerPath": "/a", "external": {"name": "v"}}]), "/container/volumes/0/external"),
+        ("volumes", json!([{"containerPath": "/a"}]), "/container/volumes/0/hostPath"),
+        ("volumes", json!([{"containerPath": "/a", "hostPath": "a", "mode": "W"}]), "/container/volumes/0/mode"),
+        ("parameters", json!([{"key": "label", "value": "a"}, {"key": "pid", "value": "host"}]), "/container/parameters/1"),
+    ] {
+        let error = read(&json!({"name": "a", "container": {"image": "alpine", member: value}}), Kind::Scheduled).unwrap_err();
+        let text = error.to_string();
+        assert!(text.contains(expect) && text.matches("/container/").count() == 1, "{text}");
+    }
+}
+
 fn entry_mut<'a>(state: &'a mut ClusterState, name: &str) -> &'a mut JobEntry {
     state.jobs.get_mut(&JobName::parse(name).unwrap()).unwrap()
 }
@@ -149,7 +184,7 @@ fn all_errors_are_reported_together_with_their_paths() {
                 "cpus": -1, "mem": "much", "retries": 1.5, "disabled": "perhaps", "epsilon": "60", "arguments": "x",
                 "constraints": [["rack", "UNIQUE", ""], ["rack", "LIKE", "("], ["rack"]],
                 "environmentVariables": [{"value": "x"}, {"name": "A=B", "value": ""}, 7],
-                "container": {"network": "BRIDGE", "volumes": [{"hostPath": "/"}]}, "uris": ["http://x"], "async": true, "executor": "mine",
+                "container": {"network": "USER", "volumes": [{"hostPath": "/"}]}, "uris": ["http://x"], "async": true, "executor": "mine",
                 "unit": {"ExecStart": "/bin/sh"}, "runAsUser": "a b", "parents": ["c"], "description": {},
             }),
             vec![
@@ -172,7 +207,7 @@ fn all_errors_are_reported_together_with_their_paths() {
                 ("/environmentVariables/2", "must be an object"),
                 ("/container/image", "must be [REGISTRY/]NAME"),
                 ("/container/network", "must be HOST"),
-                ("/container/volumes", "is not supported: "),
+                ("/container/volumes/0/containerPath", "must be a path"),
                 ("/uris", "is not supported: "),
                 ("/async", "is not supported: "),
                 ("/executor", "is not supported: "),

@@ -27,38 +27,6 @@ pub(super) fn reject_unsupported(at: &JsonField<'_>, errors: &mut ValidationErro
     {
         executor.error(errors, "must be '' or '//cmd': drover has no custom executors");
     }
-    if let Some(networks) = at.get("networks") {
-        check_networks(&networks, errors);
-    }
-}
-
-fn check_networks(at: &JsonField<'_>, errors: &mut ValidationErrors) {
-    let Some(networks) = at.list(errors) else { return };
-    if networks.len() > 1 {
-        at.error(
-            errors,
-            "must have at most one network of mode 'host'; others are not supported by this version of drover yet",
-        );
-    }
-    for network in networks {
-        if !network.is_object(errors) {
-            continue;
-        }
-        // Marathon's default mode of a network.
-        let mode = network.get("mode").map_or(Some("container"), |mode| mode.text(errors));
-        if mode != Some("host") {
-            errors.push(
-                &format!("{}/mode", network.path),
-                "must be 'host': others are not supported by this version of drover yet",
-            );
-            continue;
-        }
-        for member in ["name", "labels"] {
-            if let Some(value) = network.get(member).filter(|value| !value.is_blank()) {
-                value.error(errors, "must not be given for the host network");
-            }
-        }
-    }
 }
 
 /// The port of an app that does not define any.
@@ -66,7 +34,8 @@ pub(super) fn default_port() -> PortDefinition {
     PortDefinition { name: Some("default".into()), ..port(0) }
 }
 
-fn port(port: u16) -> PortDefinition {
+/// A TCP port without a name.
+pub(super) fn port(port: u16) -> PortDefinition {
     PortDefinition { port, protocol: "tcp".into(), name: None, labels: BTreeMap::new() }
 }
 
@@ -85,7 +54,7 @@ pub(super) fn ports(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option
         (None, Some((list, numbers))) => (list, numbers?.into_iter().map(port).collect()),
         (Some(definitions), numbers) => {
             let items = definitions.list(errors)?;
-            let ports: Vec<PortDefinition> = items.iter().filter_map(|item| port_definition(item, errors)).collect();
+            let ports: Vec<PortDefinition> = items.iter().filter_map(|item| port_definition(item, "port", errors)).collect();
             // Marathon up to 1.4 returns both.
             if let Some((list, Some(numbers))) = numbers
                 && ports.len() == items.len()
@@ -99,9 +68,14 @@ pub(super) fn ports(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option
     if ports.len() > PORTS_MAX {
         list.error(errors, format!("must have at most {PORTS_MAX} ports"));
     }
+    check_ports_are_unique(&list, &ports, errors);
+    Some(ports)
+}
+
+pub(super) fn check_ports_are_unique(list: &JsonField<'_>, ports: &[PortDefinition], errors: &mut ValidationErrors) {
     let mut numbers = BTreeSet::new();
     let mut names = BTreeSet::new();
-    for port in &ports {
+    for port in ports {
         if port.port != 0 && !numbers.insert(port.port) {
             list.error(errors, format!("Ports must be unique; {} is used twice", port.port));
         }
@@ -109,18 +83,18 @@ pub(super) fn ports(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option
             list.error(errors, format!("Port names must be unique; '{name}' is used twice"));
         }
     }
-    Some(ports)
 }
 
-fn port_number(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u16> {
+pub(super) fn port_number(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u16> {
     at.whole(errors, 0..=u32::from(u16::MAX)).and_then(|number| u16::try_from(number).ok())
 }
 
-fn port_definition(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<PortDefinition> {
+/// Reads a port, or what a port mapping has in common with it. `number` is the member with the service port.
+pub(super) fn port_definition(at: &JsonField<'_>, number: &str, errors: &mut ValidationErrors) -> Option<PortDefinition> {
     if !at.is_object(errors) {
         return None;
     }
-    let mut definition = port(at.get("port").map_or(Some(0), |number| port_number(&number, errors))?);
+    let mut definition = port(at.get(number).map_or(Some(0), |number| port_number(&number, errors))?);
     if let Some(protocol) = at.get("protocol") {
         match protocol.text(errors)? {
             known @ ("tcp" | "udp" | "udp,tcp") => definition.protocol = known.into(),

@@ -12,6 +12,7 @@ mod checks;
 mod container;
 pub mod definition;
 mod fields;
+mod network;
 
 pub mod app;
 pub mod deployment;

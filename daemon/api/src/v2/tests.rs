@@ -14,6 +14,8 @@ use drover_core::time::{Millis, Timestamp};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
+mod containers;
+
 const NOW: Timestamp = Timestamp(1_704_103_200_000);
 
 fn read(body: &Value, mode: Mode, current: Option<&App>) -> Result<App, Error> {
@@ -51,19 +53,6 @@ fn an_app_with_an_image_needs_no_command_and_can_be_sent_back() {
     assert_eq!(scaled.container, app.container);
     let without = read(&json!({ "id": "/a", "user": "web", "container": {} }), Mode::Partial, Some(&app)).unwrap_err();
     assert!(validation_errors(&without)[0].contains("must either contain one of 'cmd' or 'args'"), "{without:?}");
-}
-
-#[test]
-fn what_a_container_cannot_have_is_rejected_by_name() {
-    let docker = json!({ "image": "http://a", "network": "BRIDGE", "privileged": true, "parameters": [{}], "imag": "a" });
-    let container = json!({ "type": "RKT", "docker": docker, "portMappings": [{}], "volumes": [{}] });
-    let error =
-        read(&json!({ "id": "/a", "container": container, "unit": { "PrivateTmp": "no" } }), Mode::Full, None).unwrap_err();
-    let errors = validation_errors(&error);
-    let paths: Vec<&str> =
-        errors.iter().map(|line| line.split(':').next().unwrap().trim_start_matches("/container/")).collect();
-    let of_docker = ["docker/imag", "docker/image", "docker/network", "docker/parameters", "docker/privileged"];
-    assert_eq!(paths, [of_docker.as_slice(), &["portMappings", "type", "volumes", "/unit/PrivateTmp"]].concat());
 }
 
 #[test]
@@ -323,7 +312,7 @@ fn every_error_is_reported_with_its_path() {
         (json!({ "requirePorts": "yes" }), "/requirePorts: must be true or false"),
         (
             json!({ "networks": [{ "name": "x" }] }),
-            "/networks(0)/mode: must be 'host': others are not supported by this version of drover yet",
+            "/networks(0)/mode: must be 'host' or 'container/bridge': a container cannot have an address that other nodes reach; use a bridge with `portMappings`",
         ),
         (json!({ "networks": [{ "mode": "host", "name": "x" }] }), "/networks(0)/name: must not be given for the host network"),
         (
