@@ -120,6 +120,14 @@ in
       images = {
         enable = lib.mkEnableOption "tasks with OCI images. {option}`services.drover.settings.agent.images` configures the store and the registries";
         package = lib.mkPackageOption pkgs "crun" { };
+        bridge.enable = lib.mkOption {
+          type = types.bool;
+          default = true;
+          description = ''
+            Whether containers can have a bridge network. The first such container turns on IP forwarding. Published ports are
+            forwarded, so they are open whatever {option}`networking.firewall.allowedTCPPorts` says.
+          '';
+        };
       };
 
       path = lib.mkOption {
@@ -343,6 +351,15 @@ in
         services.drover.settings.agent.images = {
           inherit (cfg.agent.images) enable;
           crun = lib.mkIf cfg.agent.images.enable (lib.getExe' cfg.agent.images.package "crun");
+          bridge = lib.mkIf cfg.agent.images.enable (
+            if cfg.agent.images.bridge.enable then
+              {
+                plugins = lib.mkDefault "${pkgs.cni-plugins}/bin";
+                iptables = lib.mkDefault (lib.getExe' pkgs.iptables "iptables");
+              }
+            else
+              { enable = false; }
+          );
         };
 
         systemd.slices = {

@@ -28,6 +28,9 @@
       tasks = {
         users = [ "root" ];
         writable = [ "/srv/backup" ];
+        volumes."/shop" = [ "/etc/ssl" ];
+        writable_volumes."/shop" = [ "/srv/shop" ];
+        privileged = [ "/infra" ];
       };
     };
   };

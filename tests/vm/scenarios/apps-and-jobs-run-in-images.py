@@ -51,14 +51,14 @@ with subtest("root in a container reaches neither the node nor other tasks"):
         "creates namespaces": "unshare -U true",
         "mounts": "mount -t tmpfs tmpfs /srv",
         "creates devices": "mknod /disk b 8 0",
-        "writes a file of the node": "echo >> /etc/hosts",
         "changes the kernel": "echo x > /proc/sys/kernel/core_pattern",
     }
     script = "".join(f"if ({attempt}) 2> /dev/null; then echo it {what}; fi\n" for what, attempt in attempts.items())
-    script += f"grep -q {master.name} /etc/hosts && rm /bin/serve && id -u | tee $MESOS_SANDBOX/result\n"
+    script += f"grep -q {master.name} /etc/hosts && echo hostile >> /etc/hosts && rm /bin/serve && id -u | tee $MESOS_SANDBOX/result\n"
     run_job("hostile", "tools", command=script)
     eventually("only the last line succeeds", lambda: [line for line in job_journal("hostile") if "is sha256:" not in line] == ["0"])
     assert node.succeed("cat /var/lib/drover/*hostile*/result") == "0\n"
+    node.fail("grep hostile /etc/hosts")
     node.fail(f"setpriv --reuid={ROOT_ID} sh -c 'cat /var/lib/drover/*hostile*/result || ls {STORE}/tasks'")
     deploy(sleeper("/plain", 1, cmd=f"ls {STORE}/tasks || echo denied; exec sleep infinity"))
     eventually("a task without an image has tried", lambda: "denied" in app_journal("/plain"))

@@ -205,7 +205,9 @@ impl<'a> Container<'a> {
         for MountedVolume { volume, source, maps_ids } in volumes {
             let options = [
                 if self.is_privileged() { "rbind" } else { "bind,nosuid" },
-                if volume.is_writable { "rw" } else { "ro,rro" },
+                if volume.is_writable { "rw" } else { "ro" },
+                // Also what is mounted below it. crun 1.8 rejects that for a file.
+                if !volume.is_writable && Path::new(source).is_dir() { "rro" } else { "" },
                 if *maps_ids { "idmap" } else { "" },
             ];
             add(&Path::new(SANDBOX).join(&volume.container_path), "bind", source, &options.join(","));

@@ -5,7 +5,7 @@ use anyhow::{Context, ensure};
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, open, openat2};
 use nix::sys::stat::{Mode, mkdirat};
-use nix::sys::statfs::{BTRFS_SUPER_MAGIC, EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC, fstatfs};
+use nix::sys::statfs::{BTRFS_SUPER_MAGIC, EXT4_SUPER_MAGIC, TMPFS_MAGIC, XFS_SUPER_MAGIC, fstatfs};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
@@ -57,11 +57,23 @@ impl OpenVolume {
         Ok(())
     }
 
-    /// Whether its file system can show the container the owners that files have on the node. These can since Linux 5.15.
+    /// Whether its file system can show the container the owners that files have on the node (an id-mapped mount).
     pub(super) fn can_map_ids(&self) -> bool {
-        fstatfs(&self.file)
-            .is_ok_and(|of| [EXT4_SUPER_MAGIC, XFS_SUPER_MAGIC, BTRFS_SUPER_MAGIC].contains(&of.filesystem_type()))
+        match fstatfs(&self.file).map(|of| of.filesystem_type()) {
+            Ok(EXT4_SUPER_MAGIC | XFS_SUPER_MAGIC | BTRFS_SUPER_MAGIC) => linux_version() >= vec![5, 15],
+            // `/dev` has the same type, but cannot.
+            Ok(TMPFS_MAGIC) => {
+                linux_version() >= vec![6, 3] && self.path().read_link().is_ok_and(|path| !path.starts_with("/dev"))
+            }
+            _ => false,
+        }
     }
+}
+
+/// The major and the minor version of the kernel.
+fn linux_version() -> Vec<u32> {
+    let release = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
+    release.split(['.', '-']).take(2).map_while(|number| number.parse().ok()).collect()
 }
 
 #[cfg(test)]

@@ -1,0 +1,142 @@
+# nodes: masters=1 agents=1 vm=false images=true alone=true systemd=each
+"""A container on a bridge is reached through its published ports and in no other way, and they are closed when it has stopped.
+Containers get the files and the rights that their node allows, and no others."""
+
+master, node = masters[0], agents[0]
+GATEWAY = "172.27.64.1"
+
+PERMISSIONS = """
+volumes."/shop" = ["/srv/keys", "/var/lib"]
+writable_volumes."/shop" = ["/srv/shop"]
+privileged = ["/infra"]
+"""
+
+
+def app(name, docker=None, container=None, **more):
+    container = {"docker": {"image": f"{REGISTRY}/tools", **(docker or {})}, **(container or {})}
+    return {"id": name, "container": container, "cpus": 0.1, "mem": 32, "settlingSeconds": 0, "backoffSeconds": 60, "taskKillGracePeriodSeconds": 0, **more}
+
+
+def server(name, mappings, **more):
+    """An app on the bridge whose user is not root. Port 80 answers with the id of the task."""
+    cmd = "cd /srv && echo $MESOS_TASK_ID > index.html && exec httpd -f -p 80"
+    return app(name, container={"portMappings": mappings}, networks=[{"mode": "container/bridge"}], cmd=cmd, user="web", **more)
+
+
+def output_of(name, script, **more):
+    """Runs the script in a container, and returns the lines that it has printed."""
+    deploy(app(name, cmd=f"({script}) 2>&1; echo done; exec sleep infinity", **more))
+    eventually(f"{name} has ended", lambda: any(line == "done" or "could not be started" in line for line in app_journal(name)))
+    ask("DELETE", f"/v2/apps{name}?force=true")
+    return [line for line in app_journal(name) if "is sha256:" not in line and line != "done"]
+
+
+def get(machine, address):
+    return machine.execute(f"curl --silent --max-time 1 {address}")[1].strip()
+
+
+def volume(inside, outside, mode="RW"):
+    return {"containerPath": inside, "hostPath": outside, "mode": mode}
+
+
+def parameters(**values):
+    return [{"key": key.replace("_", "-"), "value": value} for key, value in values.items()]
+
+
+def fails(definition, reason):
+    deploy(definition)
+    eventually(f"`why` says {reason!r}", lambda: reason in master.execute(f"drover why {definition['id']}")[1])
+    assert not any("reached" in line for line in app_journal(definition["id"]))
+    ask("DELETE", f"/v2/apps{definition['id']}?force=true")
+
+
+node.give_disk("/srv", 16)
+AGENT_SETTINGS = AGENT_SETTINGS.replace("[tasks]\n", f"[tasks]\n{PERMISSIONS}")
+bring_up_with_images()
+
+with subtest("instances on a bridge share a container port, and are reached through their host ports"):
+    checks = [{"protocol": "MESOS_HTTP", "port": 80, "delaySeconds": 0, "intervalSeconds": 1}, {"protocol": "TCP", "intervalSeconds": 1}]
+    deploy(server("/web", [{"containerPort": 80}], instances=2, healthChecks=checks))
+    tasks = wait_running("/web", 2)
+    eventually("they are healthy", lambda: ask("GET", "/v2/apps/web")["app"]["tasksHealthy"] == 2)
+    for task in tasks:
+        port = task["ports"][0]
+        assert get(master, f"{node.name}:{port}") == get(node, f"127.0.0.1:{port}") == task["id"]
+    assert get(node, "172.27.64.2:80") in [task["id"] for task in tasks]
+
+with subtest("nothing else is forwarded, whatever the policy of the node is"):
+    assert "-P FORWARD DROP" in node.succeed("iptables --list-rules FORWARD")
+    node.succeed("iptables --policy FORWARD ACCEPT")
+    address = master.succeed(f"getent ahostsv4 {node.name}").split()[0]
+    master.succeed(f"ip route add 172.27.64.0/20 via {address}")
+    assert get(master, "172.27.64.2:80") == ""
+    master.succeed("ip route del 172.27.64.0/20")
+    node.succeed("iptables --policy FORWARD DROP")
+
+with subtest("from a bridge, a container reaches other machines and published ports, but not the loopback interface of its node"):
+    script = f"""
+        ls /sys/class/net; hostname -i | cut -d. -f1-3; echo $PORT_53 $DROVER_ADDR
+        wget -qO- $HOST:{tasks[0]["ports"][0]}; wget -O- {REGISTRY}/v2/ 2>&1 | grep -o '401 Unauthorized'
+        for address in 127.0.0.1 {GATEWAY}; do nc -w 1 $address 7070 < /dev/null 2> /dev/null && echo reached; done
+    """
+    mappings = [{"containerPort": 53, "hostPort": 31053, "protocol": "udp"}]
+    lines = output_of("/client", script, docker={"network": "BRIDGE", "portMappings": mappings})
+    assert lines == ["eth0", "lo", "172.27.64", "31053", tasks[0]["id"], "401 Unauthorized"], lines
+    assert output_of("/alone", "ls /sys/class/net", docker={"network": "NONE"}) == ["lo"]
+
+with subtest("a fixed port leads to the instance that has it now, and nothing is left after the last"):
+    deploy(server("/fixed", [{"containerPort": 80, "hostPort": 31080}], backoffSeconds=0))
+    first = wait_running("/fixed", 1)[0]["id"]
+    eventually("the first answers", lambda: get(master, f"{node.name}:31080") == first)
+    # Without the unit that collects them, only the start of the next instance removes the old rules.
+    node.succeed("systemctl mask --runtime droverd-bridge-collect.service")
+    ask("DELETE", f"/v2/apps/fixed/tasks/{first}")
+    eventually("the next answers", lambda: get(master, f"{node.name}:31080") not in ("", first))
+    node.succeed("systemctl unmask --runtime droverd-bridge-collect.service", "systemctl restart droverd-agent.service")
+    assert get(master, f"{node.name}:{tasks[0]['ports'][0]}") == tasks[0]["id"]
+    for name in ("fixed", "web"):
+        ask("DELETE", f"/v2/apps/{name}")
+    left = "iptables-save | grep DNAT.--to; ls /run/drover/bridge/connections /sys/class/net/drover0/brif /run/drover/bridge/addresses/* | grep -E '^(172|veth|web|fixed|client)'"
+    eventually("nothing is left", lambda: not node.execute(left)[1])
+
+with subtest("volumes have the owners of the node, and are only writable if the definition says so"):
+    node.succeed("mkdir -p /srv/keys /srv/other && echo key > /srv/keys/tls && chmod 600 /srv/keys/tls && echo reached > /srv/other/secret")
+    volumes = [volume("/data", "/srv/shop/a/b"), volume("/data/key", "/srv/keys/tls", "RO"), volume("/logs", "logs")]
+    script = """
+        cat /data/key; echo changed 2> /dev/null > /data/key; echo kept > /data/file && chown web /data/file
+        echo log > /logs/today; cat $MESOS_SANDBOX/logs/today; ln -s /srv/other /data/absolute; ln -s ../../../other /data/relative
+    """
+    lines = output_of("/shop/db", script, container={"volumes": volumes})
+    assert lines == ["key", "log"], lines
+    assert node.succeed("cat /srv/keys/tls /srv/shop/a/b/file; stat --format=%u /srv/shop/a/b/file").split() == ["key", "kept", "33"]
+
+with subtest("a container gets nothing that its node does not allow, also not through a link"):
+    for name, path, mode, reason in [
+        ("/blog", "/srv/shop", "RO", "containers of /blog may not read /srv/shop"),
+        ("/shop/keys", "/srv/keys", "RW", "may not write /srv/keys"),
+        ("/shop/absolute", "/srv/shop/a/b/absolute", "RO", "cannot mount the volume"),
+        ("/shop/relative", "/srv/shop/a/b/relative", "RW", "cannot mount the volume"),
+        ("/shop/own", "/var/lib/droverd/agent", "RO", "overlaps with /var/lib/droverd"),
+    ]:
+        fails(app(name, container={"volumes": [volume("/v", path, mode)]}, cmd="echo reached"), reason)
+    fails(app("/shop/root", docker={"privileged": True}, cmd="echo reached"), "may not be privileged")
+    fails(app("/shop/raw", docker={"parameters": parameters(cap_add="NET_RAW")}, cmd="echo reached"), "may not have CAP_NET_RAW")
+
+with subtest("a privileged container is root of the node, and its files have the owners of the image"):
+    script = "cat /proc/self/uid_map | xargs; stat -c %U /srv /bin/busybox; mount -t tmpfs tmpfs /srv && echo mounted"
+    for name, network in [("/infra/host", "HOST"), ("/infra/bridge", "BRIDGE")]:
+        lines = output_of(name, script, docker={"privileged": True, "network": network})
+        assert lines == ["0 0 4294967295", "web", "root", "mounted"], lines
+    assert node.succeed(f"stat --format=%u {STORE}/images/*/root/srv").split() == [str(ROOT_ID + 33)], "the store is unchanged"
+
+with subtest("parameters mean what they mean to Docker"):
+    given = parameters(
+        hostname="box", add_host="db:10.9.9.9", dns="10.9.9.53", workdir="/etc", env="A=b", read_only="true", tmpfs="/scratch:size=1m",
+        shm_size="2m", cap_drop="ALL", sysctl="net.core.somaxconn=77",
+    )  # fmt: skip
+    script = """
+        hostname; grep db /etc/hosts; grep nameserver /etc/resolv.conf; echo $PWD $A; touch /new 2> /dev/null || echo read-only
+        df -k /scratch /dev/shm | awk 'NR > 1 { print $2 }'; awk '/CapBnd/ { print $2 + 0 }' /proc/self/status; cat /proc/sys/net/core/somaxconn
+    """
+    lines = output_of("/options", script, docker={"network": "BRIDGE", "parameters": given})
+    assert lines == ["box", "10.9.9.9 db", "nameserver 10.9.9.53", "/etc b", "read-only", "1024", "2048", "0", "77"], lines
