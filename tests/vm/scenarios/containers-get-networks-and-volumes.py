@@ -64,6 +64,18 @@ with subtest("instances on a bridge share a container port, and are reached thro
         assert get(master, f"{node.name}:{port}") == get(node, f"127.0.0.1:{port}") == task["id"]
     assert get(node, "172.27.64.2:80") in [task["id"] for task in tasks]
 
+with subtest("a port is published for its protocol only"):
+    deploy(server("/udp", [{"containerPort": 80, "hostPort": 31053, "protocol": "udp"}]))
+    wait_running("/udp", 1)
+    (pid,) = [pid for unit, (_, pid) in unit_facts(node).items() if unit.startswith("drover-udp.")]
+    echo = "import socket; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(('', 80))\nwhile True: s.sendto(*s.recvfrom(9))"
+    node.succeed(f"systemd-run --unit=echo nsenter --target={pid} --net python3 -c {shlex.quote(echo)}")
+    send = f"import socket; s = socket.socket(type=socket.SOCK_DGRAM); s.settimeout(0.2); s.sendto(b'a', ('{node.name}', 31053)); s.recv(9)"
+    eventually("a datagram is answered", lambda: master.execute(f"python3 -c {shlex.quote(send)}")[0] == 0)
+    assert get(master, f"{node.name}:31053") == ""
+    node.succeed("systemctl stop echo.service")
+    ask("DELETE", "/v2/apps/udp")
+
 with subtest("nothing else is forwarded, whatever the policy of the node is"):
     assert "-P FORWARD DROP" in node.succeed("iptables --list-rules FORWARD")
     node.succeed("iptables --policy FORWARD ACCEPT")
@@ -79,9 +91,9 @@ with subtest("from a bridge, a container reaches other machines and published po
         wget -qO- $HOST:{tasks[0]["ports"][0]}; wget -O- {REGISTRY}/v2/ 2>&1 | grep -o '401 Unauthorized'
         for address in 127.0.0.1 {GATEWAY}; do nc -w 1 $address 7070 < /dev/null 2> /dev/null && echo reached; done
     """
-    mappings = [{"containerPort": 53, "hostPort": 31053, "protocol": "udp"}]
+    mappings = [{"containerPort": 53, "hostPort": 31054}]
     lines = output_of("/client", script, docker={"network": "BRIDGE", "portMappings": mappings})
-    assert lines == ["eth0", "lo", "172.27.64", "31053", tasks[0]["id"], "401 Unauthorized"], lines
+    assert lines == ["eth0", "lo", "172.27.64", "31054", tasks[0]["id"], "401 Unauthorized"], lines
     assert output_of("/alone", "ls /sys/class/net", docker={"network": "NONE"}) == ["lo"]
 
 with subtest("a fixed port leads to the instance that has it now, and nothing is left after the last"):
@@ -96,7 +108,7 @@ with subtest("a fixed port leads to the instance that has it now, and nothing is
     assert get(master, f"{node.name}:{tasks[0]['ports'][0]}") == tasks[0]["id"]
     for name in ("fixed", "web"):
         ask("DELETE", f"/v2/apps/{name}")
-    left = "iptables-save | grep DNAT.--to; ls /run/drover/bridge/connections /sys/class/net/drover0/brif /run/drover/bridge/addresses/* | grep -E '^(172|veth|web|fixed|client)'"
+    left = "iptables-save | grep DNAT.--to; ls /run/drover/bridge/connections /sys/class/net/drover0/brif /run/drover/bridge/addresses/* | grep -E '^(172|veth|web|udp|fixed|client)'"
     eventually("nothing is left", lambda: not node.execute(left)[1])
 
 with subtest("volumes have the owners of the node, and are only writable if the definition says so"):
