@@ -106,9 +106,9 @@ mod tests {
     use super::super::{UnitPlan, UnitsPerSlice, plan};
     use super::*;
     use crate::app::App;
-    use crate::ids::AppId;
+    use crate::ids::{AppId, FrameworkId, FrameworkTaskId, Role};
     use crate::image::{Container, ContainerKind, ImageSource};
-    use crate::task::Program;
+    use crate::task::{Program, Workload};
 
     fn spec(change: impl FnOnce(&mut App)) -> TaskSpec {
         let mut app = App::new(AppId::parse("/web").unwrap(), Program::Shell("exec secret-command".into()));
@@ -161,6 +161,19 @@ mod tests {
             planned(&spec, true).unwrap_err(),
             ["container", "container", "container", "volumes", "volumes", "privileged"]
         );
+    }
+
+    #[test]
+    fn a_task_of_a_framework_does_not_get_the_permissions_of_a_job_with_its_name() {
+        let mut spec = spec(|app| app.container.as_mut().unwrap().options.is_privileged = true);
+        let (framework, task) = (FrameworkId::new("f"), FrameworkTaskId::parse("backup").unwrap());
+        spec.workload = Workload::Framework { framework, task, role: Role::any() };
+        for (scope, is_allowed) in [("backup", false), ("/", true)] {
+            let images = ImageFacts { droverd: "/usr/bin/droverd".into(), directory: "/srv/images".into(), has_bridge: false };
+            let mut facts = NodeFacts { images: Some(images), ..facts() };
+            facts.permissions.privileged.insert(scope.to_owned());
+            assert_eq!(plan(&TaskId::new("backup.1"), &spec, &facts, &UnitsPerSlice::new()).is_ok(), is_allowed, "{scope}");
+        }
     }
 
     #[test]
