@@ -18,7 +18,8 @@ fn on_bridge() -> TaskInfo {
         user: None,
         options: ContainerOptions { network, ..ContainerOptions::default() },
     };
-    let check = HealthCheck::new(Probe::Tcp(Endpoint { port: PortRef::Number(80), address: AddressKind::Loopback }));
+    let probe = Probe::Tcp(Endpoint { port: PortRef::Number(80), address: AddressKind::Loopback });
+    let check = HealthCheck { probe, grace: HOUR, interval: HOUR, timeout: HOUR, max_failures: 3, delay: HOUR };
     TaskInfo {
         program: Program::Argv(Vec::new()),
         ports: vec![31000],
@@ -36,7 +37,7 @@ fn an_image_needs_the_cluster_version_and_a_node_that_supports_its_options() {
             [(11, true, None), (11, false, Some("cannot run its container: bridge")), (10, true, Some("cluster version 11"))]
         {
             let mut cluster = Cluster::new(&[("a", 4, 8)]);
-            let info = cluster.state.agents[&AgentId::new("a")].info.clone();
+            let info = AgentInfo::clone(&cluster.state.agents[&AgentId::new("a")].info);
             cluster.admit(AgentInfo { runs_images: true, supports_container_options: true, has_bridge, ..info });
             cluster.subscribe(super::info("f", "*"));
             cluster.settle();
@@ -65,7 +66,7 @@ fn an_image_needs_the_cluster_version_and_a_node_that_supports_its_options() {
 #[test]
 fn the_account_of_the_framework_does_not_apply_in_an_image() {
     let permissions = Permissions { users: ["alice".to_owned()].into(), ..Permissions::default() };
-    let agent = Cluster::new(&[("a", 4, 8)]).state.agents[&AgentId::new("a")].info.clone();
+    let agent = AgentInfo::clone(&Cluster::new(&[("a", 4, 8)]).state.agents[&AgentId::new("a")].info);
     let agent = AgentInfo { permissions: Some(permissions), ..agent };
     let user = |info| crate::framework_spec::task_spec(&info, &FrameworkId::new("f"), &Role::any(), "alice", &agent).user;
     assert_eq!((user(task("t", "a", 1000, 1)).as_deref(), user(on_bridge())), (Some("alice"), None));
