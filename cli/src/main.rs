@@ -23,6 +23,7 @@ mod files;
 mod frameworks;
 mod generate;
 mod graph;
+mod images;
 mod jobs;
 mod join;
 mod logs;
@@ -152,6 +153,9 @@ enum Command {
     /// Nodes: the machines that run tasks
     #[command(subcommand, visible_alias = "node")]
     Nodes(nodes::NodesCommand),
+    /// Images: the OCI images that nodes have pulled
+    #[command(subcommand, visible_alias = "image")]
+    Images(images::ImagesCommand),
     /// Masters: the members of the Raft cluster
     #[command(subcommand, visible_alias = "master")]
     Masters(masters::MastersCommand),
@@ -236,6 +240,7 @@ async fn run(cli: Cli, screen: Screen) -> Result<Exit, Failure> {
         Some(Command::Proxy(command)) => proxy::run(context, command).await,
         Some(Command::Events(args)) => events::run(context, args).await,
         Some(Command::Nodes(command)) => nodes::run(context, command).await,
+        Some(Command::Images(command)) => images::run(context, command).await,
         Some(Command::Masters(command)) => masters::run(context, command).await,
         Some(Command::Token(command)) => token::run(context, command).await,
         Some(Command::Access(command)) => access::run(context, command).await,

@@ -128,10 +128,10 @@ impl Driver {
         config: &AgentConfig,
     ) -> Self {
         let info = session.hello.borrow().info.clone();
-        let (operations, results) = Operations::new(facts.manager, store.clone(), images);
+        let (operations, results) = Operations::new(facts.manager, store.clone(), images.clone());
         let logs = Logs::new(info.host.clone(), session.streams.clone(), config.limits.log_streams);
         let tree = Tree::find();
-        let queries = NodeQueries::new(session.streams.clone(), tree.clone(), &facts.state_root);
+        let queries = NodeQueries::new(session.streams.clone(), tree.clone(), &facts.state_root, images);
         let manager = manager_cgroup(facts.manager).map(|path| format!("/{}", path.display())).unwrap_or_default();
         let usage = UsageMeter::new(tree, config.limits.usage_interval, manager, &facts.task_slice);
         let forks = facts

@@ -6,12 +6,14 @@
 //!  layers of stopped units, or `collect_interval` ─▶ droverd-images-collect.service: `droverd image collect`
 //! ```
 
+mod queries;
+
 use crate::store::{FetchLimits, run};
 use drover_core::node::FetchOutcome;
 use drover_core::sandbox::{self, Manager};
 use drover_core::task::TaskState;
 use drover_core::unit::{CONTAINERS, ImageFacts, Ledger, LedgerTask, NodeFacts, PropertyValue, PullPlan, SKELETON, UnitPlan};
-use drover_images::{Image, Policy, Reference, Settings, Store};
+use drover_images::{Digest, Image, Policy, Reference, Settings, Store};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
 use serde::{Deserialize, Serialize};
@@ -26,6 +28,12 @@ use tracing::{info, warn};
 /// Name of the file with the [`NodeImages`]: in the agent's runtime directory, and as a credential of a unit.
 pub const IMAGES_FILE: &str = "images.json";
 
+/// The file in a task's layer that has the digest of its image.
+pub const DIGEST_FILE: &str = "digest";
+
+/// The file in the runtime directory of a pull that has its [`Progress`](drover_images::Progress).
+pub const PROGRESS_FILE: &str = "progress.json";
+
 /// Where programs are looked for: on NixOS, and on other distributions.
 const PROGRAM_DIRECTORIES: &[&str] = &["/run/current-system/sw/bin", "/usr/local/bin", "/usr/bin", "/bin"];
 
@@ -36,6 +44,9 @@ const LAYERS_PER_COLLECTION_MAX: usize = 256;
 /// How long one collection may take, and the delay after one that has failed.
 const COLLECT_TIMEOUT: Duration = Duration::from_secs(3600);
 const COLLECT_RETRY_DELAY: Duration = Duration::from_secs(60);
+
+/// Time between two attempts to start a collection while the unit of an earlier one exists.
+const COLLECT_EXISTS_DELAY: Duration = Duration::from_millis(500);
 
 /// `[agent.images]`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,6 +93,22 @@ impl NodeImages {
         self.settings.directory.join("tasks")
     }
 
+    /// The images of the tasks that have a layer.
+    ///
+    /// # Errors
+    /// The layers cannot be listed.
+    pub fn images_of_layers(&self) -> io::Result<BTreeSet<Digest>> {
+        let mut digests = BTreeSet::new();
+        if self.layers().exists() {
+            for layer in self.layers().read_dir()? {
+                // A layer without this file is being created. Its image has just been used, which protects it.
+                let text = std::fs::read_to_string(layer?.path().join(DIGEST_FILE));
+                digests.extend(text.ok().and_then(|text| text.parse().ok()));
+            }
+        }
+        Ok(digests)
+    }
+
     /// The paths of the credentials and certificates that a pull of `reference` may read, each with its name as a credential
     /// of the unit. They may be in a directory that is hidden from that unit.
     pub fn files_of_pull(&mut self, reference: &Reference) -> Vec<(String, &mut PathBuf)> {
@@ -108,6 +135,7 @@ struct Shared {
     use_limits: FetchLimits,
     /// Locked during a collection.
     due: Arc<Mutex<Due>>,
+    requests: queries::Requests,
 }
 
 /// When the next search for garbage is due, and when a collection is due even if there are no layers to remove.
@@ -115,6 +143,8 @@ struct Shared {
 struct Due {
     layers: Instant,
     images: Instant,
+    /// Whether no search has ended yet. Until then, a collection that the previous agent has started may be running.
+    is_first: bool,
 }
 
 impl Images {
@@ -125,7 +155,7 @@ impl Images {
             prepare(config, &facts.runtime).inspect_err(|why| info!("this node runs no images: {why}")).ok()?;
         let directory = node.settings.directory.to_string_lossy().into_owned();
         facts.images = Some(ImageFacts { droverd: droverd.clone(), directory });
-        let due = Arc::new(Mutex::new(Due { layers: Instant::now(), images: Instant::now() }));
+        let due = Arc::new(Mutex::new(Due { layers: Instant::now(), images: Instant::now(), is_first: true }));
         let (facts, collect_interval) = (facts.clone(), config.collect_interval);
         Some(Self(Arc::new(Shared {
             node,
@@ -135,6 +165,7 @@ impl Images {
             limits: FetchLimits::default(),
             use_limits: FetchLimits::default(),
             due,
+            requests: queries::Requests::default(),
         })))
     }
 
@@ -145,7 +176,7 @@ impl Images {
             Err(error) => return FetchOutcome::Failed(error_chain(&error)),
         };
         // A running collection may not know that this image is needed. The unit records the use, which protects it.
-        let is_collecting = self.0.due.try_lock().is_err();
+        let is_collecting = self.0.due.try_lock().map_or(true, |due| due.is_first);
         let is_present = !plan.source.force_pull && self.find(reference.clone()).await.is_some();
         if is_present && !is_collecting {
             return FetchOutcome::Present;
@@ -160,7 +191,9 @@ impl Images {
         let _permits = limits.acquire(&plan.workload_slice).await;
         let force = plan.source.force_pull.then_some("--force");
         let arguments = ["pull"].into_iter().chain(force).chain(["--", &plan.source.reference]);
-        let properties: Vec<_> = plan.properties.into_iter().chain(self.writer(arguments, files)).collect();
+        let mut properties: Vec<_> = plan.properties.into_iter().chain(self.writer(arguments, files)).collect();
+        // For its progress. The directory has the name of the unit, and ends with it.
+        properties.push(("RuntimeDirectory".to_owned(), PropertyValue::Texts(vec![plan.unit.clone()])));
         run(&plan.unit, &properties, &systemd, |lines| lines.last().cloned().unwrap_or_default()).await
     }
 
@@ -186,15 +219,11 @@ impl Images {
 
     /// Starts a collection if one is due. It removes the layers of stopped tasks, and images that no task uses.
     pub(crate) fn collect_if_due(&self, ledger: &Ledger, systemd: &Systemd) {
+        self.prune_if_requested(ledger, systemd);
         let Some(mut due) = Arc::clone(&self.0.due).try_lock_owned().ok().filter(|due| due.layers <= Instant::now()) else {
             return;
         };
-        // The layer of a running task names its image, which may no longer be the one that its tag names.
-        let is_to_start = |task: &&LedgerTask| {
-            task.status.as_ref().is_none_or(|status| matches!(status.state, TaskState::Staging | TaskState::Starting))
-        };
-        let live = ledger.tasks.values().filter(is_to_start).filter_map(|task| task.spec.image.as_ref());
-        let needed: BTreeSet<String> = live.map(|image| format!("--keep={}", image.source.reference)).collect();
+        let needed = keep_options(ledger);
         let (images, systemd) = (self.clone(), systemd.clone());
         tokio::spawn(async move {
             let node = &images.0.node;
@@ -208,6 +237,7 @@ impl Images {
                 due.images = Instant::now() + images.0.collect_interval;
             }
             due.layers = Instant::now() + delay;
+            due.is_first = false;
         });
     }
 
@@ -230,9 +260,14 @@ impl Images {
         let arguments = ["collect"].into_iter().chain(options.iter().map(String::as_str)).chain(["--"]);
         let writer = self.writer(arguments.chain(layers.iter().map(String::as_str)), Vec::new());
         let properties: Vec<_> = own.map(|(name, value)| (name.to_owned(), value)).into_iter().chain(writer).collect();
-        match systemd.run(UNIT, &properties).await.map_err(|error| error_chain(&error))? {
-            RunResult::Failed(_) => Err(format!("see `journalctl --unit={UNIT}`")),
-            RunResult::Succeeded | RunResult::Cancelled(_) | RunResult::Exists => Ok(()),
+        loop {
+            match systemd.run(UNIT, &properties).await.map_err(|error| error_chain(&error))? {
+                RunResult::Succeeded => return Ok(()),
+                RunResult::Failed(_) => return Err(format!("see `journalctl --unit={UNIT}`")),
+                RunResult::Cancelled(_) => return Err(format!("{UNIT} was stopped")),
+                // That of the previous agent. `due` must stay locked while it runs.
+                RunResult::Exists => tokio::time::sleep(COLLECT_EXISTS_DELAY).await,
+            }
         }
     }
 
@@ -269,6 +304,20 @@ impl Images {
         properties.remove("TasksMax");
         properties
     }
+}
+
+/// The references of the tasks that are to start. The layer of a running task names its image, which may no longer be the one that
+/// its tag names.
+fn references_to_start(ledger: &Ledger) -> impl Iterator<Item = &String> {
+    let is_to_start = |task: &&LedgerTask| {
+        task.status.as_ref().is_none_or(|status| matches!(status.state, TaskState::Staging | TaskState::Starting))
+    };
+    ledger.tasks.values().filter(is_to_start).filter_map(|task| task.spec.image.as_ref()).map(|image| &image.source.reference)
+}
+
+/// The options with which a collection keeps these.
+fn keep_options(ledger: &Ledger) -> BTreeSet<String> {
+    references_to_start(ledger).map(|reference| format!("--keep={reference}")).collect()
 }
 
 /// Finds the programs and writes [`IMAGES_FILE`]. Returns its content and the path of `droverd`.

@@ -16,7 +16,7 @@
 //! * An operation (`operations`) is one call to systemd or one query of the journal. At most 8 starts and 512 other
 //!   calls run at a time.
 //! * `store` looks up the Nix store paths that a task names, and fetches missing ones in a unit, 8 at a time.
-//! * `images` pulls the image of a task in a unit, 8 at a time, and removes unused ones in another.
+//! * `images` pulls the image of a task in a unit, 8 at a time, and removes unused ones in another. It does both for operators, too.
 //! * A probe (`prober`) is one request, connection or command of a health or readiness check. At most 256 run at a
 //!   time, 8 of them commands. The driver starts due probes and collects results in batches, at most 50 times a second.
 //! * `api_listener` forwards the connections of local clients to the API of the leader, at most 64, each in a Tokio task.
@@ -64,7 +64,7 @@ pub use api_listener::API_SOCKET;
 pub use config::{AgentConfig, ApiListen, Limits, MetricsListen, ResourceOverrides};
 pub use drover_core::sandbox::Manager;
 pub use executor_listener::EXECUTOR_SOCKET;
-pub use images::{IMAGES_FILE, ImagesConfig, NodeImages};
+pub use images::{DIGEST_FILE, IMAGES_FILE, ImagesConfig, NodeImages, PROGRESS_FILE};
 pub use logs::{to_line, to_query};
 pub use metrics::AGENT as METRICS;
 pub use ports::listening_tcp_ports;

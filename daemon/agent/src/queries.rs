@@ -1,8 +1,9 @@
-//! Replies to the leader's queries about a task: its unit, its processes, its resource usage and its files. Each reply
-//! is a stream of one line.
+//! Replies to the leader's queries about a task: its unit, its processes, its resource usage and its files, and about
+//! the node's images. Each reply is a stream of one line.
 
 use crate::clock::now;
 use crate::files::Files;
+use crate::images::Images;
 use crate::streams::StreamOpener;
 use crate::usage::UsageMeter;
 use drover_api::agent::{FileError, NodeQuery, NodeReply};
@@ -35,6 +36,8 @@ pub(crate) struct NodeQueries {
     tree: Option<Tree>,
     lookups: Lookups,
     files: Files,
+    /// `None` on a node that runs no images.
+    images: Option<Images>,
     /// The newest connection.
     systemd: Option<Systemd>,
 }
@@ -54,8 +57,8 @@ enum Lookup {
 }
 
 impl NodeQueries {
-    pub(crate) fn new(opener: StreamOpener, tree: Option<Tree>, state_root: &str) -> Self {
-        Self { opener, tree, lookups: Lookups::default(), files: Files::new(state_root), systemd: None }
+    pub(crate) fn new(opener: StreamOpener, tree: Option<Tree>, state_root: &str, images: Option<Images>) -> Self {
+        Self { opener, tree, lookups: Lookups::default(), files: Files::new(state_root), images, systemd: None }
     }
 
     /// Uses this connection for all further queries.
@@ -66,6 +69,7 @@ impl NodeQueries {
     /// Sends the reply as stream `name`. `is_journal_late`: the journal may lack the last lines of a task.
     pub(crate) fn reply(&self, name: String, query: NodeQuery, usage: &UsageMeter, ledger: &Ledger, is_journal_late: bool) {
         let failed = |reason: &str| NodeReply::Failed { reason: reason.to_owned() };
+        let no_images = || failed("it runs no images");
         let reply = match query {
             NodeQuery::Usage { task, range } => usage.history(task.as_ref(), range, now()),
             NodeQuery::Counters => usage.counters(now()),
@@ -80,6 +84,22 @@ impl NodeQueries {
                 tokio::spawn(async move { send(&opener, &name, &reply.await).await });
                 return;
             }
+            NodeQuery::Images => match &self.images {
+                None => no_images(),
+                Some(images) => {
+                    let (opener, reply) = (self.opener.clone(), images.list(ledger));
+                    tokio::spawn(async move { send(&opener, &name, &reply.await).await });
+                    return;
+                }
+            },
+            NodeQuery::PullImage { id, image } => match (&self.images, &self.systemd) {
+                (None, _) => no_images(),
+                (_, None) => failed("its systemd does not respond"),
+                (Some(images), Some(systemd)) => images.request_pull(id, image, systemd.clone()),
+            },
+            NodeQuery::PruneImages { id } => self.images.as_ref().map_or_else(no_images, |images| images.request_prune(&id)),
+            NodeQuery::ImageOperation { id } => self.images.as_ref().map_or_else(no_images, |images| images.operation(&id)),
+            NodeQuery::PullProgress { task } => Images::progress(&task, ledger),
             NodeQuery::Unknown => failed("its version of drover does not support this query"),
             NodeQuery::Unit { task, arguments } => match &self.systemd {
                 None => failed("its systemd does not respond"),

@@ -34,6 +34,10 @@
 //! | `POST /nodes/{id}/drain` [`DrainRequest`] | 200 [`Nodes`] with this node: its tasks are moved to other nodes |
 //! | `POST /nodes/{id}/resume`              | 200 [`Nodes`] with this node: tasks can be launched there again |
 //! | `GET  /nodes/{id}/drain?with=`         | [`DrainPreview`]; `with` (repeatable): the ids of nodes that are drained at the same time |
+//! | `GET  /nodes/{id}/images`              | [`Images`]                                                    |
+//! | `POST /nodes/{id}/images/pull` [`PullRequest`] | 202 [`ImageOperation`]                                |
+//! | `POST /nodes/{id}/images/prune`        | 202 [`ImageOperation`]: removes the images that no task uses  |
+//! | `GET  /nodes/{id}/images/operations/{id}` | [`ImageOperation`]                                         |
 //! | `POST /masters/{name}/remove`          | 200 [`Masters`] after the removal                             |
 //! | `POST /version/raise` [`RaiseRequest`] | 200 [`Masters`] with the new version                          |
 //! | `GET  /why/apps/{id}` `/why/jobs/{name}` `/why/tasks/{id}` | [`Why`]                                                       |
@@ -77,6 +81,7 @@ mod drain;
 mod event;
 mod framework;
 mod graph;
+mod image;
 mod job;
 mod list;
 mod log;
@@ -105,6 +110,7 @@ pub use drain::{CordonState, DrainPreview, DrainRequest, DrainedApp, NodeCordon}
 pub use event::{Event, EventType};
 pub use framework::{Framework, FrameworkState, FrameworkWhy, Frameworks, NodesWithoutOffer, Offer, Offers};
 pub use graph::{GraphEdge, GraphJob, JobGraph};
+pub use image::{Image, ImageOperation, Images, PullProgress, PullRequest};
 pub use job::{Cause, Job, JobDetail, JobState, Jobs, Run, RunRequest, RunStarted, RunState};
 pub use list::ListCounts;
 pub use log::{Ended, LogEntry, LogItem, LogPosition, Missing};

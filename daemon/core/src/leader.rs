@@ -29,11 +29,11 @@ use capacities::AgentCapacities;
 use changes::{Baseline, Changes, ProposedLaunch, WorkloadId};
 use drains::Drains;
 use edges::{Edges, WAIT_MAX};
+use fetch_locations::{FetchLocations, Fetched};
 use frameworks::{FrameworkEvent, Frameworks};
 use launch::has_ports;
 use queue::{QueuePosition, QueueState};
 use quotas::Quotas;
-use store_path_locations::StorePathLocations;
 use timers::Timers;
 
 pub use launch::{LaunchKey, recent_failures, role_of_app, role_of_jobs};
@@ -43,6 +43,7 @@ mod capacities;
 mod changes;
 mod drains;
 pub mod edges;
+pub mod fetch_locations;
 pub mod frameworks;
 mod launch;
 mod launching;
@@ -53,7 +54,6 @@ mod queue;
 mod quotas;
 mod reported;
 pub mod session;
-pub mod store_path_locations;
 mod timers;
 
 #[cfg(test)]
@@ -91,8 +91,8 @@ pub struct Scheduler {
     /// What the edges (nodes whose HAProxy routes traffic to apps) have confirmed, and the last log entry with events.
     edges: (Arc<Edges>, u64),
     released_ports: Arc<ReleasedPorts>,
-    /// The agents that probably have the Nix store paths of recently launched tasks.
-    store_path_locations: StorePathLocations,
+    /// The agents that probably have the Nix store paths and images of recently launched tasks.
+    fetch_locations: FetchLocations,
 
     /// The state at the last decision.
     last_state: Baseline,
@@ -177,7 +177,7 @@ impl Scheduler {
             decided_at: now,
             edges: (Arc::default(), 0),
             released_ports: Arc::default(),
-            store_path_locations: StorePathLocations::default(),
+            fetch_locations: FetchLocations::default(),
             last_state: Baseline::default(),
             recheck: Changes::default(),
             timers: Timers::default(),
@@ -208,6 +208,11 @@ impl Scheduler {
     /// Without this call there are no edges.
     pub fn set_edges(&mut self, edges: Arc<Edges>, entry: u64) {
         self.edges = (edges, entry);
+    }
+
+    /// Records that an agent has pulled an image on request. Tasks with exactly this reference then prefer the agent.
+    pub fn record_pull(&mut self, reference: String, agent: &AgentId) {
+        self.fetch_locations.record(Fetched::Image(reference), agent);
     }
 
     /// Returns the commands to propose now. `last_contact` returns when an agent last sent something, by the monotonic clock.

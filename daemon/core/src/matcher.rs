@@ -60,11 +60,11 @@ pub struct Requirements {
     pub has_image: bool,
     /// Paths of the Nix store in its definition.
     pub store_paths: BTreeSet<StorePath>,
-    /// Agents that probably have these paths. Others have to fetch them.
+    /// Agents that probably have these paths, or its image. Others have to fetch them.
     pub agents_with_paths: BTreeSet<AgentId>,
 }
 
-/// Added to the utilization of an agent, in thousandths, if it has to fetch the store paths of the task.
+/// Added to the utilization of an agent, in thousandths, if it has to fetch store paths or an image that other agents have.
 const FETCH_PENALTY: u64 = 250;
 
 impl Requirements {
@@ -119,6 +119,10 @@ impl Requirements {
             store_paths: store_paths::of_run(job, arguments),
             agents_with_paths: BTreeSet::new(),
         }
+    }
+
+    fn fetch_penalty(&self) -> u64 {
+        if self.agents_with_paths.is_empty() { 0 } else { FETCH_PENALTY }
     }
 
     /// Whether one of its constraints is `GROUP_BY`, which depends on all agents.
@@ -344,22 +348,22 @@ pub struct Rank {
 }
 
 impl Rank {
-    /// The rank of an agent on which the task fits, and which has `tasks` of the same app. An agent that has the store paths of
-    /// the task is preferred to slightly less used ones.
+    /// The rank of an agent on which the task fits, and which has `tasks` of the same app. An agent that has the store paths or
+    /// the image of the task is preferred to slightly less used ones.
     pub fn new(requirements: &Requirements, counts: &TaskCounts<'_>, tasks: u32, agent: &Agent, free: &Pools) -> Self {
         let id = &agent.info.id;
-        let has_paths = requirements.store_paths.is_empty() || requirements.agents_with_paths.contains(id);
+        let penalty = if requirements.agents_with_paths.contains(id) { 0 } else { requirements.fetch_penalty() };
         Self {
             repeated_failures: counts.repeated_failures(id),
             tasks,
             failures: counts.failures(id),
-            utilization: utilization(agent, free) + if has_paths { 0 } else { FETCH_PENALTY },
+            utilization: utilization(agent, free) + penalty,
         }
     }
 
-    /// The best possible rank of an agent with this utilization, for any task.
-    pub fn best_with_utilization(utilization: u64) -> Self {
-        Self { utilization, ..Self::default() }
+    /// The best possible rank of an agent with this utilization that is not one of [`Requirements::agents_with_paths`].
+    pub fn best_with_utilization(requirements: &Requirements, utilization: u64) -> Self {
+        Self { utilization: utilization + requirements.fetch_penalty(), ..Self::default() }
     }
 }
 

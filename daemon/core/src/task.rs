@@ -471,6 +471,11 @@ pub struct Task {
 }
 
 impl Task {
+    /// Whether its node has reported that it fetches its store paths or pulls its image. The message says which.
+    pub fn is_fetching(&self) -> bool {
+        self.state == TaskState::Staging && !self.message.is_empty()
+    }
+
     /// The version of its app that it is an instance of; `None` for other tasks.
     pub fn app_version(&self) -> Option<Timestamp> {
         match &self.spec.workload {

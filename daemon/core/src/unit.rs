@@ -31,15 +31,16 @@ pub use container::{CONTAINERS, ContainerPlan, EXIT_NOT_STARTED};
 pub(crate) use environment::Environment;
 pub use environment::{ENVIRONMENTS, EnvironmentFile, environment_file_name};
 pub use facts::{ImageFacts, NodeFacts};
-pub use fetch::{Fetch, FetchPlan, PullPlan, plan_fetch, plan_pull};
+pub use fetch::{Fetch, FetchPlan, PullPlan, plan_fetch, plan_pull, plan_requested_pull};
 pub(crate) use ledger::GENERATIONS_LOST;
 pub use ledger::{
     Assignment, CorruptLedger, FORMAT, Ledger, LedgerTask, LedgerText, Phase, Record, TaskAssignment, ledger_text, read_ledger,
 };
+pub(crate) use name::fetch_unit_name;
 pub use name::{
-    check_unit_name, container_name, is_fetch_unit, is_unit_of_a_task, sandbox_directory, unit_name, volume_directory,
+    check_unit_name, container_name, is_fetch_unit, is_unit_of_a_task, pull_unit_name, sandbox_directory, unit_name,
+    volume_directory,
 };
-pub(crate) use name::{fetch_unit_name, pull_unit_name};
 pub use observed::{ActiveState, JournalResult, LEFTOVER_PROCESSES_GRACE, ListedUnit, ObservedUnit, UnitPatch};
 pub(crate) use plan::command_line;
 pub use plan::{SKELETON, SLICE_UNITS_MAX, UnitPlan, UnitsPerSlice, limits, plan};

@@ -6,13 +6,13 @@ mod files;
 mod oci;
 
 use anyhow::Context;
-use drover_agent::{IMAGES_FILE, NodeImages};
-use drover_images::{Digest, Progress, Reference, Store};
-use files::{DIGEST_FILE, read_json};
+use drover_agent::{IMAGES_FILE, NodeImages, PROGRESS_FILE};
+use drover_images::{Digest, Policy, Progress, Reference, Store};
+use files::read_json;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Time between two lines about the progress of a pull.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -45,6 +45,9 @@ enum Action {
         /// An image that a task needs.
         #[arg(long)]
         keep: Vec<String>,
+        /// Instead of the node's policy: remove all images that were not used since this time, in microseconds since 1970.
+        #[arg(long)]
+        unused_since: Option<u64>,
         layers: Vec<String>,
     },
 }
@@ -59,7 +62,9 @@ pub(crate) fn main(Options { runtime, action }: Options) -> ExitCode {
             Action::Pull { force, reference } => pull(node, &directory, &reference, force).map(|()| ExitCode::SUCCESS),
             Action::Run { plan } => container::run(&node, &plan),
             Action::Check { container, number, command } => container::check(&node, &container, number, &command),
-            Action::Collect { keep, layers } => collect(&node, &keep, &layers).map(|()| ExitCode::SUCCESS),
+            Action::Collect { keep, unused_since, layers } => {
+                collect(&node, &keep, unused_since, &layers).map(|()| ExitCode::SUCCESS)
+            }
         }
     })();
     result.unwrap_or_else(|error| {
@@ -75,10 +80,12 @@ fn pull(mut node: NodeImages, credentials: &Path, reference: &Reference, force: 
     node.files_of_pull(reference).into_iter().for_each(|(name, path)| *path = credentials.join(name));
     drover_pki::install_crypto_provider();
     let mut printed_at = Instant::now();
-    let print = |Progress { downloaded_bytes, total_bytes }| {
+    let print = |progress: Progress| {
+        // The pull is worth more than the report of its progress.
+        publish(progress).ok();
         if printed_at.elapsed() >= PROGRESS_INTERVAL {
             printed_at = Instant::now();
-            eprintln!("pulling {reference}: {} of {} MiB", downloaded_bytes >> 20, total_bytes >> 20);
+            eprintln!("pulling {reference}: {} of {} MiB", progress.downloaded_bytes >> 20, progress.total_bytes >> 20);
         }
     };
     // The number of threads must not depend on that of the CPUs, because the unit limits it.
@@ -88,25 +95,29 @@ fn pull(mut node: NodeImages, credentials: &Path, reference: &Reference, force: 
     Ok(())
 }
 
-fn collect(node: &NodeImages, keep: &[String], layers: &[String]) -> anyhow::Result<()> {
+/// Writes the progress where the agent reads it.
+fn publish(progress: Progress) -> anyhow::Result<()> {
+    let path = Path::new(&std::env::var("RUNTIME_DIRECTORY")?).join(PROGRESS_FILE);
+    let draft = path.with_extension("draft");
+    std::fs::write(&draft, serde_json::to_vec(&progress)?)?;
+    Ok(std::fs::rename(draft, path)?)
+}
+
+fn collect(node: &NodeImages, keep: &[String], unused_since: Option<u64>, layers: &[String]) -> anyhow::Result<()> {
     // Unlike `remove_dir_all`, rm(1) can remove a tree of any depth, and the task has chosen the depth.
     let status = Command::new(&node.rm).args(["-rf", "--"]).args(layers.iter().map(|name| node.layers().join(name))).status();
     let store = Store::open(&node.settings)?;
-    let (mut in_use, as_of) = (BTreeSet::<Digest>::new(), SystemTime::now());
+    let all = Policy { max_bytes: 0, max_unused_seconds: 0, min_unused_seconds: 0 };
+    let (policy, as_of) = match unused_since {
+        Some(micros) => (&all, UNIX_EPOCH + Duration::from_micros(micros)),
+        None => (&node.policy, SystemTime::now()),
+    };
+    let mut in_use = BTreeSet::<Digest>::new();
     for reference in keep.iter().filter_map(|text| text.parse().ok()) {
         in_use.extend(store.find(&reference)?.map(|image| image.digest));
     }
-    if node.layers().exists() {
-        for layer in node.layers().read_dir()? {
-            // A layer without this file is being created. Its image has just been used, which protects it.
-            in_use.extend(std::fs::read_to_string(layer?.path().join(DIGEST_FILE)).ok().and_then(|text| text.parse().ok()));
-        }
-    }
-    store
-        .collect(&node.policy, &in_use, as_of)?
-        .removed
-        .iter()
-        .for_each(|digest| eprintln!("removed the unused image {digest}"));
+    in_use.extend(node.images_of_layers()?);
+    store.collect(policy, &in_use, as_of)?.removed.iter().for_each(|digest| eprintln!("removed the unused image {digest}"));
     anyhow::ensure!(status.context("cannot start rm")?.success(), "cannot remove the layers of stopped tasks");
     Ok(())
 }

@@ -133,6 +133,11 @@ impl Store {
         }
     }
 
+    /// Whether the store has been created. Then [`Store::open`] writes nothing.
+    pub fn exists(settings: &Settings) -> bool {
+        settings.directory.join("format.json").exists()
+    }
+
     /// The image that `reference` named at its last pull, if it is still there. This counts as a use.
     pub fn find(&self, reference: &Reference) -> Result<Option<Image>, Error> {
         read::<ReferenceRecord>(&self.reference_path(reference))?.map_or(Ok(None), |record| self.get(&record.digest))

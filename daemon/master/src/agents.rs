@@ -33,7 +33,7 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::{Response, StatusCode};
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -82,6 +82,9 @@ const PIECES_MAX: usize = 4;
 /// Maximum number of queries that wait for a reply, for all agents together. More could delay other messages.
 const QUERIES_MAX: usize = 64;
 
+/// Maximum number of finished pulls that wait for the scheduler's next decision. The oldest is dropped first.
+const PULLS_MAX: usize = 1000;
+
 /// Maximum size of the messages to executors that wait for agents, in bytes.
 const EXECUTOR_MESSAGES_BYTES_MAX: usize = 64 << 20;
 
@@ -108,6 +111,8 @@ pub(crate) struct Agents {
     usage: usage::Reports,
     /// Permits for queries that wait for a reply.
     queries: Semaphore,
+    /// The images that agents have pulled on request since the scheduler's last decision.
+    pulls: Mutex<VecDeque<(String, AgentId)>>,
     /// One permit for each byte of the messages to executors that wait for agents.
     executor_messages: Arc<Semaphore>,
     heartbeat: Millis,
@@ -188,11 +193,26 @@ impl Agents {
             service_publisher: Arc::default(),
             usage: usage::Reports::default(),
             queries: Semaphore::new(QUERIES_MAX),
+            pulls: Mutex::default(),
             executor_messages: Arc::new(Semaphore::new(EXECUTOR_MESSAGES_BYTES_MAX)),
             heartbeat,
             line_bytes_max,
             agents_max,
         }
+    }
+
+    /// Records for the scheduler that an agent has pulled an image on request.
+    pub(crate) fn record_pull(&self, reference: String, agent: AgentId) {
+        let mut pulls = self.pulls.lock().expect("nothing panics while it holds the lock");
+        if pulls.len() == PULLS_MAX {
+            pulls.pop_front();
+        }
+        pulls.push_back((reference, agent));
+    }
+
+    /// The pulls that were recorded since the last call.
+    pub(crate) fn take_pulls(&self) -> VecDeque<(String, AgentId)> {
+        std::mem::take(&mut self.pulls.lock().expect("nothing panics while it holds the lock"))
     }
 
     /// Number of agents with a session.

@@ -113,6 +113,7 @@ impl LeaderLoop {
         // Entries without events do not change the services, so edges confirm no later entry.
         let (state, last_entry_with_events) = self.consensus.read(|state| (state.clone(), events.last_index()));
         scheduler.set_edges(edges, last_entry_with_events);
+        self.agents.take_pulls().into_iter().for_each(|(reference, agent)| scheduler.record_pull(reference, &agent));
         let last_contact = |agent: &AgentId| self.agents.timeout_start(agent);
         let decision = scheduler.decide(&state, &last_contact, clock::time_and_monotonic(), &mut clock::new_id);
         metrics::DECISION.observe_duration([], started.elapsed());

@@ -1,7 +1,7 @@
 //! Resource usage as agents report it, and the queries that a leader sends to a node.
 
 use super::files::{FileError, FileList, FilePage, FileQuery};
-use crate::drover::{Pressure, TaskProcess, TaskUnit, UsageSeries, Use};
+use crate::drover::{ImageOperation, Images, Pressure, PullProgress, TaskProcess, TaskUnit, UsageSeries, Use};
 use drover_core::ids::TaskId;
 use drover_core::time::Millis;
 use serde::{Deserialize, Serialize};
@@ -107,6 +107,30 @@ pub enum NodeQuery {
         /// What to return.
         query: FileQuery,
     },
+    /// The images in the node's store.
+    Images,
+    /// Starts to pull an image. The reply does not wait for the end.
+    PullImage {
+        /// Identifies the operation. It is valid in the name of a unit.
+        id: String,
+        /// The reference.
+        image: String,
+    },
+    /// Starts to remove the images that no task uses. The reply does not wait for the end.
+    PruneImages {
+        /// Identifies the operation.
+        id: String,
+    },
+    /// The state of a pull or a prune that one of these queries has started.
+    ImageOperation {
+        /// Identifies the operation.
+        id: String,
+    },
+    /// How far the pull is that a task waits for.
+    PullProgress {
+        /// Task id.
+        task: TaskId,
+    },
     /// A query of a later release.
     #[serde(other)]
     Unknown,
@@ -146,6 +170,18 @@ pub enum NodeReply {
     NoFile {
         /// The reason.
         error: FileError,
+    },
+    /// The images in the store.
+    Images(Images),
+    /// A pull or a prune.
+    ImageOperation {
+        /// `None` if the agent does not know it.
+        operation: Option<ImageOperation>,
+    },
+    /// How far a pull is.
+    PullProgress {
+        /// `None` unless its download has begun.
+        progress: Option<PullProgress>,
     },
     /// The query failed.
     Failed {

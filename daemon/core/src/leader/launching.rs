@@ -9,7 +9,6 @@ use super::{LAUNCHES_MAX, Scheduler};
 use crate::framework::Launch;
 use crate::ids::{AgentId, Role};
 use crate::json::json_bytes;
-use crate::matcher::Requirements;
 use crate::quota::Limit;
 use crate::resources::Scalars;
 use crate::scaling::LAUNCH_TIMEOUT;
@@ -120,7 +119,9 @@ impl Scheduler {
             }
             let proposed = ProposedLaunch { workload, agent: launch.agent.clone(), resources };
             self.proposed_launches.insert(launch.task.clone(), proposed);
-            self.store_path_locations.record_launch(&request.requirements.store_paths, &launch.agent);
+            if let Some(fetched) = request.fetched() {
+                self.fetch_locations.record(fetched, &launch.agent);
+            }
             let spec_bytes = json_bytes(&launch.spec);
             bytes += spec_bytes;
             launched.add(launch, spec_bytes, now);
@@ -191,8 +192,9 @@ impl Scheduler {
         let count = self.queue_state.entries.get(key)?.count;
         let failures_by_agent = recent_failures(state, key, now);
         let mut request = LaunchRequest::new(state, &self.capacities, key, count, &self.released_ports, failures_by_agent)?;
-        let Requirements { agents_with_paths, store_paths, .. } = &mut request.requirements;
-        *agents_with_paths = self.store_path_locations.agents_with_paths(store_paths);
+        if let Some(fetched) = request.fetched() {
+            request.prefer(self.fetch_locations.agents_with(&fetched));
+        }
         Some(request)
     }
 }

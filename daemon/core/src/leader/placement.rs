@@ -2,6 +2,7 @@
 
 use super::capacities::{AgentCapacities, AgentCapacity};
 use super::changes::WorkloadId;
+use super::fetch_locations::Fetched;
 use super::launch::{LaunchKey, role_of_app, role_of_jobs};
 use crate::app::{App, Failures};
 use crate::app_spec;
@@ -56,8 +57,12 @@ struct Search {
 }
 
 impl Search {
-    fn new() -> Self {
-        Self { candidates: BinaryHeap::new(), candidate_ids: BTreeSet::new(), last_examined: Bound::Unbounded }
+    /// The preferred agents are candidates from the start, with the best rank there is. Otherwise the search would have to examine
+    /// most agents to find them.
+    fn new(requirements: &Requirements) -> Self {
+        let candidate_ids = requirements.agents_with_paths.clone();
+        let candidates = candidate_ids.iter().map(|id| Reverse((Rank::default(), id.clone()))).collect();
+        Self { candidates, candidate_ids, last_examined: Bound::Unbounded }
     }
 }
 
@@ -98,7 +103,7 @@ impl<'a> LaunchRequest<'a> {
             Some((state.agents.get(id)?, capacity.free.offered_to(&role), capacity.free_task_count))
         });
         let counts = count_tasks(&requirements, offered, placed, |id| state.agents.get(id), failures_by_agent);
-        let (launched_on, search) = (BTreeMap::new(), Search::new());
+        let (launched_on, search) = (BTreeMap::new(), Search::new(&requirements));
         Some(Self { role, requirements, counts, left: count, uses_unreserved: true, state, source, launched_on, search })
     }
 
@@ -158,12 +163,30 @@ impl<'a> LaunchRequest<'a> {
         };
         // `GROUP_BY` may now allow agents that it did not allow before.
         if self.counts.add(&self.requirements.constraints, &capacity.agent) {
-            self.search = Search::new();
+            self.search = Search::new(&self.requirements);
         }
         self.left -= 1;
         *self.launched_on.entry(id.clone()).or_default() += 1;
         capacities.record_launch(&id, &allocation);
         Some(Launch { task, agent: id, allocation, spec: Arc::new(spec) })
+    }
+
+    /// What the node of the task fetches first, if anything.
+    pub(super) fn fetched(&self) -> Option<Fetched> {
+        let container = match self.source {
+            Source::App(app) => &app.container,
+            Source::Run(job, _) => &job.container,
+        };
+        match (container, &self.requirements.store_paths) {
+            (Some(container), _) => Some(Fetched::Image(container.source.reference.clone())),
+            (None, paths) => (!paths.is_empty()).then(|| Fetched::Paths(paths.clone())),
+        }
+    }
+
+    /// Prefers these agents, which probably have that.
+    pub(super) fn prefer(&mut self, agents: BTreeSet<AgentId>) {
+        self.requirements.agents_with_paths = agents;
+        self.search = Search::new(&self.requirements);
     }
 
     /// The agent with the best rank that takes one more task.
@@ -173,7 +196,9 @@ impl<'a> LaunchRequest<'a> {
             let next = capacities.next_after(&self.search.last_examined);
             // Whether a candidate is at least as good as every agent that has not been examined.
             let is_best = |Reverse((rank, id)): &Reverse<(Rank, AgentId)>| {
-                next.is_none_or(|(utilization, next)| (*rank, id) <= (Rank::best_with_utilization(*utilization), next))
+                next.is_none_or(|(utilization, next)| {
+                    (*rank, id) <= (Rank::best_with_utilization(&self.requirements, *utilization), next)
+                })
             };
             if self.search.candidates.peek().is_some_and(is_best)
                 && let Some(Reverse((rank, id))) = self.search.candidates.pop()

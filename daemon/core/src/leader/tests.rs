@@ -351,7 +351,7 @@ fn from_nothing(scheduler: &Scheduler) -> Scheduler {
         leading_since: scheduler.leading_since,
         edges: scheduler.edges.clone(),
         released_ports: Arc::clone(&scheduler.released_ports),
-        store_path_locations: scheduler.store_path_locations.clone(),
+        fetch_locations: scheduler.fetch_locations.clone(),
         ..Scheduler::new(AGENT_TIMEOUT, RESTART_PAUSE, scheduler.decided_at)
     }
 }

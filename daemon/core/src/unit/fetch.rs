@@ -75,16 +75,41 @@ pub struct PullPlan {
 
 /// Plans a pull for a task. Other tasks may need the same image; the unit's output appears in the log of this one.
 pub fn plan_pull(task: &TaskId, workload: &Workload, source: ImageSource, facts: &NodeFacts) -> PullPlan {
-    let properties = base_properties("image", task, workload, facts).map(|(name, value)| (name.to_owned(), value)).into();
+    let properties =
+        properties_for_task("image", task, workload, facts).map(|(name, value)| (name.to_owned(), value)).collect();
     PullPlan { workload_slice: slice_of(&facts.task_slice, workload), unit: pull_unit_name(&source), source, properties }
 }
 
-fn base_properties(what: &str, task: &TaskId, workload: &Workload, facts: &NodeFacts) -> [(&'static str, PropertyValue); 12] {
+/// Plans a pull that an operator has requested. `id` is valid in the name of a unit. All of these pulls together have the share
+/// of one app.
+pub fn plan_requested_pull(id: &str, reference: String, facts: &NodeFacts) -> PullPlan {
+    let properties = base_properties(format!("drover: pull of {reference}"), facts);
+    PullPlan {
+        workload_slice: facts.task_slice.clone(),
+        source: ImageSource { reference, force_pull: true },
+        unit: format!("droverd-images-pull-{id}.service"),
+        properties: properties.map(|(name, value)| (name.to_owned(), value)).into(),
+    }
+}
+
+fn properties_for_task(
+    what: &str,
+    task: &TaskId,
+    workload: &Workload,
+    facts: &NodeFacts,
+) -> impl Iterator<Item = (&'static str, PropertyValue)> {
+    base_properties(format!("{what} of {}", describe(workload)), facts).into_iter().chain([
+        ("SyslogIdentifier", PropertyValue::Text(identifier(workload))),
+        ("LogExtraFields", PropertyValue::ByteTexts(journal_fields(task, workload))),
+    ])
+}
+
+fn base_properties(description: String, facts: &NodeFacts) -> [(&'static str, PropertyValue); 10] {
     use PropertyValue as V;
     let text = |text: &str| V::Text(text.to_owned());
     [
         ("Type", text("oneshot")),
-        ("Description", V::Text(format!("{what} of {}", describe(workload)))),
+        ("Description", V::Text(description)),
         ("Slice", V::Text(facts.task_slice.clone())),
         ("TimeoutStartUSec", V::U64(usec(FETCH_TIMEOUT))),
         // systemd keeps the unit, and thereby its result, only while the agent's D-Bus connection refers to it.
@@ -93,8 +118,6 @@ fn base_properties(what: &str, task: &TaskId, workload: &Workload, facts: &NodeF
         // The standard output of Nix only repeats the paths.
         ("StandardOutput", text("null")),
         ("StandardError", text("journal")),
-        ("SyslogIdentifier", V::Text(identifier(workload))),
-        ("LogExtraFields", V::ByteTexts(journal_fields(task, workload))),
         ("MemoryMax", V::U64(1 << 30)),
         ("TasksMax", V::U64(64)),
     ]
@@ -126,7 +149,7 @@ pub fn plan_fetch(
         ("ProtectHome", text("tmpfs")),
         ("ProtectSystem", text("strict")),
     ];
-    let properties = base_properties("store paths", task, workload, facts).into_iter().chain(own);
+    let properties = properties_for_task("store paths", task, workload, facts).chain(own);
     let properties = properties.map(|(name, value)| (name.to_owned(), value)).collect();
     FetchPlan { workload_slice: slice_of(&facts.task_slice, workload), unit: fetch_unit_name(&paths), paths, properties }
 }

@@ -38,7 +38,7 @@ pub(crate) fn fetch_unit_name(paths: &BTreeSet<StorePath>) -> String {
 }
 
 /// Returns the unit that pulls an image. Its name has the form of [`fetch_unit_name`].
-pub(crate) fn pull_unit_name(source: &ImageSource) -> String {
+pub fn pull_unit_name(source: &ImageSource) -> String {
     format!("{FETCH_PREFIX}{:016x}{SUFFIX}", hash(&format!("{} {}", source.reference, source.force_pull)))
 }
 

@@ -3,8 +3,7 @@
 use anyhow::Context;
 use std::path::Path;
 
-/// The file in a task's layer that has the digest of its image.
-pub(super) const DIGEST_FILE: &str = "digest";
+pub(super) use drover_agent::DIGEST_FILE;
 
 pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
     let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;

@@ -1,4 +1,4 @@
-//! Where tasks go that name the same store paths.
+//! Where tasks go that name the same store paths or the same image.
 
 use super::*;
 use crate::app::{Constraint, Operator};
@@ -6,8 +6,13 @@ use crate::app::{Constraint, Operator};
 /// Has a run of a new job be placed, on `host` if that is said, and end. Returns where it was.
 fn run(sim: &mut Sim, name: &str, path: char, host: Option<&str>) -> String {
     let program = Program::Shell(format!("/nix/store/{}-etl/bin/etl", path.to_string().repeat(32)));
+    run_job(sim, name, host, |job| job.program = program)
+}
+
+fn run_job(sim: &mut Sim, name: &str, host: Option<&str>, define: impl FnOnce(&mut Job)) -> String {
     let there = |host: &str| Constraint { field: "hostname".into(), operator: Operator::Is, value: Some(host.to_owned()) };
-    let job = Job { program, constraints: host.map(there).into_iter().collect(), ..job(name, "R1//PT1H", sim.now) };
+    let mut job = Job { constraints: host.map(there).into_iter().collect(), ..job(name, "R1//PT1H", sim.now) };
+    define(&mut job);
     let put = Command::PutJob {
         job: Box::new(job),
         next: Some(sim.now),
@@ -32,6 +37,25 @@ fn a_task_goes_where_its_store_paths_are_already() {
     assert_eq!(run(&mut sim, "second", 'a', None), "b1");
     sim.new_leader();
     assert_eq!(run(&mut sim, "third", 'a', None), "a1", "a new leader does not know");
+}
+
+#[test]
+fn a_task_goes_where_its_image_has_run_or_was_pulled() {
+    let mut sim = Sim::new(&["a1", "b1", "c1"]);
+    let agents: Vec<AgentId> = sim.state.agents.keys().cloned().collect();
+    for agent in &agents {
+        std::sync::Arc::make_mut(&mut sim.state.agents.get_mut(agent).unwrap().info).runs_images = true;
+    }
+    let run = |sim: &mut Sim, name: &str, image: &str, host: Option<&str>| {
+        let container = serde_json::json!({"source": {"reference": image}, "kind": "DOCKER"});
+        run_job(sim, name, host, |job| job.container = serde_json::from_value(container).unwrap())
+    };
+    assert_eq!(run(&mut sim, "first", "web:1", Some("b1")), "b1");
+    assert_eq!(run(&mut sim, "another", "web:2", None), "a1");
+    assert_eq!(run(&mut sim, "second", "web:1", None), "b1");
+    sim.scheduler.record_pull("web:3".into(), &agents[2]);
+    sim.scheduler.record_pull("web:3".into(), &AgentId::new("removed"));
+    assert_eq!(run(&mut sim, "third", "web:3", None), "c1");
 }
 
 #[test]

@@ -74,7 +74,7 @@ fn read_deadline(body: &[u8]) -> Result<Millis, ProblemResponse> {
     })
 }
 
-fn find<'a>(state: &'a ClusterState, id: &str) -> Result<&'a Agent, ProblemResponse> {
+pub(super) fn find<'a>(state: &'a ClusterState, id: &str) -> Result<&'a Agent, ProblemResponse> {
     let unknown = || ProblemResponse::not_found(format!("node {id}")).remedy("drover nodes list -o wide   # with their ids");
     state.agents.get(id).ok_or_else(unknown)
 }

@@ -4,6 +4,7 @@ mod agent_details;
 mod apply;
 mod drains;
 mod graph;
+mod images;
 mod join_tokens;
 mod logs;
 mod operations;

@@ -2,8 +2,8 @@
 
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
-    agent_details, apply, drains, graph, join_tokens, logs, plan, principals, roles, runs, schedule, services, state, views,
-    why, why_framework,
+    agent_details, apply, drains, graph, images, join_tokens, logs, plan, principals, roles, runs, schedule, services, state,
+    views, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::{Caller, session};
@@ -34,7 +34,11 @@ async fn route(api: &Arc<Api>, caller: &Caller, head: &Parts, body: Bytes) -> Re
     match (&head.method, path.get(2..).unwrap_or_default()) {
         (&Method::GET, ["status"]) => ok(&run_blocking(api, views::status).await),
         (&Method::GET, ["apps"]) => ok(&run_blocking(api, move |api| views::apps(api, &parameters)).await?),
-        (&Method::GET, ["apps", id @ ..]) => ok(&views::app(api, &format!("/{}", id.join("/")))?),
+        (&Method::GET, ["apps", id @ ..]) => {
+            let mut app = views::app(api, &format!("/{}", id.join("/")))?;
+            images::add_progress_to_rollout(api, app.rollout.as_mut()).await;
+            ok(&app)
+        }
         (&Method::GET, ["nodes"]) => ok(&run_blocking(api, move |api| views::nodes(api, &parameters)).await?),
         (&Method::GET, ["tasks"]) => ok(&run_blocking(api, move |api| views::tasks(api, &parameters)).await?),
         (&Method::GET, ["tasks", id]) => ok(&agent_details::task_detail(api, caller, id).await?),
@@ -81,11 +85,17 @@ async fn route(api: &Arc<Api>, caller: &Caller, head: &Parts, body: Bytes) -> Re
             let preview = move |api: &Api| api.read(|state| drains::preview(state, &id, &parameters, clock::now()));
             ok(&run_blocking(api, preview).await?)
         }
+        (&Method::GET, ["nodes", id, "images"]) => ok(&images::list(api, id).await?),
+        (&Method::POST, ["nodes", id, "images", "pull"]) => {
+            Ok(json(StatusCode::ACCEPTED, &images::pull(api, id, &body).await?))
+        }
+        (&Method::POST, ["nodes", id, "images", "prune"]) => Ok(json(StatusCode::ACCEPTED, &images::prune(api, id).await?)),
+        (&Method::GET, ["nodes", node, "images", "operations", id]) => ok(&images::operation(api, node, id).await?),
         (&Method::POST, ["masters", name, "remove"]) => remove_master(api, caller, name).await,
         (&Method::POST, ["version", "raise"]) => raise_version(api, caller, &body).await,
-        (&Method::GET, ["why", "apps", id @ ..]) => ok(&why::app(api, &format!("/{}", id.join("/")))?),
-        (&Method::GET, ["why", "jobs", name]) => ok(&why::job(api, name)?),
-        (&Method::GET, ["why", "tasks", id]) => ok(&why::task(api, id)?),
+        (&Method::GET, ["why", "apps", id @ ..]) => ok(&why::app(api, &format!("/{}", id.join("/"))).await?),
+        (&Method::GET, ["why", "jobs", name]) => ok(&why::job(api, name).await?),
+        (&Method::GET, ["why", "tasks", id]) => ok(&why::task(api, id).await?),
         (&Method::GET, ["why", "frameworks", id]) => {
             let id = FrameworkId::new(*id);
             ok(&run_blocking(api, move |api| why_framework::explain(api, &id)).await?)
@@ -155,6 +165,7 @@ pub(in crate::http) fn decide_on(
         (&Method::GET, ["drover", "v1", "nodes", id, "drain"]) => {
             drains::preview(state, id, &query(head), now).map(|_| Vec::new())
         }
+        (&Method::POST, ["drover", "v1", "nodes", _, "images", "pull"]) => images::read_request(body).map(|_| Vec::new()),
         (&Method::GET, ["drover", "v1", "schedule"]) => schedule::upcoming(state, &query(head), now).map(|_| Vec::new()),
         (&Method::GET, ["drover", "v1", "runs"]) => {
             let timeline = runs::TimelineQuery::new(&query(head), now);

@@ -2,6 +2,7 @@
 //! node that cannot take it, with all reasons, and every node where it failed lately. They are computed for the request, with
 //! the free resources at the leader's last decision.
 
+use super::images;
 use super::views::{ClosestMatch, count, routing_errors};
 use crate::clock;
 use crate::http::api::Api;
@@ -19,16 +20,17 @@ use drover_core::run_spec;
 use drover_core::scaling;
 use drover_core::settling;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
-use drover_core::task::{Task, TaskState, Workload};
+use drover_core::task::{Task, Workload};
 use drover_core::time::Timestamp;
 use std::collections::BTreeMap;
 
-pub(super) fn app(api: &Api, path: &str) -> Result<Why, ProblemResponse> {
+pub(super) async fn app(api: &Api, path: &str) -> Result<Why, ProblemResponse> {
     let missing = || ProblemResponse::not_found(format!("app {path}")).remedy("drover apps list");
     let id = AppId::parse(path).map_err(|_| missing())?;
     let queue = api.launch_queue.borrow().clone();
     let edges = api.agents.edges();
-    api.read(|state| {
+    let mut staging_task = None;
+    let why = api.read(|state| {
         let record = state.apps.get(&id)?;
         let app = &record.app;
         let now = clock::now();
@@ -48,7 +50,7 @@ pub(super) fn app(api: &Api, path: &str) -> Result<Why, ProblemResponse> {
             format!("all {} instances run", app.instances)
         } else {
             let started = || "the others are being started or ended".to_owned();
-            staging(state.tasks_of_app(&id)).or_else(|| last_failure(record)).unwrap_or_else(started)
+            staging(state.tasks_of_app(&id), &mut staging_task).or_else(|| last_failure(record)).unwrap_or_else(started)
         };
         Some(Why {
             api_version: ApiVersion,
@@ -64,8 +66,16 @@ pub(super) fn app(api: &Api, path: &str) -> Result<Why, ProblemResponse> {
             ),
             summary,
         })
-    })
-    .ok_or_else(missing)
+    });
+    Ok(with_progress(api, why.ok_or_else(missing)?, staging_task).await)
+}
+
+/// Adds to the summary how far the pull is that `task` waits for.
+async fn with_progress(api: &Api, mut why: Why, task: Option<TaskId>) -> Why {
+    if let Some(task) = task {
+        images::add_progress(api, task.as_str(), &mut why.summary).await;
+    }
+    why
 }
 
 fn last_failure(record: &AppRecord) -> Option<String> {
@@ -73,17 +83,19 @@ fn last_failure(record: &AppRecord) -> Option<String> {
     Some(format!("the last failure: {} on {}: {}", failure.task, failure.host, failure.message))
 }
 
-/// What a staging task waits for on its node. `None` if none of these tasks waits.
-fn staging<'a>(mut tasks: impl Iterator<Item = &'a Task>) -> Option<String> {
-    let task = tasks.find(|task| task.state == TaskState::Staging && !task.message.is_empty())?;
+/// What a staging task waits for on its node. `None` if none of these tasks waits. Sets `named` to that task.
+fn staging<'a>(mut tasks: impl Iterator<Item = &'a Task>, named: &mut Option<TaskId>) -> Option<String> {
+    let task = tasks.find(|task| task.is_fetching())?;
+    *named = Some(task.id.clone());
     Some(format!("{} on {}: {}", task.id, task.host, task.message))
 }
 
-pub(super) fn job(api: &Api, name: &str) -> Result<Why, ProblemResponse> {
+pub(super) async fn job(api: &Api, name: &str) -> Result<Why, ProblemResponse> {
     let missing = || ProblemResponse::not_found(format!("job {name}")).remedy("drover jobs list");
     let id = JobName::parse(name).map_err(|_| missing())?;
     let queue = api.launch_queue.borrow().clone();
-    api.read(|state| {
+    let mut staging_task = None;
+    let why = api.read(|state| {
         let entry = state.jobs.get(&id)?;
         let job = &entry.job;
         let live: Vec<&Run> = state.runs_of_job(&id).collect();
@@ -91,7 +103,8 @@ pub(super) fn job(api: &Api, name: &str) -> Result<Why, ProblemResponse> {
         let find = |run: &&Run| ExplainedLaunch::find(state, &queue, LaunchKey::Run(run.id.clone()), now);
         let launches: Vec<ExplainedLaunch<'_>> = live.iter().filter_map(find).collect();
         let requirements = requirements(&job.resources, 0, &job.constraints);
-        let summary = launches.first().map_or_else(|| job_summary(state, entry, &live), ExplainedLaunch::explanation);
+        let summary =
+            launches.first().map_or_else(|| job_summary(state, entry, &live, &mut staging_task), ExplainedLaunch::explanation);
         Some(Why {
             api_version: ApiVersion,
             subject: Subject { kind: SubjectKind::Job, name: id.to_string() },
@@ -102,16 +115,16 @@ pub(super) fn job(api: &Api, name: &str) -> Result<Why, ProblemResponse> {
             not_served: Vec::new(),
             summary,
         })
-    })
-    .ok_or_else(missing)
+    });
+    Ok(with_progress(api, why.ok_or_else(missing)?, staging_task).await)
 }
 
-/// What a job without queued launches does or waits for. `live`: its runs that have not finished.
-fn job_summary(state: &ClusterState, entry: &JobEntry, live: &[&Run]) -> String {
+/// What a job without queued launches does or waits for. `live`: its runs that have not finished. `named`: as for [`staging`].
+fn job_summary(state: &ClusterState, entry: &JobEntry, live: &[&Run], named: &mut Option<TaskId>) -> String {
     // A disabled job can still be run on request.
     if !live.is_empty() {
         let tasks = live.iter().filter_map(|run| state.tasks.get(&run_spec::task_id(run)));
-        staging(tasks).unwrap_or_else(|| "a run is in progress".to_owned())
+        staging(tasks, named).unwrap_or_else(|| "a run is in progress".to_owned())
     } else if entry.job.disabled {
         "the job is disabled".to_owned()
     } else if let Some(next) = entry.record.next {
@@ -124,9 +137,9 @@ fn job_summary(state: &ClusterState, entry: &JobEntry, live: &[&Run]) -> String 
     }
 }
 
-pub(super) fn task(api: &Api, id: &str) -> Result<Why, ProblemResponse> {
+pub(super) async fn task(api: &Api, id: &str) -> Result<Why, ProblemResponse> {
     let id = TaskId::new(id);
-    api.read(|state| {
+    let why = api.read(|state| {
         let task = state.tasks.get(&id)?;
         let mut summary =
             format!("{} on {} since {}", task.state.as_str(), task.host, task.started_at.unwrap_or(task.staged_at));
@@ -153,8 +166,9 @@ pub(super) fn task(api: &Api, id: &str) -> Result<Why, ProblemResponse> {
             not_served: Vec::new(),
             summary,
         })
-    })
-    .ok_or_else(|| ProblemResponse::not_found(format!("task {id}")).remedy("drover tasks list"))
+    });
+    let why = why.ok_or_else(|| ProblemResponse::not_found(format!("task {id}")).remedy("drover tasks list"))?;
+    Ok(with_progress(api, why, Some(id)).await)
 }
 
 /// A summary of the failing checks of an app's running instances. `None` if all pass.
@@ -305,7 +319,7 @@ mod tests {
         state.jobs.get_mut("a").unwrap().job.disabled = true;
         let summary = |state: &ClusterState| {
             let live: Vec<&Run> = state.runs.values().collect();
-            job_summary(state, &state.jobs["a"], &live)
+            job_summary(state, &state.jobs["a"], &live, &mut None)
         };
         assert_eq!(summary(&state), "the job is disabled");
         let run = manual_run(&state, &JobName::parse("a").unwrap(), Vec::new(), NOW).unwrap();

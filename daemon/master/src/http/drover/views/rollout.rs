@@ -130,7 +130,10 @@ fn describe_wait(states: &AppStates<'_>, row: &AppRow<'_>, replacement: &Instanc
             let (wait, next) = (words::span(until.since(now)), words::ordinal(failures.saturating_add(1)));
             format!("{wait}, then a {next} attempt")
         }
-        WaitsFor::Start => "its unit to start".to_owned(),
+        WaitsFor::Start => match replacement.new.filter(|task| task.is_fetching()) {
+            Some(task) => format!("its node, which is {}", task.message),
+            None => "its unit to start".to_owned(),
+        },
         WaitsFor::Stop => "its unit to stop".to_owned(),
         WaitsFor::Checks => match replacement.new.and_then(health_cause) {
             Some(cause) => format!("its checks to pass: {cause}"),
