@@ -2,6 +2,9 @@
 """An app or a job that names an image gets it pulled, and runs in it as the main process of its unit, apart from the node and from
 other tasks. What it has written ends with it, and unused images are removed. A node without crun runs nothing in its place."""
 
+import json
+import re
+
 master, node = masters[0], agents[0]
 REGISTRY = f"{master.name}:5000"
 STORE = "/var/lib/drover/images"
@@ -20,6 +23,7 @@ cd /root && umoci init --layout oci && umoci new --image oci:tools && umoci unpa
 chmod 755 . && mkdir bin etc srv && cp /bin/busybox /root/serve bin && chmod +x bin/serve && chroot . /bin/busybox --install -s /bin
 printf 'root:x:0:0::/root:/bin/sh\\nweb:x:33:33::/srv:/bin/sh\\n' > etc/passwd && chown 33:33 srv && cd /root
 umoci repack --image oci:tools bundle
+umoci new --image oci:tiny && umoci insert --image oci:tiny /root/serve /serve
 umoci config --image oci:tools --tag web --config.entrypoint /bin/serve --config.cmd default --config.user web \\
     --config.workingdir /srv --config.env GREETING=hello --config.env WHO=image --config.stopsignal SIGUSR1
 """
@@ -67,17 +71,15 @@ master.succeed("systemctl restart docker-registry.service", MAKE_IMAGES)
 master.wait_for_open_port(5000)
 push("tools", "tools")
 push("web", "web:1")
+push("tiny", "tiny")
 write_file(node, "/etc/drover/registry", "shop:secret\n")
-settings = f"""
-[agent.images]
-max_unused_seconds = 3
-min_unused_seconds = 3
-collect_interval = "1s"
+registry = f"""
 [agent.images.registries."{REGISTRY}"]
 insecure = true
 credentials_file = "/etc/drover/registry"
 """
-write_file(node, "/etc/drover/drover.toml", config_of(node) + settings)
+config = config_of(node) + registry + "[agent.images]\n"
+write_file(node, "/etc/drover/drover.toml", config + 'max_unused_seconds = 3\nmin_unused_seconds = 3\ncollect_interval = "1s"\n')
 bring_up_cluster()
 
 with subtest("an app runs as its image says, and its checks run in its container"):
@@ -149,8 +151,37 @@ with subtest("tasks get the stop signal of their image, and only what is in use 
     eventually("all have stopped", lambda: app_journal("/web").count("stopped by USR1") == 3 and not task_units(node))
     eventually("nothing is left", lambda: not any(map(names_in, [f"{STORE}/images", f"{STORE}/tasks", "/run/drover/containers"])))
 
+with subtest("a deployment shows how far its pull is"):
+    size = int(master.succeed("stat --format=%s /root/oci/blobs/sha256/* | sort -n | tail -1"))
+    write_file(node, "/etc/drover/drover.toml", config + f"max_bytes_per_second = {size // 6}\n")
+    node.succeed("systemctl restart droverd-agent.service")
+    eventually("the store is listed as empty", lambda: master.execute("drover images list 2>&1") == (0, "No images.\n"))
+    deploy(app("/slow", "tools", cmd="exec sleep infinity", taskKillGracePeriodSeconds=0))
+    progress = re.compile(rf"pulling the image {REGISTRY}/tools \(\d+\.\d of {size / 2**20:.1f} MiB")
+    eventually("why has the bytes", lambda: progress.search(why("/slow")))
+    assert progress.search(ask("GET", "/drover/v1/apps/slow")["rollout"]["instances"][0]["waitsFor"])
+
+with subtest("an operator pulls, lists and prunes images"):
+
+    def images():
+        return {image["references"][0]: image["inUse"] for image in json.loads(master.succeed("drover images list -o json"))["images"]}
+
+    assert f"{REGISTRY}/tiny is " in master.succeed(f"drover images pull {REGISTRY}/tiny")
+    status, out = master.execute(f"drover images pull {REGISTRY}/absent --node {node.name} 2>&1")
+    assert status == 1 and f"{node.name}: {REGISTRY} has no" in out, out
+    wait_running("/slow", 1)
+    assert images() == {f"{REGISTRY}/tools:latest": True, f"{REGISTRY}/tiny:latest": False}
+    # As if the previous agent's collection were still running.
+    node.succeed("systemd-run --unit=droverd-images-collect --collect sleep 2")
+    assert "removed 1 image" in master.succeed("drover images prune --yes")
+    assert images() == {f"{REGISTRY}/tools:latest": True}
+    node.fail("ls -d /run/droverd-fetch-* || ls -d /run/droverd-images-pull-*")
+    ask("DELETE", "/v2/apps/slow?force=true")
+
 with subtest("a node without crun is reported with that reason, and does not run the command itself"):
     node.succeed("rm /usr/bin/crun", "systemctl restart droverd-agent.service")
     deploy(app("/nowhere", "tools", cmd="echo on the node; sleep infinity"))
     eventually("it is reported", lambda: "it needs crun" in why("/nowhere"))
     assert not app_journal("/nowhere")
+    status, out = master.execute(f"drover images list --node {node.name} 2>&1")
+    assert status == 1 and "runs no images" in out, out
