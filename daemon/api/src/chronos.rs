@@ -7,6 +7,7 @@
 //! allowed, which version 2 had. They are left out if they have their default value, so that a job looks as it does in Chronos.
 
 mod applied;
+mod container;
 mod definition;
 mod error;
 mod read;

@@ -1,7 +1,8 @@
 //! Apps: programs that are kept running in a number of instances. The fields are the supported part of Marathon's app
 //! definition.
 
-use crate::health::Checks;
+use crate::container::{Network, PortMapping};
+use crate::health::{AddressKind, Checks, Endpoint, PortRef};
 use crate::ids::{AppId, Role};
 use crate::image::Container;
 use crate::resources::Scalars;
@@ -218,6 +219,29 @@ impl App {
             version: Timestamp::default(),
             last_scaling_at: Timestamp::default(),
             last_config_change_at: Timestamp::default(),
+        }
+    }
+
+    /// The network of its instances.
+    pub fn network(&self) -> &Network {
+        self.container.as_ref().map_or(&Network::Host, |container| &container.options.network)
+    }
+
+    /// The index of its port that a check reaches; `None`: the check names another number.
+    pub fn checked_port(&self, endpoint: Endpoint) -> Option<usize> {
+        let number = match endpoint.port {
+            PortRef::Index(index) => return Some(index.into()),
+            PortRef::Number(number) => number,
+        };
+        // Mesos names a port of the container, Marathon one of the node.
+        let is_checked = |mapping: &PortMapping| {
+            let is_inside = endpoint.address != AddressKind::Node && mapping.container_port != 0;
+            let port = if is_inside { mapping.container_port } else { mapping.host_port };
+            port == number && mapping.protocols().any(|name| name == "tcp")
+        };
+        match self.network() {
+            Network::Host => self.ports.iter().position(|port| self.require_ports && port.port == number),
+            network => network.mappings().iter().position(is_checked),
         }
     }
 

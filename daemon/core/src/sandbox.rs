@@ -17,10 +17,13 @@ mod property;
 mod table;
 mod value;
 
+pub use capabilities::all_capabilities;
+pub(crate) use capabilities::is_capability_of_its_own;
 pub use credentials::check_credential_path;
 pub use hidden::{KEPT_OF_SYSTEMD, NOTIFY_SOCKET, hide};
 pub use image::check_with_image;
 pub(crate) use image::resolve_with_image;
+pub(crate) use paths::OF_DROVER;
 pub use privileges::privileges;
 pub use property::{PropertyError, credentials, may_notify, notifies_ready};
 pub(crate) use property::{stack_limit, start_timeout};

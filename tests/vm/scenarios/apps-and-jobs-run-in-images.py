@@ -6,31 +6,6 @@ import json
 import re
 
 master, node = masters[0], agents[0]
-REGISTRY = f"{master.name}:5000"
-STORE = "/var/lib/drover/images"
-ROOT_ID = 0x70000000
-
-SERVER = """#!/bin/sh
-trap 'echo stopped by USR1; exit 0' USR1
-echo "$(id -un) in $PWD as $$: $GREETING $WHO, $*" > /dev/stdout
-echo "$MESOS_TASK_ID" > mine
-httpd -f -p "$PORT0" &
-wait
-"""
-
-MAKE_IMAGES = f"""
-cd /root && umoci init --layout oci && umoci new --image oci:tools && umoci unpack --image oci:tools bundle && cd bundle/rootfs
-chmod 755 . && mkdir bin etc srv && cp /bin/busybox /root/serve bin && chmod +x bin/serve && chroot . /bin/busybox --install -s /bin
-printf 'root:x:0:0::/root:/bin/sh\\nweb:x:33:33::/srv:/bin/sh\\n' > etc/passwd && chown 33:33 srv && cd /root
-umoci repack --image oci:tools bundle
-umoci new --image oci:tiny && umoci insert --image oci:tiny /root/serve /serve
-umoci config --image oci:tools --tag web --config.entrypoint /bin/serve --config.cmd default --config.user web \\
-    --config.workingdir /srv --config.env GREETING=hello --config.env WHO=image --config.stopsignal SIGUSR1
-"""
-
-
-def push(image, name):
-    master.succeed(f"skopeo copy --quiet --dest-tls-verify=false --dest-creds shop:secret oci:/root/oci:{image} docker://{REGISTRY}/{name}")
 
 
 def app(name, image, force=False, **more):
@@ -55,32 +30,8 @@ def names_in(directory):
     return node.succeed(f"ls {directory}").split()
 
 
-# The upper layer of an overlay cannot be on the node's root, which is one itself.
-node.give_disk(STORE, 512)
-start_all()
-write_file(master, "/root/serve", SERVER)
-# The password is "secret".
-write_file(master, "/etc/docker/registry/passwords", "shop:$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW\n")
-write_file(
-    master,
-    "/etc/docker/registry/config.yml",
-    "version: 0.1\nstorage: {filesystem: {rootdirectory: /var/lib/docker-registry}}\nhttp: {addr: ':5000'}\n"
-    "auth: {htpasswd: {realm: lab, path: /etc/docker/registry/passwords}}\n",
-)
-master.succeed("systemctl restart docker-registry.service", MAKE_IMAGES)
-master.wait_for_open_port(5000)
-push("tools", "tools")
-push("web", "web:1")
-push("tiny", "tiny")
-write_file(node, "/etc/drover/registry", "shop:secret\n")
-registry = f"""
-[agent.images.registries."{REGISTRY}"]
-insecure = true
-credentials_file = "/etc/drover/registry"
-"""
-config = config_of(node) + registry + "[agent.images]\n"
-write_file(node, "/etc/drover/drover.toml", config + 'max_unused_seconds = 3\nmin_unused_seconds = 3\ncollect_interval = "1s"\n')
-bring_up_cluster()
+QUICK_COLLECTION = 'max_unused_seconds = 3\nmin_unused_seconds = 3\ncollect_interval = "1s"'
+bring_up_with_images(QUICK_COLLECTION)
 
 with subtest("an app runs as its image says, and its checks run in its container"):
     check = {"protocol": "COMMAND", "command": {"value": 'test "$(cat mine)" = "$MESOS_TASK_ID"'}, "intervalSeconds": 1, "delaySeconds": 0}
@@ -104,14 +55,14 @@ with subtest("root in a container reaches neither the node nor other tasks"):
         "creates namespaces": "unshare -U true",
         "mounts": "mount -t tmpfs tmpfs /srv",
         "creates devices": "mknod /disk b 8 0",
-        "writes a file of the node": "echo >> /etc/hosts",
         "changes the kernel": "echo x > /proc/sys/kernel/core_pattern",
     }
     script = "".join(f"if ({attempt}) 2> /dev/null; then echo it {what}; fi\n" for what, attempt in attempts.items())
-    script += f"grep -q {master.name} /etc/hosts && rm /bin/serve && id -u | tee $MESOS_SANDBOX/result\n"
+    script += f"grep -q {master.name} /etc/hosts && echo hostile >> /etc/hosts && rm /bin/serve && id -u | tee $MESOS_SANDBOX/result\n"
     run_job("hostile", "tools", command=script)
     eventually("only the last line succeeds", lambda: [line for line in job_journal("hostile") if "is sha256:" not in line] == ["0"])
     assert node.succeed("cat /var/lib/drover/*hostile*/result") == "0\n"
+    node.fail("grep hostile /etc/hosts")
     node.fail(f"setpriv --reuid={ROOT_ID} sh -c 'cat /var/lib/drover/*hostile*/result || ls {STORE}/tasks'")
     deploy(sleeper("/plain", 1, cmd=f"ls {STORE}/tasks || echo denied; exec sleep infinity"))
     eventually("a task without an image has tried", lambda: "denied" in app_journal("/plain"))
@@ -153,7 +104,8 @@ with subtest("tasks get the stop signal of their image, and only what is in use 
 
 with subtest("a deployment shows how far its pull is"):
     size = int(master.succeed("stat --format=%s /root/oci/blobs/sha256/* | sort -n | tail -1"))
-    write_file(node, "/etc/drover/drover.toml", config + f"max_bytes_per_second = {size // 6}\n")
+    config = node.succeed("cat /etc/drover/drover.toml")
+    write_file(node, "/etc/drover/drover.toml", config.replace(QUICK_COLLECTION, f"max_bytes_per_second = {size // 6}"))
     node.succeed("systemctl restart droverd-agent.service")
     eventually("the store is listed as empty", lambda: master.execute("drover images list 2>&1") == (0, "No images.\n"))
     deploy(app("/slow", "tools", cmd="exec sleep infinity", taskKillGracePeriodSeconds=0))
@@ -166,6 +118,8 @@ with subtest("an operator pulls, lists and prunes images"):
     def images():
         return {image["references"][0]: image["inUse"] for image in json.loads(master.succeed("drover images list -o json"))["images"]}
 
+    master.succeed("cd /root && umoci new --image oci:tiny && umoci insert --image oci:tiny serve /serve")
+    push("tiny", "tiny")
     assert f"{REGISTRY}/tiny is " in master.succeed(f"drover images pull {REGISTRY}/tiny")
     status, out = master.execute(f"drover images pull {REGISTRY}/absent --node {node.name} 2>&1")
     assert status == 1 and f"{node.name}: {REGISTRY} has no" in out, out

@@ -6,7 +6,7 @@ use drover_api::agent::NodeReply;
 use drover_api::drover::{self as api, ApiVersion, ImageOperation, PullProgress, Time};
 use drover_core::ids::TaskId;
 use drover_core::node::FetchOutcome;
-use drover_core::unit::{CONTAINERS, Ledger, plan_requested_pull, pull_unit_name};
+use drover_core::unit::{Ledger, plan_requested_pull, pull_unit_name};
 use drover_images::{Listed, Progress, Reference, Store};
 use drover_systemd::Systemd;
 use std::collections::BTreeSet;
@@ -152,8 +152,7 @@ impl Images {
         if before.is_empty() {
             return Ok(Vec::new());
         }
-        let layers = tokio::task::block_in_place(|| stopped_layers(&node.layers(), &Path::new("/run").join(CONTAINERS)));
-        self.collect(options, &layers, systemd).await?;
+        self.collect(options, &stopped_layers(node), systemd).await?;
         Ok(before.difference(&digests()?).cloned().collect())
     }
 }

@@ -1,7 +1,7 @@
 //! Job definitions in responses: the keys of Chronos in Chronos' order, none left out.
 
+use super::container::ContainerView;
 use drover_core::app::Operator;
-use drover_core::image::ContainerKind;
 use drover_core::job::{EPSILON_DEFAULT, Job, RETRY_DELAY_DEFAULT, Trigger};
 use drover_core::run_spec::without_arguments;
 use drover_core::runs::rewritten_schedule;
@@ -75,18 +75,6 @@ pub struct JobView<'a> {
 }
 
 #[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ContainerView<'a> {
-    r#type: ContainerKind,
-    image: &'a str,
-    network: &'static str,
-    network_infos: [(); 0],
-    volumes: [(); 0],
-    force_pull_image: bool,
-    parameters: [(); 0],
-}
-
-#[derive(Debug, Serialize)]
 struct Variable<'a> {
     name: &'a str,
     value: &'a str,
@@ -133,15 +121,7 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
         run_as_user: job.user.as_deref().unwrap_or_default(),
         concurrent: job.concurrent,
         max_completion_time: job.run_time_max.map_or(0, |limit| limit.0 / 1000),
-        container: job.container.as_deref().map(|container| ContainerView {
-            r#type: container.kind,
-            image: &container.source.reference,
-            network: "HOST",
-            network_infos: [],
-            volumes: [],
-            force_pull_image: container.source.force_pull,
-            parameters: [],
-        }),
+        container: job.container.as_deref().map(ContainerView::of),
         constraints: job
             .constraints
             .iter()

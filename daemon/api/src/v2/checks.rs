@@ -4,6 +4,7 @@ use super::error::ValidationErrors;
 use super::read::JsonField;
 use super::{Decimal, Time};
 use drover_core::app::{App, PortDefinition};
+use drover_core::container::Network;
 use drover_core::exec;
 use drover_core::health::{
     AddressKind, CheckResult, Checks, Endpoint, HealthCheck, HttpRequest, PortRef, Probe, ReadinessCheck, Response, Verdict,
@@ -277,7 +278,10 @@ pub(super) fn resolve_ports(app: &mut App, path: &str, errors: &mut ValidationEr
     let mut missing = Vec::new();
     for (number, health) in app.checks.health.iter().enumerate() {
         let at = format!("{path}/healthChecks({number})/portIndex");
-        if let Some(Endpoint { port: PortRef::Index(index), .. }) = health.endpoint() {
+        let Some(endpoint) = health.endpoint() else { continue };
+        if let Some((member, why)) = check_reachable(app, endpoint) {
+            missing.push((format!("{path}/healthChecks({number})/{member}"), why.to_owned()));
+        } else if let PortRef::Index(index) = endpoint.port {
             match ports.get(usize::from(index)) {
                 Some(port) => check(port, at),
                 None if ports.is_empty() => missing.push((at, "must be replaced by 'port': the app has no ports".to_owned())),
@@ -306,6 +310,18 @@ pub(super) fn resolve_ports(app: &mut App, path: &str, errors: &mut ValidationEr
         }
     }
     missing.into_iter().for_each(|(path, why)| errors.push(&path, why));
+}
+
+/// The member of a check that keeps the node from reaching a container with a network of its own, and what to do.
+fn check_reachable(app: &App, endpoint: Endpoint) -> Option<(&'static str, &'static str)> {
+    match (app.network(), endpoint.address, endpoint.port) {
+        (Network::None, ..) => Some(("protocol", "must be COMMAND: the container has no network")),
+        (Network::Bridge(_), AddressKind::LoopbackV6, _) => Some(("ipProtocol", "must be IPv4: the bridge has no IPv6")),
+        (Network::Bridge(_), AddressKind::Loopback, PortRef::Number(_)) if app.checked_port(endpoint).is_none() => {
+            Some(("port", "must be the 'containerPort' of a TCP port mapping: the check comes from the node"))
+        }
+        _ => None,
+    }
 }
 
 /// A health check in Marathon's format.

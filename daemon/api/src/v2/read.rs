@@ -103,6 +103,14 @@ impl<'a> JsonField<'a> {
         Some(members.map(|(key, value)| (key.as_str(), JsonField { path: format!("{}/{key}", self.path), value })).collect())
     }
 
+    /// Reports the members of an object that are not `known`.
+    pub(super) fn reject_unknown(&self, known: &[&str], errors: &mut ValidationErrors) {
+        let names = self.value.as_object().into_iter().flat_map(|members| members.keys());
+        for value in names.filter(|name| !known.contains(&name.as_str())).filter_map(|name| self.get(name)) {
+            value.error(errors, format!("is unknown; use {}", known.join(", ")));
+        }
+    }
+
     /// A map of strings.
     pub(super) fn texts(&self, errors: &mut ValidationErrors) -> Option<BTreeMap<String, String>> {
         let entries = self.entries(errors)?.into_iter();

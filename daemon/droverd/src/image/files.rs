@@ -3,8 +3,6 @@
 use anyhow::Context;
 use std::path::Path;
 
-pub(super) use drover_agent::DIGEST_FILE;
-
 pub(super) fn read_json<T: serde::de::DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
     let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
     // Without serde's message, which may quote the environment of a task.

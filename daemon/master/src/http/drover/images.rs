@@ -118,6 +118,6 @@ mod tests {
         let read = |body: &str| read_request(body.as_bytes()).map_err(|error| error.status.as_u16());
         assert_eq!(read(r#"{"image": "nginx:1.27"}"#), Ok("nginx:1.27".to_owned()));
         assert_eq!(read(r#"{"image": "--force"}"#), Err(422));
-        assert_eq!(read("{}"), Err(400));
+        assert_eq!(read("{}"), Err(422));
     }
 }
