@@ -15,20 +15,23 @@ MASTER_SETTINGS = 'api_listen = "0.0.0.0:7070"\napi.anonymous = "admin"\napi.ins
 AGENT_SETTINGS = '[resources]\ncpus = 64.0\nmem = "64G"\ndisk = "64G"\nports = ["31000-31999"]\n'
 
 
-def hold_roots() -> list:
-    return [roots.hold(roots.node_root(SYSTEMD))]
+def hold_roots(has_images: bool = False) -> list:
+    return [roots.hold(roots.node_root(SYSTEMD, has_images=has_images))]
 
 
 class Cluster:
     """A running cluster, with the functions of `tests/vm/story.py` and some more."""
 
-    def __init__(self, enclosure, masters: int, agents: int, master_settings: str = ""):
+    def __init__(self, enclosure, masters: int, agents: int, master_settings: str = "", has_images: bool = False):
         # The nodes use the disk of this machine, because the duration of a sync is part of the results.
-        self.story = session.Session(enclosure, SYSTEMD, masters, agents, lambda *_, **__: None, in_memory=False)
+        self.story = session.Session(enclosure, SYSTEMD, masters, agents, lambda *_, **__: None, in_memory=False, has_images=has_images)
         self.story.words["MASTER_SETTINGS"] = MASTER_SETTINGS + master_settings
         self.story.words["AGENT_SETTINGS"] = AGENT_SETTINGS
         with host.step(f"starting {masters} masters and {agents} agents"):
-            self.story.bring_up_cluster()
+            if has_images:
+                self.story.bring_up_with_images()
+            else:
+                self.story.bring_up_cluster()
         self.masters = self.story.masters
         self.agents = self.story.agents
 

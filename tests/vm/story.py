@@ -890,6 +890,12 @@ def push(image, name):
     masters[0].succeed(f"skopeo copy {options} oci:/root/oci:{image} docker://{REGISTRY}/{name}")
 
 
+def image_app(app, image, **more):
+    """A small app that runs in an image."""
+    container = {"type": "DOCKER", "docker": {"image": image}}
+    return {"id": app, "container": container, "cpus": 0.1, "mem": 32, "settlingSeconds": 0, **more}
+
+
 def bring_up_with_images(settings="", megabytes=512):
     """Starts a cluster whose agents can pull from `REGISTRY` on the first master. That has two images of busybox: `tools`, and `web:1`
     with `BUSYBOX_SERVER`. `settings` are lines of `[agent.images]`. Each agent has a disk of `megabytes` for its store."""

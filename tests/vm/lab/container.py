@@ -52,10 +52,11 @@ class Container(Machine):
 
     def give_disk(self, path: str, megabytes: int) -> None:
         """Mounts a separate file system of this size at `path`. Call it before the node starts. Its content survives a crash of the
-        node."""
+        node. In a lab that is not in memory, it is a directory on the disk of this machine instead, and has no size of its own."""
         disk = self.home / "disks" / path.strip("/").replace("/", "-")
         disk.mkdir(parents=True)
-        mount("tmpfs", str(disk), "tmpfs", 0, f"size={megabytes}m,mode=755")
+        if self.lab.in_memory:
+            mount("tmpfs", str(disk), "tmpfs", 0, f"size={megabytes}m,mode=755")
         self._disks[path] = disk
 
     def disk_at(self, path: str) -> Path:
@@ -264,7 +265,7 @@ class Container(Machine):
             else:
                 self._nspawn.kill()
             self._nspawn.wait(30)
-        for mounted in (self.root, *self._disks.values()):
+        for mounted in (self.root, *filter(os.path.ismount, self._disks.values())):
             run("umount", "--lazy", str(mounted))
         shutil.rmtree(self.home)
         for cgroup in self.cgroups:

@@ -31,6 +31,7 @@ class Lab:
         self._kernel: Kernel | None = None
         self._binaries = enclosure.directory / "binaries"
         self.is_bare = False
+        self.in_memory = in_memory
         if not self.nodes_directory.exists():
             self.nodes_directory.mkdir()
             if in_memory:
