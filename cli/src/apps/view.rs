@@ -223,8 +223,10 @@ fn command(app: &Value) -> String {
 }
 
 fn service_ports(app: &Value) -> String {
-    let definitions = app.get("portDefinitions").and_then(Value::as_array).into_iter().flatten();
-    let ports: Vec<String> = definitions.filter_map(|port| port.get("port")?.as_u64()).map(|port| port.to_string()).collect();
+    let of = |list: &Value, member: &str| -> Vec<String> {
+        list.as_array().into_iter().flatten().filter_map(|port| port[member].as_u64()).map(|port| port.to_string()).collect()
+    };
+    let ports = [of(&app["portDefinitions"], "port"), of(&app["container"]["portMappings"], "servicePort")].concat();
     ports.join(",")
 }
 

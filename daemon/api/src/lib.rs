@@ -10,6 +10,7 @@ pub mod mesos;
 pub mod request_id;
 pub mod v2;
 
+mod container;
 mod quota;
 
 pub use drover_core::store_paths;

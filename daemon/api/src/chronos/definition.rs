@@ -1,12 +1,12 @@
 //! Reads the job definitions that clients send.
 
+use super::container;
 use super::error::{Error, ValidationErrors};
 use super::read::{JsonField, member};
 use crate::members::Known;
 use drover_core::app::{Constraint, Operator};
 use drover_core::exec::{self, TooLarge};
 use drover_core::ids::JobName;
-use drover_core::image::{Container, ContainerKind, ImageSource, check_reference};
 use drover_core::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger};
 use drover_core::resources::Scalars;
 use drover_core::run_spec::{largest_spec, with_arguments};
@@ -56,14 +56,6 @@ const UNSUPPORTED: [(&str, &str); 7] = [
     ("fetch", "drover does not download files for a job; download them in the command"),
     ("async", "a run finishes when its process exits; callbacks are not supported"),
     ("dataProcessingJobType", "drover does not count processed elements"),
-];
-
-/// Members of `container` that drover does not support. They are accepted if they are blank.
-const UNSUPPORTED_IN_CONTAINER: [(&str, &str); 4] = [
-    ("networkInfos", "a container uses the network of its node"),
-    ("networkName", "a container uses the network of its node"),
-    ("parameters", "drover does not start Docker; use `runAsUser`, `environmentVariables` and `unit` of the job"),
-    ("volumes", "this version of drover mounts nothing of a node in a container"),
 ];
 
 /// The members of a job. The API adds the last row to its responses and ignores it in requests.
@@ -145,7 +137,8 @@ impl<'a> Reader<'a, '_> {
             Kind::Dependent => self.parents(name.as_ref()),
         };
         let arguments = self.member("arguments").and_then(|at| at.words(self.errors)).unwrap_or_default();
-        let container = self.container();
+        let container = self.member("container").filter(|at| !at.is_blank());
+        let container = container.and_then(|at| container::read(&at, self.errors)).map(Box::new);
         let program = self.program(&arguments, container.is_some());
         let user = self.text("runAsUser").filter(|user| !user.is_empty());
         let properties = self.properties(user.as_deref(), container.is_some());
@@ -283,36 +276,6 @@ impl<'a> Reader<'a, '_> {
             }
         }
         Some(Trigger::Parents(parents))
-    }
-
-    fn container(&mut self) -> Option<Box<Container>> {
-        let at = self.member("container").filter(|at| !at.is_blank())?;
-        let object = at.object(self.errors)?;
-        let get = |name| member(object, &at.path, name).filter(|value| !value.is_blank());
-        for (name, why) in UNSUPPORTED_IN_CONTAINER {
-            if let Some(value) = get(name) {
-                value.error(self.errors, format!("is not supported: {why}"));
-            }
-        }
-        let [kind, network, reference] = ["type", "network", "image"].map(|name| get(name).and_then(|at| at.text(self.errors)));
-        let kind = match kind.map(|kind| kind.to_ascii_uppercase()).as_deref() {
-            None | Some("DOCKER") => ContainerKind::Docker,
-            Some("MESOS") => ContainerKind::Mesos,
-            Some(_) => {
-                self.errors.push("/container/type", "must be DOCKER or MESOS");
-                ContainerKind::Docker
-            }
-        };
-        if network.is_some_and(|network| !network.eq_ignore_ascii_case("HOST")) {
-            self.errors.push("/container/network", "must be HOST: a container uses the network of its node");
-        }
-        let force_pull = get("forcePullImage").and_then(|at| at.boolean(self.errors)).unwrap_or(false);
-        // Chronos ignores a container without an image, and runs the command on the node.
-        let reference = reference.unwrap_or_default();
-        if let Err(why) = check_reference(&reference) {
-            self.errors.push("/container/image", why);
-        }
-        Some(Box::new(Container { source: ImageSource { reference, force_pull }, kind }))
     }
 
     fn program(&mut self, arguments: &[String], has_image: bool) -> Option<Program> {

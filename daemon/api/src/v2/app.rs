@@ -3,9 +3,11 @@
 use super::checks::{self, ReadinessCheckResult};
 use super::container::ContainerView;
 use super::embed::Embed;
+use super::network::NetworkView;
 use super::task::Task;
 use super::{Decimal, Time};
 use drover_core::app::{self, KillSelection};
+use drover_core::container::Network;
 use drover_core::ids::{AgentId, AppId, DeploymentId, Role, TaskId};
 use drover_core::settling::{self, Settling};
 use drover_core::state::{AppRecord, ClusterState};
@@ -140,19 +142,15 @@ struct Definition<'a> {
     readiness_checks: Vec<Value>,
     kill_selection: KillSelection,
     labels: &'a BTreeMap<String, String>,
-    networks: [Network; 1],
+    networks: &'static [NetworkView],
     require_ports: bool,
-    port_definitions: Vec<PortDefinition<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    port_definitions: Option<Vec<PortDefinition<'a>>>,
     upgrade_strategy: UpgradeStrategy,
     unreachable_strategy: UnreachableStrategy,
     role: &'a Role,
     version: Time,
     version_info: VersionInfo,
-}
-
-#[derive(Debug, Clone, Copy, Serialize)]
-struct Network {
-    mode: &'static str,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -212,7 +210,7 @@ impl<'a> Definition<'a> {
             cmd,
             args,
             user: app.user.as_deref(),
-            container: app.container.as_deref().map(ContainerView::of),
+            container: ContainerView::of(app),
             instances: app.instances,
             cpus: Decimal::milli(app.resources.cpus_milli),
             mem: Decimal::mebibytes(app.resources.mem_bytes),
@@ -231,9 +229,9 @@ impl<'a> Definition<'a> {
             readiness_checks,
             kill_selection: app.kill_selection,
             labels: &app.labels,
-            networks: [Network { mode: "host" }],
+            networks: NetworkView::of(app.network()),
             require_ports: app.require_ports,
-            port_definitions: app.ports.iter().map(port).collect(),
+            port_definitions: (*app.network() == Network::Host).then(|| app.ports.iter().map(port).collect()),
             upgrade_strategy: UpgradeStrategy {
                 minimum_health_capacity: Decimal::milli(app.upgrade.min_health_milli.into()),
                 maximum_over_capacity: Decimal::milli(app.upgrade.max_over_milli.into()),

@@ -36,10 +36,13 @@ fn images_are_configured_or_disabled() {
     assert_eq!((config.policy.max_unused_seconds, config.settings.limits.max_download_bytes), (7200, 1 << 30));
     assert!(config.settings.registries["r.example:5000"].insecure);
     let errors = errors_in(
-        "[agent.images]\nid_base = 1000\nlimits.idle_timeout_seconds = '48h'\nregistries.'https://r'.insecure = true",
+        "[agent.images]\nid_base = 1000\nbridge.subnet = '10.0.0.1/8'\nlimits.idle_timeout_seconds = '48h'\nregistries.'https://r'.insecure = true",
     );
     let paths: Vec<&str> = errors.iter().map(|error| error.split(':').next().unwrap()).collect();
-    assert_eq!(paths, ["agent.images.id_base", "agent.images.limits.idle_timeout_seconds", "agent.images.registries"]);
+    assert_eq!(
+        paths,
+        ["id_base", "limits.idle_timeout_seconds", "registries", "bridge.subnet"].map(|key| format!("agent.images.{key}"))
+    );
 }
 
 #[test]
@@ -288,8 +291,11 @@ fn all_errors_are_reported_together() {
     );
     let links = "[agent.tasks]\nwritable = [\"/\", \"/srv/a\"]\ncredentials.\"/\" = [\"/srv\"]";
     let path = "agent.tasks.credentials./: \"/srv\"";
-    let why = "overlaps with \"/srv/a\" in writable: a task could create a link to any file there";
+    let why = "overlaps with \"/srv/a\", in which a task could create a link to any file";
     assert!(errors_in(links).contains(&format!("{path} {why}")), "{:?}", errors_in(links));
+    let trees = "[agent.tasks]\nwritable_volumes.a = [\"/srv/a\", \"/srv/a/b\"]\nvolumes.b = [\"/srv/a\", \"/srv/a/c\"]";
+    let nested = [("volumes.b", "/srv/a/c"), ("writable_volumes", "/srv/a/b")];
+    assert_eq!(errors_in(trees), nested.map(|(key, path)| format!("agent.tasks.{key}: {path:?} {why}")));
     assert!(errors_in("[master")[0].contains("is not TOML"));
     let one = parse("nmae = 1", &[]).unwrap_err().to_string();
     assert_eq!(one, "drover.toml has an error");
