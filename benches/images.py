@@ -60,7 +60,8 @@ def compare_pulls(nodes, image: str, report: Report) -> None:
         agent.succeed(f"rm -r {store}/peer")
         machine.host.say(f"  a pull: {number(ours[-1])} s, skopeo and umoci {number(theirs[-1])} s")
     each = [one / other for one, other in zip(ours, theirs)]
-    table = Table("Seconds for a pull into an empty store: median of the rounds (minimum–maximum)", ["drover", "skopeo and umoci", "of that skopeo", "ratio"])
+    columns = ["drover", "skopeo and umoci", "of that skopeo", "ratio"]
+    table = Table("Seconds for a pull into an empty store: median of the rounds (minimum–maximum)", columns)
     table.add(spread(ours), spread(theirs), spread(copies), spread(each))
     report.tables.append(table)
     report.ratios.append(ratio("images-pull", each, PULL_TARGET, "time of a pull, divided by that of `skopeo copy` and `umoci unpack`"))
@@ -89,8 +90,10 @@ def measure_room(nodes, image: str, report: Report) -> None:
     for each in range(APPS):
         nodes.wait_running(f"/app{each}", 1)
     used = disk_usage(agent, store)
-    report.ratios.append(Ratio("images-room", used / tree, ROOM_TARGET, f"size of the store with {APPS} running apps, divided by that of their image", True))
-    report.notes.append(f"The image has {files} files and directories, and takes {number(tree)} MiB. With {APPS} apps the store takes {number(used)} MiB.")
+    meaning = f"size of the store with {APPS} running apps, divided by that of their image"
+    report.ratios.append(Ratio("images-room", used / tree, ROOM_TARGET, meaning, at_most=True))
+    image_size = f"The image has {files} files and directories, and takes {number(tree)} MiB."
+    report.notes.append(f"{image_size} With {APPS} apps the store takes {number(used)} MiB.")
 
 
 def deploy(nodes, app: str, image: str | None) -> None:

@@ -12,16 +12,18 @@ import functools, gzip, hashlib, http.server, itertools, json, os, sys, tarfile,
 HUGE = 10 * 10**9
 MEGABYTE = bytes(10**6)
 
-def header(name, size=0):
+def header(name, size=0, kind=tarfile.REGTYPE):
     entry = tarfile.TarInfo(name)
-    entry.size = size
+    entry.size, entry.type = size, kind
     return entry.tobuf(tarfile.GNU_FORMAT)
 
 def million_files():
     # Names with the same sum of bytes have the same checksum, which saves most of the time.
     names = itertools.islice(itertools.permutations(b"0123456789"), 10**6)
-    rest, packer = header("0123456789")[10:], zlib.compressobj(1, wbits=31)
-    return b"".join(packer.compress(bytes(name) + rest) for name in names) + packer.flush()
+    # Most are FIFOs. They count as much as regular files, but a pull writes them only at its end.
+    rests = itertools.cycle(header("0123456789", kind=kind)[10:] for kind in [tarfile.REGTYPE] + [tarfile.FIFOTYPE] * 49)
+    packer = zlib.compressobj(1, wbits=31)
+    return b"".join(packer.compress(bytes(name) + rest) for name, rest in zip(names, rests)) + packer.flush()
 
 @functools.cache
 def blobs(image):
