@@ -24,6 +24,7 @@ pub use hidden::{KEPT_OF_SYSTEMD, NOTIFY_SOCKET, hide};
 pub use image::check_with_image;
 pub(crate) use image::resolve_with_image;
 pub(crate) use paths::OF_DROVER;
+pub use paths::SERVICES;
 pub use privileges::privileges;
 pub use property::{PropertyError, credentials, may_notify, notifies_ready};
 pub(crate) use property::{stack_limit, start_timeout};

@@ -64,7 +64,7 @@ pub(crate) fn main(Options { runtime, action }: Options) -> ExitCode {
             Action::Pull { force, reference } => pull(node, &directory, &reference, force).map(|()| ExitCode::SUCCESS),
             Action::Run { plan } => container::run(&node, &plan),
             Action::Check { container, number, command } => container::check(&node, &container, number, &command),
-            Action::Disconnect => bridge::disconnect_stopped().map(|()| ExitCode::SUCCESS),
+            Action::Disconnect => bridge::disconnect_stopped(node.bridge.as_ref()).map(|()| ExitCode::SUCCESS),
             Action::Collect { keep, layers } => collect(&node, &keep, &layers).map(|()| ExitCode::SUCCESS),
         }
     })();

@@ -6,7 +6,7 @@ master, node = masters[0], agents[0]
 GATEWAY = "172.27.64.1"
 
 PERMISSIONS = """
-volumes."/shop" = ["/srv/keys", "/var/lib"]
+volumes."/shop" = ["/srv/keys", "/var/lib", "/run"]
 writable_volumes."/shop" = ["/srv/shop"]
 privileged = ["/infra"]
 """
@@ -74,6 +74,15 @@ with subtest("a port is published for its protocol only"):
     eventually("a datagram is answered", lambda: master.execute(f"python3 -c {shlex.quote(send)}")[0] == 0)
     assert get(master, f"{node.name}:31053") == ""
     node.succeed("systemctl stop echo.service")
+
+with subtest("a container does not reach the loopback addresses of its node, even if it routes them to the bridge"):
+    inside = f"nsenter --target={pid} --net"
+    node.succeed(f"{inside} sysctl net.ipv4.conf.all.route_localnet=1 net.ipv4.conf.all.accept_local=1", f"{inside} ip link set lo down")
+    node.succeed(f"{inside} ip route flush table local dev lo", f"{inside} ip route add 127.0.0.1 via {GATEWAY}")
+    attempt = f"{inside} curl --silent --max-time 1 127.0.0.1:7070/ping"
+    node.fail(attempt)
+    # Without drover's rules it would. The next container brings them back.
+    node.succeed("iptables --table raw --flush", attempt)
     ask("DELETE", "/v2/apps/udp")
 
 with subtest("nothing else is forwarded, whatever the policy of the node is"):
@@ -85,15 +94,15 @@ with subtest("nothing else is forwarded, whatever the policy of the node is"):
     master.succeed("ip route del 172.27.64.0/20")
     node.succeed("iptables --policy FORWARD DROP")
 
-with subtest("from a bridge, a container reaches other machines and published ports, but not the loopback interface of its node"):
+with subtest("from a bridge, a container reaches other machines and published ports"):
     script = f"""
         ls /sys/class/net; hostname -i | cut -d. -f1-3; echo $PORT_53 $DROVER_ADDR
         wget -qO- $HOST:{tasks[0]["ports"][0]}; wget -O- {REGISTRY}/v2/ 2>&1 | grep -o '401 Unauthorized'
-        for address in 127.0.0.1 {GATEWAY}; do nc -w 1 $address 7070 < /dev/null 2> /dev/null && echo reached; done
     """
     mappings = [{"containerPort": 53, "hostPort": 31054}]
     lines = output_of("/client", script, docker={"network": "BRIDGE", "portMappings": mappings})
     assert lines == ["eth0", "lo", "172.27.64", "31054", tasks[0]["id"], "401 Unauthorized"], lines
+    assert "127.0.0.0/8" in node.succeed("iptables --table raw --list-rules")
     assert output_of("/alone", "ls /sys/class/net", docker={"network": "NONE"}) == ["lo"]
 
 with subtest("a fixed port leads to the instance that has it now, and nothing is left after the last"):
@@ -128,9 +137,13 @@ with subtest("a container gets nothing that its node does not allow, also not th
         ("/shop/keys", "/srv/keys", "RW", "may not write /srv/keys"),
         ("/shop/absolute", "/srv/shop/a/b/absolute", "RO", "cannot mount the volume"),
         ("/shop/relative", "/srv/shop/a/b/relative", "RW", "cannot mount the volume"),
+        ("/shop/bus", "/run/dbus/system_bus_socket", "RO", "overlaps with /run/dbus"),
         ("/shop/own", "/var/lib/droverd/agent", "RO", "overlaps with /var/lib/droverd"),
     ]:
         fails(app(name, container={"volumes": [volume("/v", path, mode)]}, cmd="echo reached"), reason)
+    writes = {"parameters": parameters(workdir="/v/new")}
+    fails(app("/shop/cwd", writes, {"volumes": [volume("/v", "/srv/keys", "RO")]}, cmd="echo reached"), "could not be started")
+    node.fail("test -e /srv/keys/new")
     fails(app("/shop/root", docker={"privileged": True}, cmd="echo reached"), "may not be privileged")
     fails(app("/shop/raw", docker={"parameters": parameters(cap_add="NET_RAW")}, cmd="echo reached"), "may not have CAP_NET_RAW")
 
@@ -143,12 +156,13 @@ with subtest("a privileged container is root of the node, and its files have the
 
 with subtest("parameters mean what they mean to Docker"):
     given = parameters(
-        hostname="box", add_host="db:10.9.9.9", dns="10.9.9.53", workdir="/etc", env="A=b", read_only="true", tmpfs="/scratch:size=1m",
+        hostname="box", add_host="db:10.9.9.9", dns="10.9.9.53", workdir="/etc", env="A=b", read_only="true", tmpfs="/scratch:size=1m,exec",
         shm_size="2m", cap_drop="ALL", sysctl="net.core.somaxconn=77",
     )  # fmt: skip
     script = """
         hostname; grep db /etc/hosts; grep nameserver /etc/resolv.conf; echo $PWD $A; touch /new 2> /dev/null || echo read-only
         df -k /scratch /dev/shm | awk 'NR > 1 { print $2 }'; awk '/CapBnd/ { print $2 + 0 }' /proc/self/status; cat /proc/sys/net/core/somaxconn
+        printf '#!/bin/sh\\necho started' > /scratch/a && chmod +x /scratch/a && /scratch/a
     """
     lines = output_of("/options", script, docker={"network": "BRIDGE", "parameters": given})
-    assert lines == ["box", "10.9.9.9 db", "nameserver 10.9.9.53", "/etc b", "read-only", "1024", "2048", "0", "77"], lines
+    assert lines == ["box", "10.9.9.9 db", "nameserver 10.9.9.53", "/etc b", "read-only", "1024", "2048", "0", "77", "started"], lines

@@ -232,16 +232,27 @@ fn size(text: &str) -> Option<u64> {
 
 /// As in Docker, programs in a tmpfs can only be started with `exec`. Devices and set-user-id programs never work there.
 fn tmpfs_options(text: &str) -> Result<Vec<String>, String> {
-    let convert = |option: &str| match option.split_once('=') {
-        None if ["exec", "noexec", "nodev", "nosuid", "ro", "rw"].contains(&option) => Some(option.to_owned()),
-        Some(("size", text)) => size(text).map(|bytes| format!("size={bytes}")),
-        Some(("mode" | "uid" | "gid", number)) => number.parse::<u16>().ok().map(|_| option.to_owned()),
-        _ => None,
-    };
-    let options = ["nosuid", "nodev", "noexec"].into_iter().chain(text.split(',').filter(|option| !option.is_empty()));
-    let options: Option<Vec<String>> = options.map(convert).collect();
-    options
-        .ok_or_else(|| "must have the value PATH or PATH:OPTIONS, of size=, mode=, uid=, gid=, exec, noexec, ro and rw".into())
+    let (mut is_executable, mut is_writable) = (false, true);
+    let mut options = vec!["nosuid".to_owned(), "nodev".to_owned()];
+    for option in text.split(',').filter(|option| !option.is_empty()) {
+        match option.split_once('=').unwrap_or((option, "")) {
+            ("exec" | "noexec", "") => is_executable = option == "exec",
+            ("ro" | "rw", "") => is_writable = option == "rw",
+            ("nodev" | "nosuid", "") => {}
+            ("size", text) if let Some(bytes) = size(text) => options.push(format!("size={bytes}")),
+            ("mode" | "uid" | "gid", number) if number.parse::<u16>().is_ok() => options.push(option.to_owned()),
+            _ => {
+                return Err(
+                    "must have the value PATH or PATH:OPTIONS, of size=, mode=, uid=, gid=, exec, noexec, ro and rw".into()
+                );
+            }
+        }
+    }
+    // For crun, a later option does not undo an earlier one.
+    options.extend(
+        [(!is_executable).then_some("noexec"), (!is_writable).then_some("ro")].into_iter().flatten().map(str::to_owned),
+    );
+    Ok(options)
 }
 
 #[cfg(test)]
@@ -267,7 +278,7 @@ mod tests {
         let options = parse(&pairs, false).unwrap();
         assert_eq!(options.capabilities, ["CAP_NET_BIND_SERVICE".to_owned()].into());
         assert_eq!(options.hosts, [("fd00::1".parse().unwrap(), "db".to_owned())]);
-        assert_eq!(options.tmpfs["/run"], ["nosuid", "nodev", "noexec", "size=1024", "exec"]);
+        assert_eq!(options.tmpfs["/run"], ["nosuid", "nodev", "size=1024"]);
         assert_eq!((options.shm_bytes, options.env["A"].as_str(), options.is_read_only), (1 << 30, "b=c", true));
     }
 

@@ -2,7 +2,7 @@
 
 /// Sockets and directories of services that accept requests from root or from their own user. A task gets access by
 /// naming one in `ReadWritePaths`, if its node allows that.
-pub(super) const SERVICES: &[&str] = &[
+pub const SERVICES: &[&str] = &[
     // Builds anything outside the task's limits, and runs arbitrary programs for root.
     "/nix/var/nix/daemon-socket",
     "/run/containerd",

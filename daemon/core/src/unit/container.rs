@@ -79,7 +79,7 @@ pub(super) fn run_image(
     let trees = image.options.volumes.iter().map(tree).collect();
     let of_tasks = ["drover", "private/drover"].map(|name| format!("{}/{name}", facts.state_root));
     let own = [&facts.runtime, &facts.data_dir, &images.directory].into_iter().cloned();
-    let hidden = OF_DROVER.iter().map(ToString::to_string).chain(own).chain(of_tasks).collect();
+    let hidden = OF_DROVER.iter().chain(&["/run/credentials"]).map(ToString::to_string).chain(own).chain(of_tasks).collect();
     let plan = ContainerPlan { task: task.clone(), image: image.clone(), env, trees, hidden };
     let content = serde_json::to_string(&plan).expect("all keys are strings");
     let file = EnvironmentFile { path: EnvironmentFile::path_of(task, facts), content };

@@ -77,7 +77,7 @@ pub(super) fn permissions(reader: &mut Reader<'_>) -> Permissions {
     // If everything is writable, only tasks of root can write outside their directory. They do not need a link to read a file.
     let written = || writable.iter().chain(writable_volumes.values().flatten()).filter(|path| *path != EVERYTHING);
     let check_links = |path: &str, is_affected: &dyn Fn(&str) -> bool| match written().find(|other| is_affected(other)) {
-        Some(other) => Err(format!("{path:?} overlaps with {other:?}, in which a task could create a link to any file")),
+        Some(other) => Err(overlap(path, other)),
         None => Ok(()),
     };
     let credentials = reader.values("credentials", |scope, paths| {
@@ -96,8 +96,19 @@ pub(super) fn permissions(reader: &mut Reader<'_>) -> Permissions {
     for why in writable_volumes.values().flatten().filter_map(|path| check_tree(path).err()) {
         reader.error("writable_volumes", why);
     }
+    // systemd follows links on the way to a path in `writable` too.
+    for path in &writable {
+        let is_above = |other: &&String| *other != path && *other != EVERYTHING && is_within(path, other);
+        if let Some(other) = writable_volumes.values().flatten().find(is_above) {
+            reader.error("writable", overlap(path, other));
+        }
+    }
     let privileged = reader.value("privileged", BTreeSet::new(), |value| set(value, check_scope));
     Permissions { users, capabilities, writable, credentials, volumes, writable_volumes, privileged }
+}
+
+fn overlap(path: &str, written: &str) -> String {
+    format!("{path:?} overlaps with {written:?}, in which a task could create a link to any file")
 }
 
 fn check_plain_path(path: &str) -> Result<(), String> {

@@ -296,6 +296,8 @@ fn all_errors_are_reported_together() {
     let trees = "[agent.tasks]\nwritable_volumes.a = [\"/srv/a\", \"/srv/a/b\"]\nvolumes.b = [\"/srv/a\", \"/srv/a/c\"]";
     let nested = [("volumes.b", "/srv/a/c"), ("writable_volumes", "/srv/a/b")];
     assert_eq!(errors_in(trees), nested.map(|(key, path)| format!("agent.tasks.{key}: {path:?} {why}")));
+    let below = "[agent.tasks]\nwritable = [\"/srv/a/b\"]\nwritable_volumes.a = [\"/srv/a\"]";
+    assert_eq!(errors_in(below), [format!("agent.tasks.writable: \"/srv/a/b\" {why}")]);
     assert!(errors_in("[master")[0].contains("is not TOML"));
     let one = parse("nmae = 1", &[]).unwrap_err().to_string();
     assert_eq!(one, "drover.toml has an error");

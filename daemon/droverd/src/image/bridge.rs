@@ -8,11 +8,13 @@ use super::files::read_json;
 use anyhow::{Context, ensure};
 use drover_agent::{CONNECTIONS, NodeBridge, of_stopped_containers};
 use drover_core::container::PortMapping;
+use drover_core::unit::CONTAINERS;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::net::Ipv4Addr;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -44,19 +46,19 @@ pub(super) fn connect(bridge: &NodeBridge, name: &str, pid: u32, mappings: &[Por
         mapping.protocols().map(move |protocol| PublishedPort { host_port, container_port, protocol: protocol.to_owned() })
     });
     let connection = Connection { id: uuid::Uuid::new_v4(), bridge: bridge.clone(), ports: ports.collect() };
-    let lock = lock()?;
+    fs::create_dir_all(CONNECTIONS)?;
     // The ports now belong to this task, and the older rule for a port would win. A unit that was started again has the same name.
     for entry in fs::read_dir(CONNECTIONS)? {
         let path = entry?.path();
         if path.ends_with(name) || read_json::<Connection>(&path).is_ok_and(|other| other.shares_port_with(&connection)) {
-            disconnect(&path)?;
+            disconnect(Some(bridge), &path)?;
         }
     }
-    let draft = Path::new(CONNECTIONS).with_file_name("draft");
+    // In the unit's own directory, which is on the same file system and does not outlive it.
+    let draft = Path::new("/run").join(CONTAINERS).join(name).join("connection");
     fs::write(&draft, serde_json::to_vec(&connection)?)?;
     fs::rename(draft, Path::new(CONNECTIONS).join(name))?;
     configure_firewall(bridge)?;
-    drop(lock);
 
     let namespace = format!("/proc/{pid}/ns/net");
     let result = connection.call("ADD", &namespace, connection.bridge_config())?;
@@ -69,59 +71,71 @@ pub(super) fn connect(bridge: &NodeBridge, name: &str, pid: u32, mappings: &[Por
 }
 
 /// Closes the ports and releases the addresses of all containers whose unit has stopped. One failure does not keep the others.
-pub(super) fn disconnect_stopped() -> anyhow::Result<()> {
-    let mut result = Ok(());
-    for name in of_stopped_containers(Path::new(CONNECTIONS)) {
-        let (_lock, path) = (lock()?, Path::new(CONNECTIONS).join(&name));
-        // A new task with one of its ports may have removed it.
-        if path.exists() {
-            result = result.and(disconnect(&path).with_context(|| format!("cannot disconnect {name}")));
-        }
-    }
-    result
+pub(super) fn disconnect_stopped(bridge: Option<&NodeBridge>) -> anyhow::Result<()> {
+    let disconnect =
+        |name| disconnect(bridge, &Path::new(CONNECTIONS).join(&name)).with_context(|| format!("cannot disconnect {name}"));
+    let results: Vec<_> = of_stopped_containers(Path::new(CONNECTIONS)).map(disconnect).collect();
+    results.into_iter().collect()
 }
 
-/// Removes the connection that a file describes. The caller has the [`lock`].
-fn disconnect(path: &Path) -> anyhow::Result<()> {
-    let connection: Connection = read_json(path)?;
+/// Removes the connection that a file describes, unless another unit has done that.
+///
+/// The programs of the node's present `bridge` are preferred, because those that made the connection may have been removed.
+fn disconnect(bridge: Option<&NodeBridge>, path: &Path) -> anyhow::Result<()> {
+    let file = match File::open(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        opened => opened?,
+    };
+    file.lock()?;
+    if file.metadata()?.nlink() == 0 {
+        return Ok(());
+    }
+    let mut connection: Connection = read_json(path)?;
+    if let Some(bridge) = bridge {
+        connection.bridge = NodeBridge { settings: connection.bridge.settings, ..bridge.clone() };
+    }
     connection.call("DEL", "", connection.portmap_config())?;
     connection.call("DEL", "", connection.bridge_config())?;
     Ok(fs::remove_file(path)?)
 }
 
-/// Waits until no other unit changes the connections or the rules that all of them share.
-fn lock() -> anyhow::Result<File> {
-    fs::create_dir_all(CONNECTIONS)?;
-    let file = File::create(Path::new(CONNECTIONS).with_file_name("lock"))?;
-    file.lock()?;
-    Ok(file)
-}
-
 /// Adds the rules of the bridge that are missing, for example after the firewall was reloaded. Containers can connect to
-/// everything, and other machines only to published ports.
+/// everything but the node's loopback addresses, and other machines only to published ports.
 ///
 /// The plugin could masquerade each container itself, but cannot remove that rule after the container has ended.
 fn configure_firewall(bridge: &NodeBridge) -> anyhow::Result<()> {
+    const WANTED: &str = "--ctstate DNAT,ESTABLISHED,RELATED";
     let iptables = |arguments: String| {
         let output = Command::new(&bridge.iptables).env_clear().arg("--wait").args(arguments.split(' ')).output()?;
         ensure!(output.status.success(), "iptables {arguments}: {}", String::from_utf8_lossy(&output.stderr).trim());
         Ok(())
     };
+    // What drops comes before the administrator's rules, and what accepts after them.
+    let rules = [
+        // `portmap` has the node route these addresses on the bridge, so that published ports work on 127.0.0.1.
+        ("raw", "--insert", format!("PREROUTING -i {BRIDGE} -d 127.0.0.0/8 -j DROP")),
+        ("raw", "--insert", format!("PREROUTING -i {BRIDGE} -s 127.0.0.0/8 -j DROP")),
+        ("filter", "--insert", format!("FORWARD ! -i {BRIDGE} -o {BRIDGE} -m conntrack ! {WANTED} -j DROP")),
+        ("filter", "--append", format!("FORWARD -i {BRIDGE} -j ACCEPT")),
+        ("filter", "--append", format!("FORWARD -o {BRIDGE} -m conntrack {WANTED} -j ACCEPT")),
+        ("nat", "--append", format!("POSTROUTING -s {} ! -o {BRIDGE} -j MASQUERADE", bridge.settings.subnet)),
+    ];
+    let is_missing = |(table, _, rule): &&(&str, &str, String)| iptables(format!("--table {table} --check {rule}")).is_err();
+    // Usually no lock is needed. Its holder has the limits of its task, and may be slow.
+    if !rules.iter().any(|rule| is_missing(&rule)) {
+        return Ok(());
+    }
+    let lock = File::create(Path::new(CONNECTIONS).with_file_name("lock"))?;
+    lock.lock()?;
     // The plugin turns forwarding on. That must not make the node a router between its other networks.
+    let was_no_router = Path::new(CONNECTIONS).with_file_name("was-no-router");
     if fs::read_to_string("/proc/sys/net/ipv4/ip_forward")?.trim() == "0" {
+        fs::write(&was_no_router, "")?;
+    }
+    if was_no_router.exists() {
         iptables("--policy FORWARD DROP".to_owned())?;
     }
-    let rules = [
-        ("nat", format!("POSTROUTING -s {} ! -o {BRIDGE} -j MASQUERADE", bridge.settings.subnet)),
-        ("filter", format!("FORWARD -i {BRIDGE} -j ACCEPT")),
-        ("filter", format!("FORWARD -o {BRIDGE} -m conntrack --ctstate DNAT,ESTABLISHED,RELATED -j ACCEPT")),
-        ("filter", format!("FORWARD ! -i {BRIDGE} -o {BRIDGE} -m conntrack ! --ctstate DNAT,ESTABLISHED,RELATED -j DROP")),
-    ];
-    for (table, rule) in rules {
-        iptables(format!("--table {table} --check {rule}"))
-            .or_else(|_| iptables(format!("--table {table} --insert {rule}")))?;
-    }
-    Ok(())
+    rules.iter().filter(is_missing).try_for_each(|(table, add, rule)| iptables(format!("--table {table} {add} {rule}")))
 }
 
 impl Connection {

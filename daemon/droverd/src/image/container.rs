@@ -18,6 +18,7 @@ use super::volumes::OpenVolume;
 use anyhow::{Context, ensure};
 use drover_agent::NodeImages;
 use drover_core::container::{HostVolume, Network};
+use drover_core::sandbox::SERVICES;
 use drover_core::unit::{CONTAINERS, ContainerPlan, EXIT_NOT_STARTED, container_name, sandbox_directory};
 use drover_images::{Image, Store};
 use drover_systemd::main_process;
@@ -204,28 +205,25 @@ fn mount_volumes<'a>(sandbox: &Path, container: &Container<'a>) -> anyhow::Resul
     let plan = container.plan;
     let mount_one = |index, volume: &'a HostVolume, tree: Option<&str>| {
         let path = Path::new(&volume.host_path);
-        let opened = match tree {
-            Some(tree) => OpenVolume::open(Path::new(tree), path.strip_prefix(tree)?, volume.is_writable)?,
-            None => OpenVolume::open(sandbox, path, true)?,
-        };
         let is_of_node = tree.is_some() && !container.is_privileged();
-        if is_of_node {
-            opened.check_outside(&plan.hidden)?;
-        }
+        let opened = match tree.map(Path::new) {
+            Some(tree) => {
+                // A service of the node is hidden unless the node allows exactly that, and not only a directory above it.
+                let real = tree.canonicalize().unwrap_or_default();
+                let services = SERVICES.iter().copied().filter(|service| !real.starts_with(service));
+                let hidden: Vec<&str> = plan.hidden.iter().map(String::as_str).chain(services).filter(|_| is_of_node).collect();
+                OpenVolume::open(tree, path.strip_prefix(tree)?, volume.is_writable, &hidden)?
+            }
+            None => OpenVolume::open(sandbox, path, true, &[])?,
+        };
         let maps_ids = is_of_node && opened.can_map_ids();
         if opened.is_new {
             let (uid, gid) = if maps_ids { (container.user.uid, container.user.gid) } else { container.owner() };
             chown(opened.path(), Some(uid), Some(gid))?;
         }
         let source = format!("{MOUNTS}/volume-{index}");
-        if opened.path().is_dir() {
-            fs::create_dir(&source)?
-        } else {
-            fs::write(&source, "")?
-        }
-        let flags = if container.is_privileged() { MsFlags::MS_BIND | MsFlags::MS_REC } else { MsFlags::MS_BIND };
-        mount(Some(&opened.path()), source.as_str(), NONE, flags, NONE)?;
-        anyhow::Ok(MountedVolume { volume, source, maps_ids })
+        opened.mount(Path::new(&source), volume.is_writable, container.is_privileged())?;
+        anyhow::Ok(MountedVolume { volume, source, maps_ids, has_devices: opened.is_in_dev() })
     };
     let volumes = plan.image.options.volumes.iter().zip(&plan.trees).enumerate();
     let mounted = volumes.map(|(index, (volume, tree))| {

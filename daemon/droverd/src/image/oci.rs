@@ -66,6 +66,8 @@ pub(super) struct MountedVolume<'a> {
     pub(super) source: String,
     /// Whether an id in the container is the same id on the node for its files, instead of a shifted one.
     pub(super) maps_ids: bool,
+    /// Whether devices in it can be opened.
+    pub(super) has_devices: bool,
 }
 
 impl<'a> Container<'a> {
@@ -202,12 +204,13 @@ impl<'a> Container<'a> {
         for (path, options) in &self.options.tmpfs {
             add(Path::new(path), "tmpfs", "tmpfs", &options.join(","));
         }
-        for MountedVolume { volume, source, maps_ids } in volumes {
+        for MountedVolume { volume, source, maps_ids, has_devices } in volumes {
             let options = [
                 if self.is_privileged() { "rbind" } else { "bind,nosuid" },
                 if volume.is_writable { "rw" } else { "ro" },
                 // Also what is mounted below it. crun 1.8 rejects that for a file.
-                if !volume.is_writable && Path::new(source).is_dir() { "rro" } else { "" },
+                if !volume.is_writable && self.is_privileged() && Path::new(source).is_dir() { "rro" } else { "" },
+                if *has_devices || self.is_privileged() { "" } else { "nodev" },
                 if *maps_ids { "idmap" } else { "" },
             ];
             add(&Path::new(SANDBOX).join(&volume.container_path), "bind", source, &options.join(","));
