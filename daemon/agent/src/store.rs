@@ -263,6 +263,9 @@ async fn failure_reason(unit: ObservedUnit, summarize: fn(&[String]) -> String) 
     if unit.result == "timeout" {
         return format!("it took longer than {} min", FETCH_TIMEOUT.0 / 60_000);
     }
+    if unit.result == "oom-kill" {
+        return "it ran out of memory; an endless response of a server can cause that".to_owned();
+    }
     let (name, invocation) = (unit.name.clone(), unit.invocation.unwrap_or_default());
     let read = move || {
         if let Err(error) = journald::synchronize(JOURNAL_TIMEOUT) {
