@@ -2,6 +2,9 @@
 """An app or a job that names an image gets it pulled, and runs in it as the main process of its unit, apart from the node and from
 other tasks. What it has written ends with it, and unused images are removed. A node without crun runs nothing in its place."""
 
+import json
+import re
+
 master, node = masters[0], agents[0]
 
 
@@ -27,7 +30,8 @@ def names_in(directory):
     return node.succeed(f"ls {directory}").split()
 
 
-bring_up_with_images('max_unused_seconds = 3\nmin_unused_seconds = 3\ncollect_interval = "1s"')
+QUICK_COLLECTION = 'max_unused_seconds = 3\nmin_unused_seconds = 3\ncollect_interval = "1s"'
+bring_up_with_images(QUICK_COLLECTION)
 
 with subtest("an app runs as its image says, and its checks run in its container"):
     check = {"protocol": "COMMAND", "command": {"value": 'test "$(cat mine)" = "$MESOS_TASK_ID"'}, "intervalSeconds": 1, "delaySeconds": 0}
@@ -98,8 +102,40 @@ with subtest("tasks get the stop signal of their image, and only what is in use 
     eventually("all have stopped", lambda: app_journal("/web").count("stopped by USR1") == 3 and not task_units(node))
     eventually("nothing is left", lambda: not any(map(names_in, [f"{STORE}/images", f"{STORE}/tasks", "/run/drover/containers"])))
 
+with subtest("a deployment shows how far its pull is"):
+    size = int(master.succeed("stat --format=%s /root/oci/blobs/sha256/* | sort -n | tail -1"))
+    config = node.succeed("cat /etc/drover/drover.toml")
+    write_file(node, "/etc/drover/drover.toml", config.replace(QUICK_COLLECTION, f"max_bytes_per_second = {size // 6}"))
+    node.succeed("systemctl restart droverd-agent.service")
+    eventually("the store is listed as empty", lambda: master.execute("drover images list 2>&1") == (0, "No images.\n"))
+    deploy(app("/slow", "tools", cmd="exec sleep infinity", taskKillGracePeriodSeconds=0))
+    progress = re.compile(rf"pulling the image {REGISTRY}/tools \(\d+\.\d of {size / 2**20:.1f} MiB")
+    eventually("why has the bytes", lambda: progress.search(why("/slow")))
+    assert progress.search(ask("GET", "/drover/v1/apps/slow")["rollout"]["instances"][0]["waitsFor"])
+
+with subtest("an operator pulls, lists and prunes images"):
+
+    def images():
+        return {image["references"][0]: image["inUse"] for image in json.loads(master.succeed("drover images list -o json"))["images"]}
+
+    master.succeed("cd /root && umoci new --image oci:tiny && umoci insert --image oci:tiny serve /serve")
+    push("tiny", "tiny")
+    assert f"{REGISTRY}/tiny is " in master.succeed(f"drover images pull {REGISTRY}/tiny")
+    status, out = master.execute(f"drover images pull {REGISTRY}/absent --node {node.name} 2>&1")
+    assert status == 1 and f"{node.name}: {REGISTRY} has no" in out, out
+    wait_running("/slow", 1)
+    assert images() == {f"{REGISTRY}/tools:latest": True, f"{REGISTRY}/tiny:latest": False}
+    # As if the previous agent's collection were still running.
+    node.succeed("systemd-run --unit=droverd-images-collect --collect sleep 2")
+    assert "removed 1 image" in master.succeed("drover images prune --yes")
+    assert images() == {f"{REGISTRY}/tools:latest": True}
+    node.fail("ls -d /run/droverd-fetch-* || ls -d /run/droverd-images-pull-*")
+    ask("DELETE", "/v2/apps/slow?force=true")
+
 with subtest("a node without crun is reported with that reason, and does not run the command itself"):
     node.succeed("rm /usr/bin/crun", "systemctl restart droverd-agent.service")
     deploy(app("/nowhere", "tools", cmd="echo on the node; sleep infinity"))
     eventually("it is reported", lambda: "it needs crun" in why("/nowhere"))
     assert not app_journal("/nowhere")
+    status, out = master.execute(f"drover images list --node {node.name} 2>&1")
+    assert status == 1 and "runs no images" in out, out
