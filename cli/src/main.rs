@@ -11,6 +11,7 @@ mod apps;
 mod changes;
 mod client;
 mod cluster;
+mod container;
 mod context;
 mod copy_to;
 mod defaults;

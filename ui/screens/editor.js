@@ -89,7 +89,7 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
   }
   if (noJson) faults.push({ path: "text", member: "text", message: noJson });
 
-  const isIdle = faults.length > 0 || isOutdated || isUntouched || (!id && !draft.cmd && !draft.args);
+  const isIdle = faults.length > 0 || isOutdated || isUntouched || (!id && !draft.cmd && !draft.args && !draft.container);
   // If a new app has the name of one that is being deployed, `force` makes the plan report the name instead of the lock.
   const plan = usePlan(isIdle ? null : { apps: [draft], force: isDeployed || !id });
   const answered = refused?.faults?.length ? refused : plan.problem;

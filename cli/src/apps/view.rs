@@ -92,6 +92,9 @@ pub(super) fn page(app: &Value, owner: Option<&str>, style: Style, zone: &TimeZo
     let when = |text: &str| parse_time(text).map(|at| format!("{}; {}", text::instant(at, zone), text::relative(at, now)));
     let mut list = KeyValueList::default();
     list.line("Owner", owner.unwrap_or_default());
+    for (label, text) in crate::container::lines(app) {
+        list.line(label, text);
+    }
     list.line("Command", command(app));
     list.line("User", text_of("user"));
     let mut each = format!("cpu {}, mem {}", text::number(number("cpus")), megabytes(number("mem")));

@@ -95,6 +95,9 @@ pub(super) fn page(detail: &JobDetail, definition: &Value, style: Style, zone: &
     let text_of = |key: &str| definition[key].as_str().unwrap_or_default().to_owned();
     let mut list = KeyValueList::default();
     list.line("About", job.description.clone());
+    for (label, text) in crate::container::lines(definition) {
+        list.line(label, text);
+    }
     let arguments =
         definition["arguments"].as_array().into_iter().flatten().filter_map(Value::as_str).collect::<Vec<_>>().join(" ");
     list.line("Command", format!("{} {arguments}", text_of("command")).trim().to_owned());

@@ -47,6 +47,7 @@ pub struct BridgeConfig {
 
 /// The network of the bridge.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct BridgeSettings {
     /// The IPv4 addresses of containers. The node has the first.
     pub subnet: String,

@@ -7,6 +7,9 @@
 //! ```
 
 mod queries;
+mod requests;
+
+pub use requests::PROGRESS_FILE;
 
 use crate::bridge::{self, BridgeConfig, NodeBridge, of_stopped_containers};
 use crate::programs;
@@ -18,13 +21,14 @@ use drover_core::unit::{ImageFacts, Ledger, LedgerTask, NodeFacts, PropertyValue
 use drover_images::{Digest, Image, Policy, Reference, Settings, Store};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
+use requests::Requests;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 use tracing::{info, warn};
 
 /// Name of the file with the [`NodeImages`]: in the agent's runtime directory, and as a credential of a unit.
@@ -33,12 +37,12 @@ pub const IMAGES_FILE: &str = "images.json";
 /// The file in a task's layer that has the digest of its image.
 pub const DIGEST_FILE: &str = "digest";
 
-/// The file in the runtime directory of a pull that has its [`Progress`](drover_images::Progress).
-pub const PROGRESS_FILE: &str = "progress.json";
-
 /// Time between two searches for the layers of stopped tasks, and most layers that one unit removes.
 const LAYERS_INTERVAL: Duration = Duration::from_secs(3);
 const LAYERS_PER_COLLECTION_MAX: usize = 256;
+
+/// Most listings of the store at a time.
+const LISTINGS_MAX: usize = 4;
 
 /// How long one collection may take, and the delay after one that has failed.
 const COLLECT_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -139,8 +143,10 @@ struct Shared {
     use_limits: FetchLimits,
     /// Locked during a collection.
     due: Arc<Mutex<Due>>,
-    requests: queries::Requests,
+    requests: Requests,
     connections: bridge::Collector,
+    /// A permit for each listing of the store.
+    listings: Arc<Semaphore>,
 }
 
 /// When the next search for garbage is due, and when a collection is due even if there are no layers to remove.
@@ -171,8 +177,9 @@ impl Images {
             limits: FetchLimits::default(),
             use_limits: FetchLimits::default(),
             due,
-            requests: queries::Requests::default(),
+            requests: Requests::default(),
             connections,
+            listings: Arc::new(Semaphore::new(LISTINGS_MAX)),
         })))
     }
 
@@ -237,11 +244,15 @@ impl Images {
             let node = &images.0.node;
             let layers = stopped_layers(node);
             let mut delay = LAYERS_INTERVAL;
-            if !layers.is_empty() || (due.images <= Instant::now() && node.settings.directory.exists()) {
-                if let Err(why) = images.collect(&needed, &layers, &systemd).await {
+            let are_images_due = due.images <= Instant::now() && node.settings.directory.exists();
+            if are_images_due || !layers.is_empty() {
+                let options = if are_images_due { needed } else { ["--layers-only".to_owned()].into() };
+                if let Err(why) = images.collect(&options, &layers, &systemd).await {
                     warn!("cannot remove unused images and layers, trying again later: {why}");
                     delay = COLLECT_RETRY_DELAY;
                 }
+            }
+            if are_images_due {
                 due.images = Instant::now() + images.0.collect_interval;
             }
             due.layers = Instant::now() + delay;

@@ -17,6 +17,7 @@
 //!   calls run at a time.
 //! * `store` looks up the Nix store paths that a task names, and fetches missing ones in a unit, 8 at a time.
 //! * `images` pulls the image of a task in a unit, 8 at a time, and removes unused ones in another. It does both for operators, too.
+//! * `bridge` closes the ports of stopped containers in a unit.
 //! * A probe (`prober`) is one request, connection or command of a health or readiness check. At most 256 run at a
 //!   time, 8 of them commands. The driver starts due probes and collects results in batches, at most 50 times a second.
 //! * `api_listener` forwards the connections of local clients to the API of the leader, at most 64, each in a Tokio task.

@@ -2,11 +2,13 @@
 //! `docker run` (docs/images.md).
 
 mod parameters;
+mod paths;
 
 pub use parameters::{Parameter, RunOptions};
 
 use crate::health::{AddressKind, Checks, PortRef};
 use crate::permissions::Privilege;
+use paths::{check_path, check_target};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -15,9 +17,6 @@ pub const ITEMS_MAX: usize = 64;
 
 /// Maximum number of port mappings of a container. Each takes several rules of the node's firewall.
 pub const PORT_MAPPINGS_MAX: usize = 128;
-
-/// Maximum length of a path.
-const PATH_BYTES_MAX: usize = 1024;
 
 /// The options of a container. Any but the default need cluster version 11.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -131,7 +130,7 @@ impl PortMapping {
 
 impl HostVolume {
     /// The permission that it needs from the node; `None`: it is in the sandbox. `workload` is the
-    /// [name](crate::task::Workload::name) of the app or job.
+    /// [scope](crate::task::Workload::scope) of the task.
     pub fn privilege(&self, workload: &str) -> Option<Privilege> {
         self.host_path.starts_with('/').then(|| Privilege::Volume {
             path: format!("/{}", self.host_path.trim_matches('/')),
@@ -186,10 +185,10 @@ impl ContainerOptions {
     /// # Errors
     /// The index of each parameter that is invalid or not supported, with what to do.
     pub fn run_options(&self) -> Result<RunOptions, Vec<(usize, String)>> {
-        RunOptions::parse(&self.parameters, self.network != Network::Host, self.is_privileged, check_target)
+        RunOptions::parse(&self.parameters, self.network != Network::Host, self.is_privileged)
     }
 
-    /// The privileges that its node must grant. `workload` is the [name](crate::task::Workload::name) of the app or job.
+    /// The privileges that its node must grant. `workload` is the [scope](crate::task::Workload::scope) of the task.
     pub fn privileges(&self, workload: &str) -> Vec<Privilege> {
         let volumes = self.volumes.iter().filter_map(|volume| volume.privilege(workload));
         let rights: Vec<Privilege> = match self.is_privileged {
@@ -197,26 +196,6 @@ impl ContainerOptions {
             false => self.run_options().unwrap_or_default().capabilities_to_grant().map(Privilege::Capability).collect(),
         };
         volumes.chain(rights).collect()
-    }
-}
-
-/// Checks that a path can be compared with others. It may be relative, and may end with a slash.
-fn check_path(path: &str) -> Result<(), String> {
-    let inner = path.strip_prefix('/').unwrap_or(path);
-    let mut parts = inner.strip_suffix('/').unwrap_or(inner).split('/');
-    let is_plain = path == "/" || parts.all(|part| !["", ".", ".."].contains(&part));
-    match is_plain && path.len() <= PATH_BYTES_MAX && !path.contains(char::is_control) {
-        true => Ok(()),
-        false => Err(format!("must be a path without '.', '..' and '//', with at most {PATH_BYTES_MAX} bytes")),
-    }
-}
-
-/// Checks a path at which something is mounted in a container.
-fn check_target(path: &str) -> Result<(), String> {
-    check_path(path)?;
-    match path == "/" || crate::permissions::is_within(path, "/proc") {
-        true => Err("must not be / or in /proc".to_owned()),
-        false => Ok(()),
     }
 }
 

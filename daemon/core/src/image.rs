@@ -1,10 +1,11 @@
 //! OCI images: the part of an app or a job that names one, and what a task runs in it (docs/images.md).
 
+mod name;
+
+pub use name::{DOCKER_HUB, ImageName, is_registry};
+
 use crate::container::ContainerOptions;
 use serde::{Deserialize, Serialize};
-
-/// Maximum length of a reference: a name of 255 bytes, a tag and a digest.
-const REFERENCE_BYTES_MAX: usize = 512;
 
 /// Where a task with an image sees its directory, as in Mesos.
 pub const SANDBOX: &str = "/mnt/mesos/sandbox";
@@ -60,20 +61,15 @@ pub struct TaskImage {
     pub options: ContainerOptions,
 }
 
-/// Checks the characters and the length of a reference. The node that pulls the image checks its parts.
+/// Checks the reference of an image in a definition or a request.
 ///
 /// # Errors
-/// What a reference looks like.
+/// What a reference looks like, and which parts are invalid.
 pub fn check_reference(reference: &str) -> Result<(), String> {
-    let is_valid = reference.len() <= REFERENCE_BYTES_MAX
-        && reference.starts_with(|first: char| first.is_ascii_alphanumeric() || first == '[')
-        && reference.ends_with(|last: char| !"/:@".contains(last))
-        && !reference.contains("//")
-        && reference.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-/:@[]".contains(&byte));
-    match is_valid {
-        true => Ok(()),
-        false => Err(format!(
-            "must be [REGISTRY/]NAME[:TAG][@DIGEST] with at most {REFERENCE_BYTES_MAX} bytes, such as nginx:1.27 or registry.example/shop/web:3"
-        )),
+    let form = "must be [REGISTRY/]NAME[:TAG][@DIGEST], such as nginx:1.27 or registry.example/shop/web:3";
+    match reference.parse::<ImageName>() {
+        Ok(_) => Ok(()),
+        Err(_) if reference.is_empty() => Err(form.to_owned()),
+        Err(faults) => Err(format!("{form}: {faults}")),
     }
 }

@@ -210,9 +210,11 @@ impl Scheduler {
         self.edges = (edges, entry);
     }
 
-    /// Records that an agent has pulled an image on request. Tasks with exactly this reference then prefer the agent.
+    /// Records that an agent pulls an image on request. Tasks with this image then prefer the agent.
     pub fn record_pull(&mut self, reference: String, agent: &AgentId) {
-        self.fetch_locations.record(Fetched::Image(reference), agent);
+        if let Ok(name) = reference.parse() {
+            self.fetch_locations.record(Fetched::Image(name), agent);
+        }
     }
 
     /// Returns the commands to propose now. `last_contact` returns when an agent last sent something, by the monotonic clock.

@@ -63,7 +63,7 @@ pub struct Requirements {
     /// Paths of the Nix store in its definition.
     pub store_paths: BTreeSet<StorePath>,
     /// Agents that probably have these paths, or its image. Others have to fetch them.
-    pub agents_with_paths: BTreeSet<AgentId>,
+    pub preferred_agents: BTreeSet<AgentId>,
 }
 
 /// What a task needs of its agent's support for containers. Each includes those before it.
@@ -140,7 +140,7 @@ impl Requirements {
             has_checks: !app.checks.is_empty() || sandbox::may_notify(&app.properties),
             container: ContainerNeeds::of(container),
             store_paths: store_paths::of_app(app),
-            agents_with_paths: BTreeSet::new(),
+            preferred_agents: BTreeSet::new(),
         }
     }
 
@@ -159,12 +159,12 @@ impl Requirements {
             has_checks: false,
             container: ContainerNeeds::of(container),
             store_paths: store_paths::of_run(job, arguments),
-            agents_with_paths: BTreeSet::new(),
+            preferred_agents: BTreeSet::new(),
         }
     }
 
     fn fetch_penalty(&self) -> u64 {
-        if self.agents_with_paths.is_empty() { 0 } else { FETCH_PENALTY }
+        if self.preferred_agents.is_empty() { 0 } else { FETCH_PENALTY }
     }
 
     /// Whether one of its constraints is `GROUP_BY`, which depends on all agents.
@@ -396,7 +396,7 @@ impl Rank {
     /// the image of the task is preferred to slightly less used ones.
     pub fn new(requirements: &Requirements, counts: &TaskCounts<'_>, tasks: u32, agent: &Agent, free: &Pools) -> Self {
         let id = &agent.info.id;
-        let penalty = if requirements.agents_with_paths.contains(id) { 0 } else { requirements.fetch_penalty() };
+        let penalty = if requirements.preferred_agents.contains(id) { 0 } else { requirements.fetch_penalty() };
         Self {
             repeated_failures: counts.repeated_failures(id),
             tasks,
@@ -405,7 +405,7 @@ impl Rank {
         }
     }
 
-    /// The best possible rank of an agent with this utilization that is not one of [`Requirements::agents_with_paths`].
+    /// The best possible rank of an agent with this utilization that is not one of [`Requirements::preferred_agents`].
     pub fn best_with_utilization(requirements: &Requirements, utilization: u64) -> Self {
         Self { utilization: utilization + requirements.fetch_penalty(), ..Self::default() }
     }

@@ -249,6 +249,12 @@ impl Workload {
         }
     }
 
+    /// The name under which the [permissions](crate::permissions) of a node are looked up for its container. A framework chooses
+    /// the ids of its tasks, so they must not count: one could be the name of a job.
+    pub fn scope(&self) -> &str {
+        if matches!(self, Workload::Framework { .. }) { "a framework" } else { self.name() }
+    }
+
     /// The framework that launched it.
     pub fn framework(&self) -> FrameworkId {
         match self {

@@ -53,6 +53,9 @@ enum Action {
         /// Instead of the node's policy: remove all images that were not used since this time, in microseconds since 1970.
         #[arg(long)]
         unused_since: Option<u64>,
+        /// Do not look for unused images, which reads the whole store.
+        #[arg(long)]
+        layers_only: bool,
         layers: Vec<String>,
     },
 }
@@ -68,8 +71,10 @@ pub(crate) fn main(Options { runtime, action }: Options) -> ExitCode {
             Action::Run { plan } => container::run(&node, &plan),
             Action::Check { container, number, command } => container::check(&node, &container, number, &command),
             Action::Disconnect => bridge::disconnect_stopped(node.bridge.as_ref()).map(|()| ExitCode::SUCCESS),
-            Action::Collect { keep, unused_since, layers } => {
-                collect(&node, &keep, unused_since, &layers).map(|()| ExitCode::SUCCESS)
+            Action::Collect { keep, unused_since, layers_only, layers } => {
+                let removed = remove_layers(&node, &layers);
+                let collected = if layers_only { Ok(()) } else { collect(&node, &keep, unused_since) };
+                removed.and(collected).map(|()| ExitCode::SUCCESS)
             }
         }
     })();
@@ -109,9 +114,14 @@ fn publish(progress: Progress) -> anyhow::Result<()> {
     Ok(std::fs::rename(draft, path)?)
 }
 
-fn collect(node: &NodeImages, keep: &[String], unused_since: Option<u64>, layers: &[String]) -> anyhow::Result<()> {
+fn remove_layers(node: &NodeImages, layers: &[String]) -> anyhow::Result<()> {
     // Unlike `remove_dir_all`, rm(1) can remove a tree of any depth, and the task has chosen the depth.
     let status = Command::new(&node.rm).args(["-rf", "--"]).args(layers.iter().map(|name| node.layers().join(name))).status();
+    anyhow::ensure!(status.context("cannot start rm")?.success(), "cannot remove the layers of stopped tasks");
+    Ok(())
+}
+
+fn collect(node: &NodeImages, keep: &[String], unused_since: Option<u64>) -> anyhow::Result<()> {
     let store = Store::open(&node.settings)?;
     let all = Policy { max_bytes: 0, max_unused_seconds: 0, min_unused_seconds: 0 };
     let (policy, as_of) = match unused_since {
@@ -124,6 +134,5 @@ fn collect(node: &NodeImages, keep: &[String], unused_since: Option<u64>, layers
     }
     in_use.extend(node.images_of_layers()?);
     store.collect(policy, &in_use, as_of)?.removed.iter().for_each(|digest| eprintln!("removed the unused image {digest}"));
-    anyhow::ensure!(status.context("cannot start rm")?.success(), "cannot remove the layers of stopped tasks");
     Ok(())
 }

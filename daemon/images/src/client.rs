@@ -3,6 +3,7 @@
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
+use drover_core::image::DOCKER_HUB;
 use futures_util::{FutureExt, StreamExt};
 use oci_client::client::{BlobResponse, Certificate, CertificateEncoding, ClientConfig, ClientProtocol};
 use oci_client::errors::{DigestError, OciDistributionError as Failure, OciErrorCode as Code};
@@ -15,7 +16,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::error::{At, Error, printable, within};
 use crate::manifest::{Descriptor, MANIFEST_TYPES};
-use crate::reference::{DOCKER_HUB, Hasher};
+use crate::reference::Hasher;
 use crate::{Digest, Registry, Settings};
 
 /// The pause before an attempt is this times the number of failures, squared.

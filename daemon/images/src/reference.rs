@@ -4,22 +4,16 @@ use std::fmt;
 use std::str::FromStr;
 
 use data_encoding::HEXLOWER;
+use drover_core::image::ImageName;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, printable};
 
-/// The registry of references that name none.
-pub(crate) const DOCKER_HUB: &str = "docker.io";
-
-/// The name of an image, completed as Docker does it: `nginx` is `docker.io/library/nginx:latest`.
-///
-/// If it has a tag and a digest, the digest decides.
+/// The [name](ImageName) of an image, with its digest parsed.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Reference {
-    registry: String,
-    repository: String,
-    tag: Option<String>,
+    name: ImageName,
     digest: Option<Digest>,
 }
 
@@ -31,17 +25,17 @@ pub struct Digest(String);
 impl Reference {
     /// The host, with the port if the reference has one.
     pub fn registry(&self) -> &str {
-        &self.registry
+        &self.name.registry
     }
 
     /// The path in the registry, such as `library/nginx`.
     pub fn repository(&self) -> &str {
-        &self.repository
+        &self.name.repository
     }
 
     /// The tag. Only a reference with a digest may have none.
     pub fn tag(&self) -> Option<&str> {
-        self.tag.as_deref()
+        self.name.tag.as_deref()
     }
 
     /// The digest of the manifest or of the index, if the reference has one.
@@ -54,67 +48,15 @@ impl FromStr for Reference {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
-        let (name, digest) = text.split_once('@').map_or((text, None), |(name, digest)| (name, Some(digest)));
-        let (name, tag) = match name.rsplit_once(':') {
-            Some((name, tag)) if !tag.contains('/') => (name, Some(tag)),
-            _ => (name, digest.is_none().then_some("latest")),
-        };
-        let is_host = |first: &str| first == "localhost" || first.contains(['.', ':']);
-        let (registry, path) = name.split_once('/').filter(|(first, _)| is_host(first)).unwrap_or((DOCKER_HUB, name));
-        let registry = registry.to_ascii_lowercase();
-        let registry = if registry == "index.docker.io" { DOCKER_HUB.to_owned() } else { registry };
-        let repository =
-            if registry == DOCKER_HUB && !path.contains('/') { format!("library/{path}") } else { path.to_owned() };
-
-        let mut faults = Vec::new();
-        if !is_registry(&registry) {
-            faults.push("the registry must be a host name or an address with an optional port, without a scheme");
-        }
-        if repository.len() > 255 || !repository.split('/').all(is_path_component) {
-            faults.push("the repository must be up to 255 lowercase letters and digits, separated by `/`, `.`, `_` or `-`");
-        }
-        if !tag.is_none_or(is_tag) {
-            faults.push("the tag must be 1 to 128 letters, digits, `_`, `.` or `-`, and not start with `.` or `-`");
-        }
-        let digest = digest.map(Digest::from_str).transpose().unwrap_or_else(|_| {
-            faults.push("the digest must be `sha256:` and 64 lowercase hexadecimal digits");
-            None
-        });
-        if !faults.is_empty() {
-            return Err(Error::Reference(format!("`{}` is not the name of an image: {}", printable(text), faults.join("; "))));
-        }
-        Ok(Self { registry, repository, tag: tag.map(str::to_owned), digest })
+        let invalid = |faults| Error::Reference(format!("`{}` is not the name of an image: {faults}", printable(text)));
+        let name: ImageName = text.parse().map_err(invalid)?;
+        Ok(Self { digest: name.digest.as_deref().map(str::parse).transpose()?, name })
     }
-}
-
-/// Whether this is `host`, `host:port`, or one of them with an IPv6 address in brackets.
-pub(crate) fn is_registry(text: &str) -> bool {
-    let is_port = |port: &str| !port.starts_with('+') && port.parse::<u16>().is_ok();
-    let host = text.rsplit_once(':').filter(|(_, port)| is_port(port)).map_or(text, |(host, _)| host);
-    let is_label = |label: &str| !label.is_empty() && label.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-    match host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
-        Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
-        None => host.len() <= 253 && host.split('.').all(is_label),
-    }
-}
-
-fn is_path_component(text: &str) -> bool {
-    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
-    let is_separator = |between: &str| matches!(between, "." | "_" | "__") || between.chars().all(|c| c == '-');
-    text.starts_with(is_plain) && text.ends_with(is_plain) && text.split(is_plain).all(is_separator)
-}
-
-fn is_tag(text: &str) -> bool {
-    (1..=128).contains(&text.len())
-        && !text.starts_with(['.', '-'])
-        && text.chars().all(|c| c.is_ascii_alphanumeric() || "_.-".contains(c))
 }
 
 impl fmt::Display for Reference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.registry, self.repository)?;
-        self.tag.iter().try_for_each(|tag| write!(f, ":{tag}"))?;
-        self.digest.iter().try_for_each(|digest| write!(f, "@{digest}"))
+        self.name.fmt(f)
     }
 }
 

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use drover_core::image::is_registry;
 use serde::{Deserialize, Serialize};
-
-use crate::reference::is_registry;
 
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;

@@ -37,8 +37,10 @@ pub struct Store {
 /// An image and how it was used.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listed {
-    /// The image.
-    pub image: Image,
+    /// Its [`Image::digest`].
+    pub digest: Digest,
+    /// Its [`Image::size`]. Its configuration is left out, because that may be large.
+    pub size: u64,
     /// The references that lead to it. Empty if its tags have moved to other images.
     pub references: Vec<Reference>,
     /// When it was last pulled, found, or in use during a collection.
@@ -167,7 +169,7 @@ impl Store {
         for (last_used, digest) in self.uses()? {
             if let Some(image) = self.load(&digest)? {
                 let references = records.iter().filter(|record| record.digest == digest).map(|record| record.reference.clone());
-                all.push(Listed { image, references: references.collect(), last_used });
+                all.push(Listed { digest: image.digest, size: image.size, references: references.collect(), last_used });
             }
         }
         Ok(all)
@@ -195,13 +197,18 @@ impl Store {
         let _lock = self.lock()?;
         let before = self.remove_unused_files()?;
         let mut result = Collected { remaining_bytes: before, ..Collected::default() };
+        let mut has_unused_files = false;
         for digest in self.uses()?.into_iter().map(|(_, digest)| digest).filter(|digest| !in_use.contains(digest)) {
             let path = self.record_path(&digest);
             let record = File::open(&path).at(&path)?;
             let used = record.lock().and_then(|()| record.metadata()?.modified()).at(&path)?;
             let Ok(unused) = as_of.duration_since(used).map(|unused| unused.as_secs()) else { continue };
-            let selected = unused >= policy.max_unused_seconds || result.remaining_bytes > policy.max_bytes;
-            if !selected || unused < policy.min_unused_seconds {
+            let is_old = unused >= policy.max_unused_seconds;
+            // This looks at every file, so it is only done when the size decides.
+            if !is_old && std::mem::take(&mut has_unused_files) {
+                result.remaining_bytes = self.remove_unused_files()?;
+            }
+            if unused < policy.min_unused_seconds || !(is_old || result.remaining_bytes > policy.max_bytes) {
                 continue;
             }
             // If a pull has the directory, it is about to find this image.
@@ -209,8 +216,11 @@ impl Store {
             let images = self.directory.join("images");
             fs::rename(images.join(digest.hex()), work.path.join("removed")).and_then(|()| sync(&images)).at(&images)?;
             drop((record, work));
-            result.remaining_bytes = self.remove_unused_files()?;
+            has_unused_files = true;
             result.removed.push(digest);
+        }
+        if has_unused_files {
+            result.remaining_bytes = self.remove_unused_files()?;
         }
         for path in entries(&self.directory.join("references"))? {
             if read::<ReferenceRecord>(&path)?.is_some_and(|record| !self.record_path(&record.digest).exists()) {

@@ -59,6 +59,7 @@ with subtest("instances on a bridge share a container port, and are reached thro
     deploy(server("/web", [{"containerPort": 80}], instances=2, healthChecks=checks))
     tasks = wait_running("/web", 2)
     eventually("they are healthy", lambda: ask("GET", "/v2/apps/web")["app"]["tasksHealthy"] == 2)
+    assert "bridge; any port to 80/tcp" in master.succeed("drover apps show /web")
     for task in tasks:
         port = task["ports"][0]
         assert get(master, f"{node.name}:{port}") == get(node, f"127.0.0.1:{port}") == task["id"]
@@ -166,3 +167,30 @@ with subtest("parameters mean what they mean to Docker"):
     """
     lines = output_of("/options", script, docker={"network": "BRIDGE", "parameters": given})
     assert lines == ["box", "10.9.9.9 db", "nameserver 10.9.9.53", "/etc b", "read-only", "1024", "2048", "0", "77", "started"], lines
+
+with subtest("a task of a framework is reached through the port that its container publishes"):
+    framework = Framework(node)
+    framework.subscribe(master)
+    offer = eventually("it gets an offer", framework.offers)[0]
+    resources = [{"name": name, "type": "SCALAR", "scalar": {"value": value}} for name, value in (("cpus", 0.1), ("mem", 32))]
+    resources.append({"name": "ports", "type": "RANGES", "ranges": {"range": [{"begin": 31500, "end": 31500}]}})
+    docker = {"image": f"{REGISTRY}/tools", "network": "BRIDGE", "port_mappings": [{"host_port": 31500, "container_port": 80}]}
+    task = {
+        "task_id": {"value": "web"},
+        "name": "web",
+        "agent_id": offer["agent_id"],
+        "resources": resources,
+        "container": {"type": "DOCKER", "docker": docker, "hostname": "box"},
+        "command": {"value": "cd /srv && hostname > index.html && exec httpd -f -p 80", "user": "web"},
+        "health_check": {"type": "HTTP", "http": {"port": 80, "path": "/"}, "delay_seconds": 0, "interval_seconds": 1},
+    }
+    framework.accept(offer, [{"type": "LAUNCH", "launch": {"task_infos": [task]}}])
+
+    def is_healthy():
+        update = framework.updates().get("web", {})
+        if "uuid" in update:
+            framework.acknowledge(update)
+        return update.get("healthy")
+
+    eventually("it is healthy", is_healthy)
+    assert get(master, f"{node.name}:31500") == "box"

@@ -317,7 +317,7 @@ fn every_error_is_reported_with_its_path() {
         (json!({ "networks": [{ "mode": "host", "name": "x" }] }), "/networks(0)/name: must not be given for the host network"),
         (
             json!({ "container": { "type": "DOCKER" } }),
-            "/container/docker/image: must be [REGISTRY/]NAME[:TAG][@DIGEST] with at most 512 bytes, such as nginx:1.27 or registry.example/shop/web:3",
+            "/container/docker/image: must be [REGISTRY/]NAME[:TAG][@DIGEST], such as nginx:1.27 or registry.example/shop/web:3",
         ),
         (json!({ "check": { "tcp": {} } }), "/check: is not supported by this version of drover yet"),
         (json!({ "fetch": [{ "uri": "x" }] }), "/fetch: is not supported by this version of drover yet"),

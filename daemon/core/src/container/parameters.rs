@@ -1,5 +1,6 @@
 //! `docker.parameters`: the options of `docker run` that have a meaning here (docs/images.md#parameters).
 
+use super::paths::check_target;
 use crate::sandbox::{all_capabilities, check_capability, check_env, check_user, is_capability_of_its_own};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,7 +71,7 @@ pub struct RunOptions {
     pub entrypoint: Option<String>,
     /// Variables that replace all others.
     pub env: BTreeMap<String, String>,
-    /// Replaces the name of the node.
+    /// Its host name.
     pub hostname: Option<String>,
     /// Whether the root is read-only.
     pub is_read_only: bool,
@@ -112,7 +113,6 @@ impl RunOptions {
         parameters: &[Parameter],
         has_own_network: bool,
         is_privileged: bool,
-        check_target: fn(&str) -> Result<(), String>,
     ) -> Result<Self, Vec<(usize, String)>> {
         let mut options = Self::default();
         // As in Docker, a capability that is both dropped and added is added.
@@ -126,7 +126,7 @@ impl RunOptions {
                 "cap-add" if is_privileged => Ok(()),
                 "cap-drop" if is_privileged => Err("has no effect in a privileged container: remove one of them".to_owned()),
                 "sysctl" if !has_own_network => Err("would change the node: use a bridge network".to_owned()),
-                key => options.set(key, value, check_target),
+                key => options.set(key, value),
             };
             errors.extend(result.err().map(|why| (index, why)));
         }
@@ -134,7 +134,7 @@ impl RunOptions {
         if errors.is_empty() { Ok(options) } else { Err(errors) }
     }
 
-    fn set(&mut self, key: &str, value: &str, check_target: fn(&str) -> Result<(), String>) -> Result<(), String> {
+    fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
         match key {
             "add-host" => {
                 let pair = value.split_once([':', '=']).and_then(|(name, address)| Some((address.parse().ok()?, name)));
@@ -261,7 +261,7 @@ mod tests {
 
     fn parse(pairs: &[(&str, &str)], has_own_network: bool) -> Result<RunOptions, Vec<(usize, String)>> {
         let all: Vec<_> = pairs.iter().map(|(key, value)| Parameter { key: (*key).into(), value: (*value).into() }).collect();
-        RunOptions::parse(&all, has_own_network, false, |_| Ok(()))
+        RunOptions::parse(&all, has_own_network, false)
     }
 
     #[test]
@@ -291,6 +291,7 @@ mod tests {
             ("sysctl", "net.a/b=x", true, "letters"),
             ("cap-add", "SYS_ADMIN", true, "only a privileged container"),
             ("cap-drop", "CHOWM", true, "name of a capability"),
+            ("tmpfs", "/proc/sys", true, "in /proc"),
             ("tmpfs", "/a:dev", true, "PATH:OPTIONS"),
             ("tmpfs", "/a:bind", true, "PATH:OPTIONS"),
             ("hostname", "a\n10.0.0.1 b", true, "letters"),

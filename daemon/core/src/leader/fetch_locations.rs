@@ -1,8 +1,9 @@
 //! The agents that probably have the Nix store paths or the image of a task, because this leader has recently launched another task
-//! with the same there, or has seen an operator's pull succeed. A new leader starts without this information. It is only a
+//! with the same there, or has passed on an operator's pull. A new leader starts without this information. It is only a
 //! preference, so the agents are not queried.
 
 use crate::ids::AgentId;
+use crate::image::ImageName;
 use crate::store_paths::StorePath;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,8 +18,8 @@ const AGENTS_MAX: usize = 100;
 pub(super) enum Fetched {
     /// Not empty.
     Paths(BTreeSet<StorePath>),
-    /// The reference, as it was written.
-    Image(String),
+    /// An image.
+    Image(ImageName),
 }
 
 /// The agents for each recent image and set of store paths.

@@ -60,7 +60,7 @@ impl Search {
     /// The preferred agents are candidates from the start, with the best rank there is. Otherwise the search would have to examine
     /// most agents to find them.
     fn new(requirements: &Requirements) -> Self {
-        let candidate_ids = requirements.agents_with_paths.clone();
+        let candidate_ids = requirements.preferred_agents.clone();
         let candidates = candidate_ids.iter().map(|id| Reverse((Rank::default(), id.clone()))).collect();
         Self { candidates, candidate_ids, last_examined: Bound::Unbounded }
     }
@@ -178,14 +178,14 @@ impl<'a> LaunchRequest<'a> {
             Source::Run(job, _) => &job.container,
         };
         match (container, &self.requirements.store_paths) {
-            (Some(container), _) => Some(Fetched::Image(container.source.reference.clone())),
+            (Some(container), _) => container.source.reference.parse().ok().map(Fetched::Image),
             (None, paths) => (!paths.is_empty()).then(|| Fetched::Paths(paths.clone())),
         }
     }
 
     /// Prefers these agents, which probably have that.
     pub(super) fn prefer(&mut self, agents: BTreeSet<AgentId>) {
-        self.requirements.agents_with_paths = agents;
+        self.requirements.preferred_agents = agents;
         self.search = Search::new(&self.requirements);
     }
 

@@ -61,7 +61,7 @@ fn needs(constraints: Vec<CompiledConstraint>) -> Requirements {
         has_checks: false,
         container: ContainerNeeds::Nothing,
         store_paths: BTreeSet::new(),
-        agents_with_paths: BTreeSet::new(),
+        preferred_agents: BTreeSet::new(),
     }
 }
 
@@ -186,7 +186,7 @@ fn every_reason_is_told_at_once() {
         ],
         has_checks: true,
         store_paths: store_path(),
-        agents_with_paths: BTreeSet::new(),
+        preferred_agents: BTreeSet::new(),
     };
     let words: Vec<String> = no_match_reasons(&needs, &TaskCounts::default(), &node, &node.info.resources, 0)
         .iter()
@@ -276,18 +276,18 @@ fn store_path() -> BTreeSet<StorePath> {
 
 #[test]
 fn who_has_the_store_paths_is_preferred_unless_it_is_much_fuller() {
-    let agents_with_paths = || [AgentId::new("b")].into();
+    let preferred_agents = || [AgentId::new("b")].into();
     let check = |used_milli: u64, needs: Requirements, expect: &str| {
         let mut cluster = Cluster::new(vec![agent("a", None), agent("b", None)]);
         let free = Scalars { cpus_milli: 1000 - used_milli, mem_bytes: 1 << 30, ..Scalars::default() };
         cluster.free.insert(AgentId::new("b"), unreserved(free, Ports::default()));
         assert_eq!(cluster.place(&needs, 1), [expect], "{used_milli} in use");
     };
-    let with_paths = || Requirements { store_paths: store_path(), agents_with_paths: agents_with_paths(), ..needs(vec![]) };
+    let with_paths = || Requirements { store_paths: store_path(), preferred_agents: preferred_agents(), ..needs(vec![]) };
     check(0, with_paths(), "b");
     check(200, with_paths(), "b");
     check(300, with_paths(), "a");
-    check(200, Requirements { agents_with_paths: BTreeSet::new(), ..with_paths() }, "a");
+    check(200, Requirements { preferred_agents: BTreeSet::new(), ..with_paths() }, "a");
     // A node of a release before does not say whether it has nix, and may have the paths.
     let mut node = agent("a", None);
     for (has_nix, fits) in [(None, true), (Some(true), true), (Some(false), false)] {

@@ -75,7 +75,8 @@ pub(super) fn run_image(
         env.entry("DROVER_ADDR".to_owned()).or_insert_with(|| format!("http://{address}"));
         env.entry("MESOS_MASTER".to_owned()).or_insert_with(|| address.clone());
     }
-    let tree = |volume: &HostVolume| Some(facts.permissions.granted_tree(&volume.privilege(spec.workload.name())?)?.to_owned());
+    let tree =
+        |volume: &HostVolume| Some(facts.permissions.granted_tree(&volume.privilege(spec.workload.scope())?)?.to_owned());
     let trees = image.options.volumes.iter().map(tree).collect();
     let of_tasks = ["drover", "private/drover"].map(|name| format!("{}/{name}", facts.state_root));
     let own = [&facts.runtime, &facts.data_dir, &images.directory].into_iter().cloned();
@@ -174,6 +175,15 @@ mod tests {
             facts.permissions.privileged.insert(scope.to_owned());
             assert_eq!(plan(&TaskId::new("backup.1"), &spec, &facts, &UnitsPerSlice::new()).is_ok(), is_allowed, "{scope}");
         }
+        let volumes = vec![HostVolume { container_path: "/v".into(), host_path: "/srv/all/link".into(), is_writable: false }];
+        spec.image.as_mut().unwrap().options = crate::container::ContainerOptions { volumes, ..Default::default() };
+        let images = ImageFacts { droverd: "/usr/bin/droverd".into(), directory: "/srv/images".into(), has_bridge: false };
+        let mut facts = NodeFacts { images: Some(images), ..facts() };
+        facts.permissions.volumes =
+            [("backup", "/srv"), ("/", "/srv/all")].map(|(scope, tree)| (scope.into(), [tree.into()].into())).into();
+        let unit = plan(&TaskId::new("backup.1"), &spec, &facts, &UnitsPerSlice::new()).unwrap();
+        let read: ContainerPlan = serde_json::from_str(&unit.environment.content).unwrap();
+        assert_eq!(read.trees, [Some("/srv/all".to_owned())]);
     }
 
     #[test]

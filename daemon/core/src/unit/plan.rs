@@ -63,9 +63,7 @@ pub fn plan(
         errors.push(PropertyError { property: "args".into(), why: "the program is missing".into() });
     }
     let needed = match &spec.image {
-        // A framework chooses the names of its tasks, so one could have that of a job, and get what only this job may have.
-        Some(image) if matches!(spec.workload, Workload::Framework { .. }) => image.options.privileges("a framework"),
-        Some(image) => image.options.privileges(spec.workload.name()),
+        Some(image) => image.options.privileges(spec.workload.scope()),
         None => sandbox::privileges(spec.workload.name(), spec.user.as_deref(), &spec.properties),
     };
     let missing = needed.into_iter().filter(|privilege| !facts.permissions.grant(privilege));

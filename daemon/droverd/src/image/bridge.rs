@@ -17,9 +17,18 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::mpsc;
+use std::thread;
+use std::time::Duration;
 
 /// The name of the bridge, and that of its network in CNI.
 const BRIDGE: &str = "drover0";
+
+/// How long a unit waits for others that publish ports.
+const TURN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Number of containers that are disconnected at a time. Most of that time is spent waiting for the kernel.
+const DISCONNECTS_AT_ONCE: usize = 8;
 
 /// What the plugins get to make a connection, and again to remove it.
 #[derive(Debug, Serialize, Deserialize)]
@@ -66,16 +75,33 @@ pub(super) fn connect(bridge: &NodeBridge, name: &str, pid: u32, mappings: &[Por
     let address = address.context("the CNI plugin bridge returned no address")?;
     let mut portmap = connection.portmap_config();
     portmap["prevResult"] = result;
+    let _turn = wait_for_turn();
     connection.call("ADD", &namespace, portmap)?;
     Ok(address)
 }
 
+/// Waits until no other unit publishes ports. Many at once take twice the work, and add the plugin's shared rules several times.
+/// It only saves work, so the wait is limited: the holder has the limits of its task, and may be slow.
+fn wait_for_turn() -> Option<File> {
+    let file = File::create(Path::new(CONNECTIONS).with_file_name("turn")).ok()?;
+    let (sender, receiver) = mpsc::channel();
+    thread::Builder::new().spawn(move || file.lock().map(|()| sender.send(file).ok())).ok()?;
+    receiver.recv_timeout(TURN_TIMEOUT).ok()
+}
+
 /// Closes the ports and releases the addresses of all containers whose unit has stopped. One failure does not keep the others.
 pub(super) fn disconnect_stopped(bridge: Option<&NodeBridge>) -> anyhow::Result<()> {
-    let disconnect =
-        |name| disconnect(bridge, &Path::new(CONNECTIONS).join(&name)).with_context(|| format!("cannot disconnect {name}"));
-    let results: Vec<_> = of_stopped_containers(Path::new(CONNECTIONS)).map(disconnect).collect();
-    results.into_iter().collect()
+    let disconnect_all = |names: &[String]| {
+        let disconnect =
+            |name| disconnect(bridge, &Path::new(CONNECTIONS).join(name)).with_context(|| format!("cannot disconnect {name}"));
+        names.iter().map(disconnect).collect::<Vec<_>>()
+    };
+    let names: Vec<String> = of_stopped_containers(Path::new(CONNECTIONS)).collect();
+    thread::scope(|scope| {
+        let parts = names.chunks(names.len().div_ceil(DISCONNECTS_AT_ONCE).max(1));
+        let threads: Vec<_> = parts.map(|part| scope.spawn(|| disconnect_all(part))).collect();
+        threads.into_iter().flat_map(|thread| thread.join().expect("it does not panic")).collect()
+    })
 }
 
 /// Removes the connection that a file describes, unless another unit has done that.
@@ -185,5 +211,22 @@ impl Connection {
         let why = result["msg"].as_str().map_or_else(|| output.status.to_string(), str::to_owned);
         ensure!(output.status.success(), "the CNI plugin {plugin} failed: {why}");
         Ok(result)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The release that disconnects a container may be later than the one that connected it.
+    #[test]
+    fn the_record_of_a_connection_can_be_read() {
+        let settings = json!({ "subnet": "10.9.0.0/24", "mtu": 1500, "name_servers": [] });
+        let ports = json!([{ "hostPort": 31000, "containerPort": 80, "protocol": "tcp" }]);
+        let bridge = json!({ "plugins": "/usr/lib/cni", "iptables": "/usr/sbin/iptables", "settings": settings });
+        let connection: Connection =
+            serde_json::from_value(json!({ "id": uuid::Uuid::nil(), "bridge": bridge, "ports": ports })).unwrap();
+        assert_eq!(connection.portmap_config()["runtimeConfig"]["portMappings"], ports);
+        assert_eq!(connection.bridge_config()["ipam"]["ranges"][0][0]["subnet"], "10.9.0.0/24");
     }
 }

@@ -13,7 +13,7 @@
 use super::bridge;
 use super::files::read_json;
 use super::names::NodeNames;
-use super::oci::{self, Container, MountedVolume};
+use super::oci::{self, Bundle, MountedVolume};
 use super::volumes::OpenVolume;
 use anyhow::{Context, ensure};
 use drover_agent::{DIGEST_FILE, NodeImages};
@@ -80,16 +80,16 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeR
     let image = image.context("its image was removed from the node")?;
     let user = [&options.user, &plan.image.user, &image.config.user].into_iter().find_map(Option::as_deref);
     let user = image.resolve_user(user.unwrap_or_default())?;
-    let container = Container::new(&plan, &options, &image.config, &user, &node.settings)?;
+    let bundle = Bundle::new(&plan, &options, &image.config, &user, &node.settings)?;
     let name = container_name(&plan.task);
-    let sandbox = create_sandbox(&plan, container.owner()).context("cannot create its directory")?;
+    let sandbox = create_sandbox(&plan, bundle.owner()).context("cannot create its directory")?;
     create_layer(&node.layers().join(&name), &image).context("cannot create its layer")?;
-    mount_all(&node.layers().join(&name), &sandbox, &container)?;
-    let volumes = mount_volumes(&sandbox, &container)?;
-    write_names(node, &container, Ipv4Addr::LOCALHOST)?;
+    mount_all(&node.layers().join(&name), &sandbox, &bundle)?;
+    let volumes = mount_volumes(&sandbox, &bundle)?;
+    write_names(node, &bundle, Ipv4Addr::LOCALHOST)?;
 
     let directory = runtime_directory(&name);
-    fs::write(directory.join("config.json"), container.config(MOUNTS, &volumes)?.to_string())?;
+    fs::write(directory.join("config.json"), bundle.config(MOUNTS, &volumes)?.to_string())?;
     let (output, input) = io::pipe()?;
     // Any user in the container may open it again.
     fchmod(&input, Mode::from_bits_truncate(0o622))?;
@@ -104,7 +104,7 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeR
     if let Network::Bridge(mappings) = &plan.image.options.network {
         let bridge = node.bridge.as_ref().context("the node has no bridge network");
         let address = bridge.and_then(|bridge| bridge::connect(bridge, &name, pid, mappings));
-        let connected = address.and_then(|address| write_names(node, &container, address));
+        let connected = address.and_then(|address| write_names(node, &bundle, address));
         connected.context("cannot connect it to the bridge").inspect_err(|_| kill(node, &directory))?;
     }
     Ok((directory, pid, output))
@@ -118,18 +118,18 @@ fn kill(node: &NodeImages, directory: &Path) {
 }
 
 /// Writes the container's files for `/etc`. `address`: its own, if it has a network of its own.
-fn write_names(node: &NodeImages, container: &Container<'_>, address: Ipv4Addr) -> anyhow::Result<()> {
-    let (names, hostname, has_own_network) = (NodeNames::read(), container.hostname(), container.has_own_network());
+fn write_names(node: &NodeImages, bundle: &Bundle<'_>, address: Ipv4Addr) -> anyhow::Result<()> {
+    let (names, hostname, has_own_network) = (NodeNames::read(), bundle.hostname(), bundle.has_own_network());
     let of_bridge = node.bridge.as_ref().map_or(&[][..], |bridge| &bridge.settings.name_servers);
     let contents = [
         format!("{hostname}\n"),
-        names.hosts(container.options, has_own_network.then_some((address.into(), &hostname))),
-        names.resolver(container.options, has_own_network.then_some(of_bridge)),
+        names.hosts(bundle.options, has_own_network.then_some((address.into(), &hostname))),
+        names.resolver(bundle.options, has_own_network.then_some(of_bridge)),
     ];
     for (name, content) in oci::NAME_FILES.into_iter().zip(contents) {
         let path = Path::new(MOUNTS).join(name);
         fs::write(&path, content)?;
-        chown(&path, Some(container.id_base()), Some(container.id_base()))?;
+        chown(&path, Some(bundle.id_base()), Some(bundle.id_base()))?;
     }
     Ok(())
 }
@@ -167,7 +167,7 @@ fn keep_mounts_private() -> anyhow::Result<()> {
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE).context("cannot keep its mounts from the node")
 }
 
-fn mount_all(layer: &Path, sandbox: &Path, container: &Container<'_>) -> anyhow::Result<()> {
+fn mount_all(layer: &Path, sandbox: &Path, bundle: &Bundle<'_>) -> anyhow::Result<()> {
     keep_mounts_private()?;
     fs::create_dir_all(MOUNTS)?;
     mount(Some("tmpfs"), MOUNTS, Some("tmpfs"), MsFlags::empty(), Some("mode=755")).context("cannot mount a tmpfs")?;
@@ -178,13 +178,13 @@ fn mount_all(layer: &Path, sandbox: &Path, container: &Container<'_>) -> anyhow:
     // of an image are hard links: with an index, the default of some kernels, a write to one would change the others.
     std::env::set_current_dir(layer)?;
     // With `metacopy`, a file whose owner is changed is not copied.
-    let metacopy = if container.is_privileged() { ",metacopy=on" } else { "" };
+    let metacopy = if bundle.is_privileged() { ",metacopy=on" } else { "" };
     let options = format!("lowerdir=lower,upperdir=upper,workdir=work,index=off,volatile{metacopy}");
     mount(Some("overlay"), &root, Some("overlay"), MsFlags::MS_NODEV | MsFlags::MS_NOSUID, Some(options.as_str())).context(
         "cannot mount an overlay; `directory` of [agent.images] must be on a file system such as ext4, XFS or Btrfs",
     )?;
-    if container.is_privileged() {
-        unshift_owners(&root, container.node.id_base).context("cannot change the owners of its files")?;
+    if bundle.is_privileged() {
+        unshift_owners(&root, bundle.settings.id_base).context("cannot change the owners of its files")?;
     }
     Ok(())
 }
@@ -201,11 +201,12 @@ fn unshift_owners(path: &Path, id_base: u32) -> io::Result<()> {
 }
 
 /// Mounts each volume below [`MOUNTS`].
-fn mount_volumes<'a>(sandbox: &Path, container: &Container<'a>) -> anyhow::Result<Vec<MountedVolume<'a>>> {
-    let plan = container.plan;
+fn mount_volumes<'a>(sandbox: &Path, bundle: &Bundle<'a>) -> anyhow::Result<Vec<MountedVolume<'a>>> {
+    let plan = bundle.plan;
+    ensure!(plan.trees.len() == plan.image.options.volumes.len(), "its volumes are of another release of drover");
     let mount_one = |index, volume: &'a HostVolume, tree: Option<&str>| {
         let path = Path::new(&volume.host_path);
-        let is_of_node = tree.is_some() && !container.is_privileged();
+        let is_of_node = tree.is_some() && !bundle.is_privileged();
         let opened = match tree.map(Path::new) {
             Some(tree) => {
                 // A service of the node is hidden unless the node allows exactly that, and not only a directory above it.
@@ -218,11 +219,11 @@ fn mount_volumes<'a>(sandbox: &Path, container: &Container<'a>) -> anyhow::Resul
         };
         let maps_ids = is_of_node && opened.can_map_ids();
         if opened.is_new {
-            let (uid, gid) = if maps_ids { (container.user.uid, container.user.gid) } else { container.owner() };
+            let (uid, gid) = if maps_ids { (bundle.user.uid, bundle.user.gid) } else { bundle.owner() };
             chown(opened.path(), Some(uid), Some(gid))?;
         }
         let source = format!("{MOUNTS}/volume-{index}");
-        opened.mount(Path::new(&source), volume.is_writable, container.is_privileged())?;
+        opened.mount(Path::new(&source), volume.is_writable, bundle.is_privileged())?;
         anyhow::Ok(MountedVolume { volume, source, maps_ids, has_devices: opened.is_in_dev() })
     };
     let volumes = plan.image.options.volumes.iter().zip(&plan.trees).enumerate();

@@ -50,13 +50,13 @@ const SYS_FS: (&str, &str, &str, &str) = ("/sys/fs", "tmpfs", "tmpfs", "ro,nosui
 /// The files in `/etc` of which a container has its own.
 pub(super) const NAME_FILES: [&str; 3] = ["hostname", "hosts", "resolv.conf"];
 
-/// Everything that determines a container.
-pub(super) struct Container<'a> {
+/// Everything that determines a container. The OCI calls that a bundle.
+pub(super) struct Bundle<'a> {
     pub(super) plan: &'a ContainerPlan,
     pub(super) options: &'a RunOptions,
     image: &'a Config,
     pub(super) user: &'a User,
-    pub(super) node: &'a Settings,
+    pub(super) settings: &'a Settings,
 }
 
 /// A volume that crun can reach.
@@ -70,7 +70,7 @@ pub(super) struct MountedVolume<'a> {
     pub(super) has_devices: bool,
 }
 
-impl<'a> Container<'a> {
+impl<'a> Bundle<'a> {
     /// # Errors
     /// The user is outside the node's range of ids.
     pub(super) fn new(
@@ -78,11 +78,11 @@ impl<'a> Container<'a> {
         options: &'a RunOptions,
         image: &'a Config,
         user: &'a User,
-        node: &'a Settings,
+        settings: &'a Settings,
     ) -> anyhow::Result<Self> {
-        let (User { uid, gid, .. }, count) = (user, node.id_count);
+        let (User { uid, gid, .. }, count) = (user, settings.id_count);
         ensure!(*uid.max(gid) < count, "its user is {uid}:{gid}, and ids must be below {count} (`id_count` of [agent.images])");
-        Ok(Self { plan, options, image, user, node })
+        Ok(Self { plan, options, image, user, settings })
     }
 
     pub(super) fn is_privileged(&self) -> bool {
@@ -95,7 +95,7 @@ impl<'a> Container<'a> {
 
     /// The id of its root on the node.
     pub(super) fn id_base(&self) -> u32 {
-        if self.is_privileged() { 0 } else { self.node.id_base }
+        if self.is_privileged() { 0 } else { self.settings.id_base }
     }
 
     /// The ids of its user and its group on the node.
@@ -126,15 +126,15 @@ impl<'a> Container<'a> {
             "hostname": self.hostname(),
             "process": self.process()?,
             "mounts": self.file_systems(mounts, volumes),
-            "linux": self.sandbox(),
+            "linux": self.linux(),
         }))
     }
 
     fn process(&self) -> anyhow::Result<Value> {
-        let Self { plan, options, image, user: User { uid, gid, additional_gids, home }, node } = self;
+        let Self { plan, options, image, user: User { uid, gid, additional_gids, home }, settings } = self;
         let arguments = self.arguments();
         ensure!(!arguments.is_empty(), "the image names no program, so the app or job needs a command");
-        let additional_gids: Vec<_> = additional_gids.iter().filter(|gid| **gid < node.id_count).collect();
+        let additional_gids: Vec<_> = additional_gids.iter().filter(|gid| **gid < settings.id_count).collect();
 
         let host = self.hostname();
         let mut env = BTreeMap::from([("PATH", PATH), ("HOME", home), ("HOSTNAME", &host)]);
@@ -220,21 +220,21 @@ impl<'a> Container<'a> {
         all.into_iter().map(|(_, mount)| mount).collect()
     }
 
-    fn sandbox(&self) -> Value {
+    fn linux(&self) -> Value {
         let optional = [("user", !self.is_privileged()), ("network", self.has_own_network())];
         let optional = optional.into_iter().filter_map(|(kind, is_own)| is_own.then_some(kind));
         let kinds = ["mount", "pid", "ipc", "uts", "cgroup"].into_iter().chain(optional);
         let mut linux = json!({ "namespaces": kinds.map(|kind| json!({ "type": kind })).collect::<Vec<_>>() });
         if self.has_own_network() {
             // As in Docker, every user may listen on port 80, and ping.
-            let groups = format!("0 {}", self.node.id_count - 1);
+            let groups = format!("0 {}", self.settings.id_count - 1);
             let mut sysctls =
                 BTreeMap::from([("net.ipv4.ip_unprivileged_port_start", "0"), ("net.ipv4.ping_group_range", &groups)]);
             sysctls.extend(self.options.sysctls.iter().map(|(name, value)| (name.as_str(), value.as_str())));
             linux["sysctl"] = json!(sysctls);
         }
         if !self.is_privileged() {
-            let ids = json!([{ "containerID": 0, "hostID": self.node.id_base, "size": self.node.id_count }]);
+            let ids = json!([{ "containerID": 0, "hostID": self.settings.id_base, "size": self.settings.id_count }]);
             (linux["uidMappings"], linux["gidMappings"]) = (ids.clone(), ids);
             linux["maskedPaths"] = json!(MASKED);
             linux["readonlyPaths"] = json!(["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"]);
@@ -292,7 +292,7 @@ mod tests {
         let own = json!({ "source": { "reference": "a" }, "arguments": arguments, "replaces_entrypoint": replaces_entrypoint });
         let plan = serde_json::from_value(json!({ "task": "a.1", "image": own, "env": { "B": "task" } })).unwrap();
         let user = User { uid, gid: 0, additional_gids: Vec::new(), home: "/home/a".into() };
-        Container::new(&plan, options, &serde_json::from_value(image).unwrap(), &user, &Settings::default())?.process()
+        Bundle::new(&plan, options, &serde_json::from_value(image).unwrap(), &user, &Settings::default())?.process()
     }
 
     #[test]
@@ -316,6 +316,24 @@ mod tests {
     fn variables_of_the_task_replace_those_of_the_image() {
         let process = process(&["a"], false, json!({ "env": ["A=x=y", "B=image", "PATH=/opt", "HOSTNAME=h"] }), 0).unwrap();
         assert_eq!(process["env"], json!(["A=x=y", "B=task", "HOME=/home/a", "HOSTNAME=h", "PATH=/opt"]));
+    }
+
+    #[test]
+    fn only_a_privileged_container_lacks_the_sandbox() {
+        let linux = |options: Value| {
+            let image =
+                json!({ "source": { "reference": "a" }, "arguments": [], "replaces_entrypoint": false, "options": options });
+            let plan = serde_json::from_value(json!({ "task": "a.1", "image": image, "env": {} })).unwrap();
+            let user = User { uid: 0, gid: 0, additional_gids: Vec::new(), home: "/".into() };
+            let image = serde_json::from_value(json!({})).unwrap();
+            Bundle::new(&plan, &RunOptions::default(), &image, &user, &Settings::default()).unwrap().linux().to_string()
+        };
+        let (plain, bridged) = (linux(json!({})), linux(json!({ "network": { "bridge": [] } })));
+        let privileged = linux(json!({ "is_privileged": true }));
+        for part in [r#""user""#, "uidMappings", "/proc/kcore", "/proc/sysrq-trigger", "keyctl", "io_uring_setup", "unshare"] {
+            assert!(plain.contains(part) && bridged.contains(part) && !privileged.contains(part), "{part}");
+        }
+        assert_eq!([&plain, &bridged].map(|text| text.contains(r#""network""#) || text.contains("sysctl")), [false, true]);
     }
 
     #[test]

@@ -43,7 +43,7 @@ async fn equal_files_are_shared_between_images_but_not_within_one() {
     assert_ne!(inode(&b, "same"), inode(&b, "twin"));
 
     let listed = node.store().list().unwrap();
-    let references = |image: &Image| listed.iter().find(|listed| listed.image == *image).unwrap().references.len();
+    let references = |image: &Image| listed.iter().find(|listed| listed.digest == image.digest).unwrap().references.len();
     assert_eq!((references(&a), references(&b)), (0, 1), "the tag has moved");
     let collected = node.store().collect(&EVERYTHING, &[b.digest.clone()].into(), SystemTime::now()).unwrap();
     assert_eq!(collected, Collected { removed: vec![a.digest], freed_bytes: 2, remaining_bytes: 4 });

@@ -6,14 +6,15 @@ use serde_json::Value;
 /// Replaces a value.
 const HIDDEN: &str = "(hidden)";
 
-/// Hides the values in `env` (apps), in `environmentVariables` (jobs) and in the field changes of a plan, which have a path. Names stay. A
+/// Hides the values in `env` (apps), in `environmentVariables` (jobs), in the `env` parameters of containers and in the field changes of a plan, which have a path. Names stay. A
 /// label or an attribute can also be called `env`: its value is a string and stays, too.
 pub(in crate::http) fn hide_environments(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(hide_environments),
         Value::Object(members) => {
             let path = members.get("path").and_then(Value::as_str).unwrap_or_default();
-            let is_variable = path.starts_with("/env/") || path.starts_with("/environmentVariables/");
+            let is_variable =
+                path.starts_with("/env/") || path.starts_with("/environmentVariables/") || path.contains("/parameters");
             for key in ["before", "after"].into_iter().filter(|_| is_variable) {
                 members.entry(key).and_modify(|value| *value = HIDDEN.into());
             }
@@ -28,6 +29,12 @@ pub(in crate::http) fn hide_environments(value: &mut Value) {
                                 Some(value) => *value = HIDDEN.into(),
                                 None => *variable = HIDDEN.into(),
                             }
+                        }
+                    }
+                    ("parameters", Value::Array(parameters)) => {
+                        for parameter in parameters.iter_mut().filter(|one| one["key"] == "e" || one["key"] == "env") {
+                            let name = parameter["value"].as_str().and_then(|text| text.split_once('=')).unwrap_or_default().0;
+                            parameter["value"] = format!("{name}={HIDDEN}").into();
                         }
                     }
                     (_, member) => hide_environments(member),
@@ -47,6 +54,8 @@ mod tests {
     fn values_are_hidden_and_names_are_not() {
         let mut response = json!({
             "apps": [{ "id": "/a", "env": { "PASSWORD": "s3cret", "K": { "secret": "s3cret" } }, "labels": { "env": "prod" } }],
+            "container": { "docker": { "parameters": [{ "key": "env", "value": "PASSWORD=s3cret=" }, { "key": "e", "value": "A=s3cret" }] } },
+            "changes": [{ "path": "/container/docker/parameters", "after": [{ "key": "env", "value": "A=s3cret" }] }],
             "appDefinition": { "env": { "PASSWORD": "s3cret" } },
             "jobs": [{ "environmentVariables": [{ "name": "PASSWORD", "value": "s3cret" }, "s3cret"] }],
             "fields": [{ "path": "/env/KEY", "before": "s3cret" }, { "path": "/environmentVariables/KEY", "after": "s3cret" }],
@@ -54,7 +63,7 @@ mod tests {
         hide_environments(&mut response);
         let text = response.to_string();
         assert!(!text.contains("s3cret"), "{text}");
-        assert_eq!(text.matches("PASSWORD").count(), 3, "{text}");
+        assert_eq!(text.matches("PASSWORD").count(), 4, "{text}");
         assert_eq!(response["apps"][0]["labels"]["env"], "prod");
     }
 }

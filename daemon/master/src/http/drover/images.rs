@@ -28,7 +28,9 @@ pub(super) async fn list(api: &Api, node: &str) -> Result<Images, ProblemRespons
 
 pub(super) async fn pull(api: &Api, node: &str, body: &[u8]) -> Result<ImageOperation, ProblemResponse> {
     let image = read_request(body)?;
-    ask_for_operation(api, node, NodeQuery::PullImage { id: clock::new_id(), image }).await
+    let operation = ask_for_operation(api, node, NodeQuery::PullImage { id: clock::new_id(), image: image.clone() }).await?;
+    api.agents.record_pull(image, AgentId::new(node));
+    Ok(operation)
 }
 
 /// The reference in a request for a pull.
@@ -43,15 +45,9 @@ pub(super) async fn prune(api: &Api, node: &str) -> Result<ImageOperation, Probl
     ask_for_operation(api, node, NodeQuery::PruneImages { id: clock::new_id() }).await
 }
 
-/// The state of a pull or a prune. This is also how the leader learns that the node has the image.
+/// The state of a pull or a prune.
 pub(super) async fn operation(api: &Api, node: &str, id: &str) -> Result<ImageOperation, ProblemResponse> {
-    let operation = ask_for_operation(api, node, NodeQuery::ImageOperation { id: id.to_owned() }).await?;
-    if let ImageOperation { done: true, error: None, image: Some(image), .. } = &operation
-        && check_reference(image).is_ok()
-    {
-        api.agents.record_pull(image.clone(), AgentId::new(node));
-    }
-    Ok(operation)
+    ask_for_operation(api, node, NodeQuery::ImageOperation { id: id.to_owned() }).await
 }
 
 /// Appends to `text` how far the pull is that a task waits for, if its node knows that.
@@ -101,8 +97,12 @@ async fn ask(api: &Api, node: &str, query: NodeQuery) -> Result<(String, NodeRep
         return Err(ProblemResponse::conflict(format!("node {} runs no images", info.host))
             .because("that needs crun, and a release of drover with images"));
     }
-    let reply = api.agents.query(&info.id, query).await.map_err(|reason| no_reply(&info.host, &reason))?;
-    Ok((info.host.clone(), reply))
+    let reply = match query {
+        NodeQuery::Images => api.agents.query(&info.id, query).await,
+        // Only administrators can send the others. They must not fail because many clients read.
+        _ => api.agents.query_in_turn(&info.id, query).await,
+    };
+    Ok((info.host.clone(), reply.map_err(|reason| no_reply(&info.host, &reason))?))
 }
 
 fn no_reply(host: &str, reason: &NoReply) -> ProblemResponse {
