@@ -126,14 +126,16 @@ impl Collector {
         tokio::spawn(async move {
             let mut delay = INTERVAL;
             if tokio::task::block_in_place(|| of_stopped_containers(Path::new(CONNECTIONS)).next().is_some()) {
-                let failure = match systemd.run(UNIT, &properties).await {
-                    Ok(RunResult::Failed(_)) => Some(format!("see `journalctl --unit={UNIT}`")),
-                    Ok(RunResult::Succeeded | RunResult::Cancelled(_) | RunResult::Exists) => None,
-                    Err(error) => Some(error_chain(&error)),
-                };
-                if let Some(why) = failure {
-                    warn!("cannot close the ports of stopped containers, trying again later: {why}");
-                    delay = RETRY_DELAY;
+                match systemd.run(UNIT, &properties).await {
+                    Ok(RunResult::Succeeded | RunResult::Cancelled(_) | RunResult::Exists) => {}
+                    Ok(RunResult::Failed(_)) => {
+                        warn!(
+                            "cannot close the ports of stopped containers, trying again later: see `journalctl --unit={UNIT}`"
+                        );
+                        delay = RETRY_DELAY;
+                    }
+                    // The bus rejects calls while hundreds of units are being stopped, which is just when this is needed.
+                    Err(error) => warn!("cannot run {UNIT}, trying again: {}", error_chain(&error)),
                 }
             }
             *due = Instant::now() + delay;

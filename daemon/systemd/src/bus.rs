@@ -34,6 +34,10 @@ const QUEUE_LENGTH: NonZeroUsize = NonZeroUsize::new(65_536).expect("not zero");
 /// How long to wait for the start job of a `Type=notify` unit: long enough for its program to be executed.
 const EXECUTED_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// The same for the unit of a container. Callers limit their concurrent starts, so this keeps hundreds of containers from being
+/// created at once, which takes them much longer. It is short because a task can make its own start slow.
+const CREATED_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Why a call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -266,7 +270,7 @@ impl Systemd {
         };
         let finished = job_result(&job, call, &mut jobs);
         if plan.properties.iter().any(|(name, value)| name == "Type" && *value == PropertyValue::Text("notify".into())) {
-            return tokio::time::timeout(EXECUTED_TIMEOUT, finished)
+            return tokio::time::timeout(if plan.has_container { CREATED_TIMEOUT } else { EXECUTED_TIMEOUT }, finished)
                 .await
                 .map_or(Ok(StartResult::Activating), |result| result.map(StartResult::Job));
         }

@@ -40,6 +40,8 @@ pub struct UnitPlan {
     pub environment: EnvironmentFile,
     /// Limits that this node cannot enforce, because a cgroup controller is missing.
     pub unenforced: Vec<&'static str>,
+    /// Whether it starts a container. Then it is drover, not the task's program, that tells systemd when the unit is ready.
+    pub has_container: bool,
 }
 
 /// Plans the unit of a task.
@@ -120,7 +122,15 @@ pub fn plan(
         sandbox::hide(&mut properties, &spec.properties, &own, &format!("{}/{SKELETON}", facts.runtime));
     }
     let properties = properties.into_iter().collect();
-    Ok(UnitPlan { name, slice, description, properties, environment, unenforced: unenforced(spec, facts) })
+    Ok(UnitPlan {
+        name,
+        slice,
+        description,
+        properties,
+        environment,
+        unenforced: unenforced(spec, facts),
+        has_container: spec.image.is_some(),
+    })
 }
 
 fn base_properties(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> [(&'static str, PropertyValue); 19] {
