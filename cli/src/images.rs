@@ -40,7 +40,7 @@ Examples:
 
 The registry is asked even if a node has the image. After ^C, the pulls that have begun continue.")]
     Pull {
-        /// [REGISTRY/]NAME[:TAG][@DIGEST], as in the definitions that use it
+        /// The name of the image, with its registry and its tag or digest as in a definition
         image: String,
         #[command(flatten)]
         selection: Selection,

@@ -756,7 +756,7 @@ class Visitors:
         self.machine.succeed(f"systemctl stop visitors-{self.name}.service")
 
 
-def lost(visits):
+def lost_visits(visits):
     """The requests without a successful response, each with its time and the reason."""
     return [visit for visit in visits if visit["status"] != 200]
 
@@ -901,7 +901,8 @@ def bring_up_with_images(settings="", megabytes=512):
     with `BUSYBOX_SERVER`. `settings` are lines of `[agent.images]`. Each agent has a disk of `megabytes` for its store."""
     for agent in agents:
         # The upper layer of an overlay cannot be on the node's root, which is one itself.
-        agent.give_disk(STORE, megabytes)
+        # Only machines of the lab can do this, and the test driver of NixOS checks the types of the whole script.
+        getattr(agent, "give_disk")(STORE, megabytes)
     start_all()
     master = masters[0]
     write_file(master, "/root/serve", BUSYBOX_SERVER)

@@ -83,7 +83,7 @@ with subtest("fields that are not in a file are unchanged, and one error rejects
     out, said = drover("apply -f /tmp/web.toml --dry-run")
     assert "update app /shop/web\n    cmd " in out and "    instances " not in out, (out, said)
     many = [{"name": f"j{n}", "command": "true", "schedule": "R/2040-01-01T00:00:00Z/P1D"} for n in range(10)]
-    many[4]["retires"] = 3
+    many[4]["retires"] = "3"
     write_file(here, "/tmp/many.json", json.dumps(many))
     _, said = drover("apply -f /tmp/web.toml -f /tmp/many.json", code=2)
     assert "/tmp/many.json: job j4: retires: is unknown; did you mean 'retries'?" in said, said

@@ -33,10 +33,10 @@ def now(machine=edges[0]):
 def none_lost(until=0, count=100):
     """Requires that no request was lost since the last call, except those that started before `until`. Returns all requests."""
     visits = visitors.new_visits(count)
-    gone = [visit for visit in lost(visits) if visit["at"] > until]
+    gone = [visit for visit in lost_visits(visits) if visit["at"] > until]
     assert not gone, f"{len(gone)} of {len(visits)} requests were lost: {gone[:5]}"
     slowest = max(visit["took"] for visit in visits)
-    log.log(f"{len(visits)} requests, {len(lost(visits))} lost, the slowest took {slowest:.2f} s")
+    log.log(f"{len(visits)} requests, {len(lost_visits(visits))} lost, the slowest took {slowest:.2f} s")
     return visits
 
 
