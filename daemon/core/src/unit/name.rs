@@ -37,7 +37,7 @@ pub(crate) fn fetch_unit_name(paths: &BTreeSet<StorePath>) -> String {
     format!("{FETCH_PREFIX}{:016x}{SUFFIX}", hash(&names.join(" ")))
 }
 
-/// Returns the unit that pulls an image. Its name has the form of [`fetch_unit_name`].
+/// Returns the unit that pulls an image. Its name has the same form as that of a unit that fetches store paths.
 pub fn pull_unit_name(source: &ImageSource) -> String {
     format!("{FETCH_PREFIX}{:016x}{SUFFIX}", hash(&format!("{} {}", source.reference, source.force_pull)))
 }
