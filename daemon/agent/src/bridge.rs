@@ -7,7 +7,7 @@
 //! ```
 
 use crate::programs;
-use drover_core::unit::{CONTAINERS, PropertyValue};
+use drover_core::unit::{PropertyValue, container_directory};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
 use serde::{Deserialize, Serialize};
@@ -86,11 +86,10 @@ impl NodeBridge {
     }
 }
 
-/// The names in `directory` that belong to no container. systemd creates a directory in [`CONTAINERS`] before it starts the unit
-/// of a container, and removes it when that has stopped.
+/// The names in `directory` whose container has stopped: it has no [`container_directory`].
 pub fn of_stopped_containers(directory: &Path) -> impl Iterator<Item = String> {
     let names = directory.read_dir().into_iter().flatten().filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-    names.filter(|name| matches!(Path::new("/run").join(CONTAINERS).join(name).try_exists(), Ok(false)))
+    names.filter(|name| matches!(container_directory(name).try_exists(), Ok(false)))
 }
 
 /// Removes the connections of stopped containers. It does not wait for the collection of images, which can take minutes.

@@ -27,7 +27,7 @@ mod plan;
 mod reconcile;
 mod status;
 
-pub use container::{CONTAINERS, ContainerPlan, EXIT_NOT_STARTED};
+pub use container::{ContainerPlan, EXIT_NOT_STARTED, container_directory};
 pub(crate) use environment::Environment;
 pub use environment::{ENVIRONMENTS, EnvironmentFile, environment_file_name};
 pub use facts::{ImageFacts, NodeFacts};

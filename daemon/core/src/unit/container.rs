@@ -15,9 +15,16 @@ use crate::sandbox::{OF_DROVER, PropertyError, PropertyValue};
 use crate::task::TaskSpec;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
-/// Directory below `/run` with a directory for each container. systemd removes that when the unit stops.
-pub const CONTAINERS: &str = "drover/containers";
+/// Directory below `/run` with a directory for each container.
+const CONTAINERS: &str = "drover/containers";
+
+/// The directory of the container with this [name](container_name), which only root can read. systemd creates it before it
+/// starts the container's unit, and removes it when that has stopped.
+pub fn container_directory(name: &str) -> PathBuf {
+    Path::new("/run").join(CONTAINERS).join(name)
+}
 
 /// Exit status of `droverd image run` if the container was not started, as that of `docker run`. The unit's `STATUS=` text
 /// has the reason.

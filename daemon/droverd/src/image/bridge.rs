@@ -8,7 +8,7 @@ use super::files::read_json;
 use anyhow::{Context, ensure};
 use drover_agent::{CONNECTIONS, NodeBridge, of_stopped_containers};
 use drover_core::container::PortMapping;
-use drover_core::unit::CONTAINERS;
+use drover_core::unit::container_directory;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fs::{self, File};
@@ -64,7 +64,7 @@ pub(super) fn connect(bridge: &NodeBridge, name: &str, pid: u32, mappings: &[Por
         }
     }
     // In the unit's own directory, which is on the same file system and does not outlive it.
-    let draft = Path::new("/run").join(CONTAINERS).join(name).join("connection");
+    let draft = container_directory(name).join("connection");
     fs::write(&draft, serde_json::to_vec(&connection)?)?;
     fs::rename(draft, Path::new(CONNECTIONS).join(name))?;
     configure_firewall(bridge)?;

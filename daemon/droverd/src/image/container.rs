@@ -19,7 +19,7 @@ use anyhow::{Context, ensure};
 use drover_agent::{DIGEST_FILE, NodeImages};
 use drover_core::container::{HostVolume, Network};
 use drover_core::sandbox::SERVICES;
-use drover_core::unit::{CONTAINERS, ContainerPlan, EXIT_NOT_STARTED, container_name, sandbox_directory};
+use drover_core::unit::{ContainerPlan, EXIT_NOT_STARTED, container_directory, container_name, sandbox_directory};
 use drover_images::{Image, Store};
 use drover_systemd::main_process;
 use nix::mount::{MsFlags, mount};
@@ -62,7 +62,7 @@ pub(super) fn run(node: &NodeImages, plan: &Path) -> anyhow::Result<ExitCode> {
 
 /// Runs a shell command in a container, with the user, the environment and the sandbox of its program.
 pub(super) fn check(node: &NodeImages, container: &str, number: usize, command: &str) -> anyhow::Result<ExitCode> {
-    let directory = runtime_directory(container);
+    let directory = container_directory(container);
     let mut process = read_json::<serde_json::Value>(&directory.join("config.json"))?["process"].take();
     process["args"] = ["/bin/sh", "-c", command].as_slice().into();
     let path = directory.join(format!("check-{number}.json"));
@@ -88,7 +88,7 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeR
     let volumes = mount_volumes(&sandbox, &bundle)?;
     write_names(node, &bundle, Ipv4Addr::LOCALHOST)?;
 
-    let directory = runtime_directory(&name);
+    let directory = container_directory(&name);
     fs::write(directory.join("config.json"), bundle.config(MOUNTS, &volumes)?.to_string())?;
     let (output, input) = io::pipe()?;
     // Any user in the container may open it again.
@@ -231,11 +231,6 @@ fn mount_volumes<'a>(sandbox: &Path, bundle: &Bundle<'a>) -> anyhow::Result<Vec<
         mount_one(index, volume, tree.as_deref()).with_context(|| format!("cannot mount the volume {}", volume.host_path))
     });
     mounted.collect()
-}
-
-/// The directory of a container's configuration and of crun's state, which only root can read.
-fn runtime_directory(container: &str) -> PathBuf {
-    Path::new("/run").join(CONTAINERS).join(container)
 }
 
 /// crun without control groups of its own: the container stays in that of the unit. It does not get `NOTIFY_SOCKET`, which it
