@@ -12,7 +12,8 @@ use serde::Serialize;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::Instant;
 use zbus::connection::Builder;
 use zbus::message::Message;
 use zbus::{Connection, DBusError, DynamicType, MessageStream, OwnedObjectPath, OwnedVariant, Variant};
@@ -26,6 +27,15 @@ const BUS: &str = "org.freedesktop.DBus";
 
 /// PID 1 does not reply during daemon-reload, which takes seconds with thousands of units.
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Calls that wait for their reply. dbus-daemon refuses a connection's 129th.
+const PENDING_MAX: usize = 100;
+
+/// The error of a call that the bus has not delivered. It may have a lower limit, or still count calls that were given up.
+const NOT_DELIVERED: &str = "org.freedesktop.DBus.Error.LimitsExceeded";
+
+/// Time before such a call is made again.
+const RESEND_DELAY: Duration = Duration::from_millis(50);
 
 /// Number of messages that zbus queues for `read_signals`. That task never blocks, so the queue only fills while the whole
 /// process is suspended.
@@ -168,6 +178,7 @@ pub struct UnitDetails {
 pub struct Systemd {
     connection: Connection,
     shared: Arc<Shared>,
+    pending: Arc<Semaphore>,
 }
 
 impl Systemd {
@@ -189,7 +200,7 @@ impl Systemd {
             .map_err(|source| Error::BusUnreachable { bus, source })?;
         let (shared, changes) = Shared::new();
         tokio::spawn(read_signals(MessageStream::from(&connection), shared.clone()));
-        let systemd = Self { connection, shared };
+        let systemd = Self { connection, shared, pending: Arc::new(Semaphore::new(PENDING_MAX)) };
         systemd.subscribe().await?;
         Ok((systemd, changes))
     }
@@ -543,8 +554,16 @@ impl Systemd {
         member: &str,
         body: &B,
     ) -> Result<Message, Error> {
-        let reply = self.connection.call_method(Some(destination), path, Some(interface), member, body).await;
-        reply.map_err(|error| classify("a call", error))
+        let _permit = self.pending.acquire().await;
+        let deadline = Instant::now() + CALL_TIMEOUT;
+        loop {
+            let reply = self.connection.call_method(Some(destination), path, Some(interface), member, body).await;
+            match reply.map_err(|error| classify("a call", error)) {
+                Err(Error::Rejected { name, .. }) if name == NOT_DELIVERED && Instant::now() < deadline => {}
+                reply => return reply,
+            }
+            tokio::time::sleep(RESEND_DELAY).await;
+        }
     }
 }
 

@@ -7,9 +7,15 @@ Guarantee 1. Fifty tasks run on one node. Before and after, systemd must report 
 bring_up_cluster()
 node = agents[0]
 
-with subtest("fifty tasks run on one node"):
+with subtest("fifty tasks run on one node, and none fails because the bus takes few calls at a time"):
+    # The default of 128 would need hundreds of tasks. NixOS has dbus-broker, which has no such limit.
+    few = '<busconfig><limit name="max_replies_per_connection">2</limit></busconfig>'
+    node.succeed(f"test -e /etc/NIXOS || {{ echo '{few}' >/etc/dbus-1/system-local.conf && systemctl reload dbus.service; }}")
     deploy(sleeper("/many", 50, constraints=[["hostname", "LIKE", node.name]]))
     tasks = wait_running("/many", 50, timeout=120)
+    app = ask("GET", "/v2/apps//many")["app"]
+    assert "lastTaskFailure" not in app, app["lastTaskFailure"]
+    node.succeed("test -e /etc/NIXOS || { rm /etc/dbus-1/system-local.conf && systemctl reload dbus.service; }")
     before = unit_facts(node)
     assert len(before) == 50 and all(pid != "0" for _, pid in before.values()), before
 
