@@ -3,6 +3,7 @@
 use super::container::{check_endpoint, read_image};
 use super::resource::read_resources;
 use super::{Errors, MEGABYTE, NOT_SUPPORTED, duration, wire};
+use crate::validation::ITEMS_MAX;
 use data_encoding::BASE64;
 use drover_core::framework::{EXECUTOR_DATA_BYTES_MAX, ExecutorInfo, TaskInfo};
 use drover_core::health::{AddressKind, Checks, Endpoint, HealthCheck, HttpRequest, PortRef, Probe};
@@ -171,8 +172,14 @@ fn read_environment(command: &wire::CommandInfo, errors: &mut Errors) -> Variabl
     errors.add_if(!command.uris.is_empty(), "command.uris", NOT_SUPPORTED);
     let has_zero_byte = command.value.iter().chain(&command.arguments).any(|text| text.contains('\0'));
     errors.add_if(has_zero_byte, "command", "must not contain a zero byte");
+    let variables = command.environment.as_ref().map_or(&[][..], |environment| &environment.variables);
+    for (field, count) in [("command.arguments", command.arguments.len()), ("command.environment", variables.len())] {
+        if count > ITEMS_MAX {
+            errors.add(field, format_args!("must have at most {ITEMS_MAX} items, and has {count}"));
+        }
+    }
     let mut env = BTreeMap::new();
-    for variable in command.environment.iter().flat_map(|environment| &environment.variables) {
+    for variable in variables.iter().take(ITEMS_MAX) {
         let field = format!("command.environment.{}", variable.name);
         match &variable.value {
             _ if variable.r#type() == wire::VariableType::Secret => errors.add(&field, "is a secret, which is not supported"),

@@ -284,6 +284,22 @@ fn no_health_check_occupies_its_agent_for_more_than_a_day() {
 }
 
 #[test]
+fn no_task_has_so_many_arguments_or_variables_that_it_holds_up_its_node() {
+    let with = |count: usize| {
+        let variables: Vec<Value> = (0..count).map(|number| json!({ "name": format!("V{number}"), "value": "" })).collect();
+        let environment = json!({ "variables": variables });
+        task(
+            json!({ "command": { "shell": false, "value": "/bin/true", "arguments": vec!["a"; count], "environment": environment } }),
+        )
+    };
+    assert_eq!(with(4096).err(), None);
+    let error = with(4097).unwrap_err();
+    for field in ["arguments", "environment"] {
+        assert!(error.contains(&format!("command.{field} must have at most 4096 items, and has 4097")), "{error}");
+    }
+}
+
+#[test]
 fn all_that_a_task_cannot_have_is_named() {
     let resource = |fields: Value| {
         let mut resource = json!({ "name": "cpus", "type": "SCALAR", "scalar": { "value": 1 } });
