@@ -34,6 +34,7 @@ use drover_api::membership_status::MembershipStatus;
 use drover_core::health::Health;
 use drover_core::ids::TaskId;
 use drover_core::node::{AgentState, Completion, ExecutorEffect, Input, TICK};
+use drover_core::permissions::Permissions;
 use drover_core::resources::Ports;
 use drover_core::time::Millis;
 use drover_core::unit::{
@@ -101,6 +102,7 @@ pub(crate) struct Driver {
     prober: Prober,
     executors: Executors,
     address: watch::Receiver<IpAddr>,
+    permissions: watch::Receiver<Permissions>,
     /// `None` on a node without Nix.
     store: Option<Store>,
     /// Directory of the tasks' environment files.
@@ -124,7 +126,7 @@ impl Driver {
         (last_contact, last_contact_at): (LastContact, Option<Duration>),
         (facts, store, images): (NodeFacts, Option<Store>, Option<Images>),
         session: SessionHandles,
-        address: watch::Receiver<IpAddr>,
+        (address, permissions): (watch::Receiver<IpAddr>, watch::Receiver<Permissions>),
         ready: watch::Sender<bool>,
         config: &AgentConfig,
     ) -> Self {
@@ -161,6 +163,7 @@ impl Driver {
             prober,
             executors,
             address,
+            permissions,
             store,
             environments,
             operations,
@@ -409,6 +412,7 @@ impl Driver {
             self.notify_systemd();
             self.watch_ports();
             self.update_address();
+            self.update_permissions();
             self.remove_environments();
             self.keep_store_paths();
             self.operations.collect_images(self.state.ledger());
@@ -468,6 +472,16 @@ impl Driver {
     fn update_address(&self) {
         let address = Some(*self.address.borrow());
         self.session.hello.send_if_modified(|hello| std::mem::replace(&mut hello.info.address, address) != address);
+    }
+
+    /// Applies permissions that were reloaded, before the leader learns of them.
+    fn update_permissions(&mut self) {
+        if self.permissions.has_changed().unwrap_or(false) {
+            let permissions = self.permissions.borrow_and_update().clone();
+            self.state.set_permissions(permissions.clone());
+            self.prober.set_permissions(permissions.clone());
+            self.session.hello.send_modify(|hello| hello.info.permissions = Some(permissions));
+        }
     }
 
     fn watch_ports(&mut self) {
@@ -635,8 +649,15 @@ mod tests {
         let address = watch::channel(IpAddr::from([127, 0, 0, 1])).1;
         let config = AgentConfig::new("a", directory.to_owned(), Vec::new());
         let ready = watch::channel(false).0;
-        let driver =
-            Driver::new((ledger, recorded), last_contact, (prober::facts(), None, None), session, address, ready, &config);
+        let driver = Driver::new(
+            (ledger, recorded),
+            last_contact,
+            (prober::facts(), None, None),
+            session,
+            (address, watch::channel(Permissions::default()).1),
+            ready,
+            &config,
+        );
         (driver, to_driver, sent)
     }
 

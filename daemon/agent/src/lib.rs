@@ -84,6 +84,7 @@ use anyhow::Context;
 use driver::Driver;
 use drover_core::agent::{AgentInfo, UsedPorts};
 use drover_core::ids::AgentId;
+use drover_core::permissions::Permissions;
 use drover_core::unit::NodeFacts;
 use drover_pki::client::error_chain;
 use drover_pki::{Credentials, Role};
@@ -103,12 +104,13 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs an agent until `shutdown`, and sets `ready` after the first reconciliation with systemd. Tasks keep running
 /// when the agent stops, and the leader is informed of that. `discovery` is the edge or DNS server on this node, if
 /// there is one. `api_socket` and `executor_socket` are the sockets with the names [`API_SOCKET`] and [`EXECUTOR_SOCKET`] that
-/// systemd has kept since the agent last ran.
+/// systemd has kept since the agent last ran. A new value of `permissions` replaces those of `config`.
 ///
 /// # Errors
 /// The node has no agent identity, its ledger cannot be read or written, or the kernel does not report the boot id.
 pub async fn run(
     config: AgentConfig,
+    permissions: watch::Receiver<Permissions>,
     discovery: Option<Discovery>,
     api_socket: Option<std::net::TcpListener>,
     executor_socket: Option<std::net::TcpListener>,
@@ -135,6 +137,7 @@ pub async fn run(
     let (store, nix_store) = store::find(config.manager).unzip();
     let runtime_dir = last_contact::directory(config.data_dir.join("agent"));
     let mut facts = NodeFacts {
+        name: Some(config.name.clone()),
         // Set once systemd is connected. Nothing is decided before that.
         manager_run: String::new(),
         systemd,
@@ -200,7 +203,7 @@ pub async fn run(
     if let Some(listener) = api_socket {
         tokio::spawn(api_listener::run(listener, session.streams.clone(), stop_helpers.clone()));
     }
-    let mut driver = Driver::new(ledger, last_contact, (facts, store, images), session, address, ready, &config);
+    let mut driver = Driver::new(ledger, last_contact, (facts, store, images), session, (address, permissions), ready, &config);
     if let Some(listener) = executor_socket {
         let (to_driver, requests) = mpsc::channel(64);
         driver.serve_executors(requests);

@@ -25,6 +25,7 @@ use command::Command;
 use drover_core::health::{Endpoint, Health, PortRef, Probe, ProbeResult};
 use drover_core::ids::TaskId;
 use drover_core::node::{ProbeRequest, ProbeSchedule};
+use drover_core::permissions::Permissions;
 use drover_core::task::TaskSpec;
 use drover_core::time::Now;
 use drover_core::unit::{Ledger, LedgerTask, NodeFacts, ObservedUnit, unit_name};
@@ -98,6 +99,11 @@ impl Prober {
     /// Uses this connection for all further commands.
     pub(crate) fn use_connection(&mut self, systemd: Systemd) {
         self.systemd = Some(systemd);
+    }
+
+    /// Plans the commands of further tasks with these permissions.
+    pub(crate) fn set_permissions(&mut self, permissions: Permissions) {
+        self.facts.permissions = permissions;
     }
 
     /// Adds running tasks that have checks and removes all others. Called when the ledger or the units may have

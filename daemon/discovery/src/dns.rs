@@ -4,6 +4,7 @@
 //! is one task for each socket; all of them stop with [`run`].
 
 use drover_core::services::ServicesRevision;
+use drover_systemd::kept_sockets;
 use hickory_proto::rr::Name;
 use listenfd::ListenFd;
 use message::Transport;
@@ -23,6 +24,9 @@ use zones::Zones;
 
 mod message;
 mod zones;
+
+/// The name under which systemd keeps the sockets while the agent restarts, so that queries wait for the next one.
+const KEPT: &str = "dns";
 
 /// Time between attempts to bind a port that another program uses.
 const BIND_INTERVAL: Duration = Duration::from_secs(5);
@@ -95,11 +99,10 @@ impl Domain {
     }
 }
 
-/// Sockets that systemd has opened for this process, because it lacks the privilege to use port 53.
+/// Sockets that systemd has opened for this process, because it lacks the privilege to use port 53, or has kept for it. With their names.
 #[derive(Debug, Default)]
 pub struct InheritedSockets {
-    packets: Vec<std::net::UdpSocket>,
-    /// With their names.
+    packets: Vec<(String, std::net::UdpSocket)>,
     streams: Vec<(String, std::net::TcpListener)>,
 }
 
@@ -113,7 +116,7 @@ impl InheritedSockets {
         for index in 0..inherited.len() {
             let name = names.next().unwrap_or_default().to_owned();
             if let Ok(Some(socket)) = inherited.take_udp_socket(index) {
-                sockets.packets.push(socket);
+                sockets.packets.push((name, socket));
             } else if let Ok(Some(socket)) = inherited.take_tcp_listener(index) {
                 sockets.streams.push((name, socket));
             }
@@ -127,8 +130,23 @@ impl InheritedSockets {
         Some(self.streams.swap_remove(index).1)
     }
 
+    /// Closes the kept sockets unless both have this address. Returns whether they stay.
+    pub fn keep_only_at(&mut self, address: Option<SocketAddr>) -> bool {
+        let packets = self.packets.iter().filter(|(name, _)| name == KEPT).map(|(_, socket)| socket.local_addr().ok());
+        let streams = self.streams.iter().filter(|(name, _)| name == KEPT).map(|(_, socket)| socket.local_addr().ok());
+        let kept: Vec<_> = packets.chain(streams).collect();
+        if kept != [address; 2] && !kept.is_empty() {
+            self.packets.retain(|(name, _)| name != KEPT);
+            self.streams.retain(|(name, _)| name != KEPT);
+            if let Err(error) = kept_sockets::remove(KEPT) {
+                warn!("systemd keeps the former port of the DNS server open: {error}");
+            }
+        }
+        kept == [address; 2]
+    }
+
     fn open(self) -> io::Result<(Vec<UdpSocket>, Vec<TcpListener>)> {
-        let packets = self.packets.into_iter().map(|socket| {
+        let packets = self.packets.into_iter().map(|(_, socket)| {
             socket.set_nonblocking(true)?;
             UdpSocket::from_std(socket)
         });
@@ -143,7 +161,7 @@ impl InheritedSockets {
 /// Serves the names of `services` until `shutdown`. If another program uses the port, waits until it is free.
 pub async fn run(
     config: DnsConfig,
-    sockets: InheritedSockets,
+    mut sockets: InheritedSockets,
     services: watch::Receiver<ServicesRevision>,
     shutdown: CancellationToken,
 ) {
@@ -155,11 +173,15 @@ pub async fn run(
         packets.into_iter().for_each(|socket| drop(tasks.spawn(serve_packets(socket, source.clone()))));
         streams.into_iter().for_each(|listener| drop(tasks.spawn(serve_streams(listener, source.clone()))));
     };
+    let is_kept = sockets.keep_only_at(Some(config.listen));
     match sockets.open() {
         Ok((packets, streams)) => serve(packets, streams),
         Err(error) => warn!("cannot use the DNS sockets that systemd has opened: {error}"),
     }
-    if let Some((packets, streams)) = shutdown.run_until_cancelled(listen(config.listen)).await {
+    if !is_kept && let Some((packets, streams)) = shutdown.run_until_cancelled(listen(config.listen)).await {
+        if let Err(error) = kept_sockets::keep(KEPT, &packets).and_then(|()| kept_sockets::keep(KEPT, &streams)) {
+            warn!("while the agent restarts, names will not resolve: {error}");
+        }
         serve(vec![packets], vec![streams]);
     }
     shutdown.cancelled().await;

@@ -7,12 +7,14 @@ mod supervise;
 
 use anyhow::Context;
 use clap::{Parser, Subcommand};
+use drover_core::permissions::Permissions;
 use drover_discovery::dns::InheritedSockets;
 use drover_pki::{Credentials, Role, directory};
 use droverd::config::{Config, ConfigError, FILE};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -88,7 +90,7 @@ fn main() -> ExitCode {
         if is_former_edge {
             runtime.spawn(supervise::remove_former_edge());
         }
-        let result = runtime.block_on(run(roles, dns_sockets));
+        let result = runtime.block_on(run(&arguments, roles, dns_sockets));
         // Do not wait for blocking system calls.
         runtime.shutdown_timeout(Duration::from_secs(1));
         result
@@ -179,9 +181,13 @@ fn describe(file: Option<&Path>, roles: &Config) -> String {
 }
 
 /// Runs the roles until one stops, or until SIGTERM or SIGINT. Tasks keep running.
-async fn run(roles: Config, dns_sockets: InheritedSockets) -> anyhow::Result<()> {
+async fn run(arguments: &Arguments, roles: Config, dns_sockets: InheritedSockets) -> anyhow::Result<()> {
     let shutdown = CancellationToken::new();
-    let running = supervise::Running::start(roles, dns_sockets, &shutdown);
+    let (reloaded, permissions) = watch::channel(Permissions::default());
+    if matches!(arguments.command, Some(RoleCommand::Agent)) {
+        supervise::reload_on_signal(arguments.config.clone(), reloaded)?;
+    }
+    let running = supervise::Running::start(roles, permissions, dns_sockets, &shutdown);
     let first_exit = async {
         running.wait_until_ready().await?;
         supervise::notify_ready();

@@ -1,17 +1,19 @@
 //! Runs the roles as tasks of this process, and notifies systemd of their state (sd_notify(3)).
 
 use anyhow::Context;
+use drover_core::permissions::Permissions;
 use drover_core::services::{EdgeReport, ServicesRevision};
 use drover_discovery::dns::{self, DnsConfig, InheritedSockets};
 use drover_discovery::{EdgeConfig, edge};
-use droverd::config::Config;
+use droverd::config::{Config, ConfigError};
 use sd_notify::NotifyState;
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, error, warn};
+use tracing::{debug, error, info, warn};
 
 /// Timeout for stopping the roles.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -25,7 +27,12 @@ pub(crate) struct Running {
 
 impl Running {
     /// Starts all roles and returns immediately.
-    pub(crate) fn start(config: Config, mut sockets: InheritedSockets, shutdown: &CancellationToken) -> Self {
+    pub(crate) fn start(
+        config: Config,
+        permissions: watch::Receiver<Permissions>,
+        mut sockets: InheritedSockets,
+        shutdown: &CancellationToken,
+    ) -> Self {
         let mut roles = JoinSet::new();
         let mut ready = Vec::new();
         // The agent sends a last message when it stops. A master in the same process may be the leader, so it stops after the
@@ -45,13 +52,14 @@ impl Running {
             let applied = start_edge(config.edge, current.clone(), shutdown, &mut roles);
             let api_socket = sockets.remove(drover_agent::API_SOCKET);
             let executor_socket = sockets.remove(drover_agent::EXECUTOR_SOCKET);
-            if let Some(dns) = config.dns {
-                start_dns(dns, sockets, current, shutdown.clone());
+            match config.dns {
+                Some(dns) => start_dns(dns, sockets, current),
+                None => _ = sockets.keep_only_at(None),
             }
             let metrics = if applied.is_some() { drover_discovery::METRICS } else { &[] };
             let discovery = drover_agent::Discovery { services, applied, metrics };
             let discovery = needs_services.then_some(discovery);
-            let run = drover_agent::run(agent, discovery, api_socket, executor_socket, sender, shutdown.clone());
+            let run = drover_agent::run(agent, permissions, discovery, api_socket, executor_socket, sender, shutdown.clone());
             roles.spawn(async move {
                 let _stop_master = agent_stopped.drop_guard();
                 run.await.context("the agent has failed")
@@ -123,20 +131,41 @@ fn start_edge(
     Some(applied)
 }
 
-/// Starts the DNS server on its own thread, so that many queries cannot delay the agent.
-fn start_dns(
-    config: DnsConfig,
-    dns_sockets: InheritedSockets,
-    services: watch::Receiver<ServicesRevision>,
-    shutdown: CancellationToken,
-) {
+/// Starts the DNS server on its own thread, so that many queries cannot delay the agent. It responds until the process exits.
+fn start_dns(config: DnsConfig, dns_sockets: InheritedSockets, mut services: watch::Receiver<ServicesRevision>) {
+    let run = async {
+        // Queries wait until the agent has read the services that it has saved.
+        services.changed().await.ok();
+        dns::run(config, dns_sockets, services, CancellationToken::new()).await;
+    };
     let serve = move || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime.block_on(dns::run(config, dns_sockets, services, shutdown)),
+        Ok(runtime) => runtime.block_on(run),
         Err(error) => warn!("the DNS server cannot start: {error}"),
     };
     if let Err(error) = std::thread::Builder::new().name("dns".to_owned()).spawn(serve) {
         warn!("the DNS server cannot start: {error}");
     }
+}
+
+/// Reads the file again at each SIGHUP, and sends what tasks may use. An invalid file changes nothing.
+pub(crate) fn reload_on_signal(file: Option<PathBuf>, permissions: watch::Sender<Permissions>) -> anyhow::Result<()> {
+    let mut hangups = signal(SignalKind::hangup()).context("cannot handle SIGHUP")?;
+    tokio::spawn(async move {
+        while hangups.recv().await.is_some() {
+            match Config::load(file.as_deref()).map(|config| config.agent) {
+                Ok(Some(agent)) => {
+                    permissions.send_replace(agent.permissions);
+                    info!("reloaded [agent.tasks]; other settings need a restart");
+                }
+                Ok(None) => error!("nothing is reloaded: the configuration has no agent"),
+                Err(ConfigError::Invalid { errors, .. }) => {
+                    errors.iter().for_each(|error| error!("nothing is reloaded: {}: {}", error.path, error.reason));
+                }
+                Err(error) => error!("nothing is reloaded: {:#}", anyhow::Error::from(error)),
+            }
+        }
+    });
+    Ok(())
 }
 
 /// Waits for SIGTERM or SIGINT and returns its name.

@@ -172,8 +172,7 @@ def ways_out(name, **more):
 def grant(users):
     """Configures which accounts tasks may use on the node."""
     listed = json.dumps(users)
-    node.succeed(f"sed -i 's/^users = .*/users = {listed}/' /etc/drover/drover.toml && systemctl restart droverd-agent")
-    wait_node(node, "up")
+    node.succeed(f"sed -i 's/^users = .*/users = {listed}/' /etc/drover/drover.toml && systemctl reload droverd-agent")
 
 
 with subtest("another task has a secret, and the users of the node cannot read it"):
@@ -219,11 +218,16 @@ with subtest("nor with the most permissive unit properties"):
     }
     assert ways_out("loose", unit=loose) == {"a new user namespace"}
 
-with subtest("a task runs as root only if the node allows it, and `why` reports the reason"):
+with subtest("a task runs as root only if the node allows it, `why` reports the reason, and a reload takes a new grant"):
     ask("POST", "/v1/scheduler/iso8601", {"name": "early", "command": "id", "schedule": "R1//PT1H", "runAsUser": "root", **here})
     eventually("the reason is reported", lambda: "may not run as root on this node" in json.dumps(ask("GET", "/drover/v1/why/jobs/early")))
-    ask("DELETE", "/v1/scheduler/job/early")
+    agent = node.get_unit_property("droverd-agent.service", "InvocationID")
+    node.succeed("""sed -i 's/^users = .*/users = "root"/' /etc/drover/drover.toml""")
+    node.fail("systemctl reload droverd-agent")
     grant(["rower", "root"])
+    eventually("the job has run as root", lambda: any(line.startswith("uid=0(root)") for line in job_journal("early")))
+    assert node.get_unit_property("droverd-agent.service", "InvocationID") == agent
+    ask("DELETE", "/v1/scheduler/job/early")
 
 # Documented in docs/operating.md for tasks that run as root.
 OF_ROOT = {"another task's files", "another task's log", "the end of another process"}

@@ -53,6 +53,23 @@ with subtest("nodes and the leader have names, and other names are refused"):
     assert "status: REFUSED" in node.succeed("dig @127.0.0.1 -p 8653 example.org")
     assert "status: NXDOMAIN" in node.succeed("dig @127.0.0.1 -p 8653 nothing.drover.internal")
 
+with subtest("no query fails while the agent restarts or is killed"):
+    query = "dig +short +tries=1 +time=30 @127.0.0.1 -p 8653 web.shop.drover.internal"
+    for transport, command in [("+notcp", "restart"), ("+tcp", "restart"), ("+notcp", "kill --signal=KILL")]:
+        before = node.get_unit_property("droverd-agent.service", "InvocationID")
+        is_back = f"systemctl is-active -q droverd-agent && ! systemctl show -p InvocationID droverd-agent | grep -q {before}"
+        asking = f"until {is_back}; do {query} {transport} | wc -l; done"
+        counts = node.succeed(f"{{ {query} | wc -l; systemctl {command} droverd-agent & {asking}; wait; }}").split()
+        assert set(counts) == {"2"}, (command, transport, counts)
+    wait_node(node, "up")
+
+with subtest("a task's HOST is its host, and DROVER_NODE the name of its node"):
+    here = [["hostname", "IS", node.name]]
+    deploy(sleeper("/where", 1, cmd="echo $HOST $DROVER_NODE; exec sleep infinity", constraints=here))
+    [task] = wait_running("/where", 1)
+    eventually("it has printed them", lambda: f"{task['host']} {node.name}" in app_journal("/where"))
+    assert task["host"] == address(node), task
+
 with subtest("programs find them through systemd-resolved"):
     # On NixOS the machine's configuration has done this.
     is_debian = node.execute("test -e /etc/NIXOS")[0] != 0

@@ -153,7 +153,9 @@ impl<'a> LaunchRequest<'a> {
         let id = self.best_agent(capacities)?;
         let capacity = capacities.get(&id)?;
         let allocation = allocate(&self.requirements, &capacity.agent, &self.role, &self.usable(capacity))?;
-        let host = &capacity.agent.info.host;
+        // What clients get as the task's `host`. The node's name may not resolve, or to a loopback address.
+        let info = &capacity.agent.info;
+        let host = &info.address.map_or_else(|| info.host.clone(), |address| address.to_string());
         let (task, spec) = match self.source {
             Source::App(app) => {
                 let task = TaskId::of_app(&app.id, &new_id());

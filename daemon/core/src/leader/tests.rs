@@ -433,6 +433,9 @@ fn three_instances_spread_over_three_nodes_and_scale() {
     sim.settle();
     assert_eq!(sim.hosts(), ["a1", "b1", "c1"]);
     assert!(sim.state.deployments.is_empty(), "the deployment is over");
+    for task in sim.state.tasks.values() {
+        assert!(task.spec.env.iter().any(|(name, value)| name == "HOST" && value == task.reachable_address()), "{task:?}");
+    }
     sim.pass(1000);
     sim.put(|app| app.instances = 10);
     sim.settle();

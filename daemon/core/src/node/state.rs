@@ -8,6 +8,7 @@ use super::status_texts::StatusTexts;
 use super::units::Units;
 use crate::health::Health;
 use crate::ids::TaskId;
+use crate::permissions::Permissions;
 use crate::reservation::VolumeKey;
 use crate::sandbox;
 use crate::store_paths::StorePath;
@@ -138,6 +139,11 @@ impl AgentState {
             is_shutting_down: false,
             ticks: 0,
         }
+    }
+
+    /// Replaces what tasks may use. Those that run are not affected.
+    pub fn set_permissions(&mut self, permissions: Permissions) {
+        self.facts.permissions = permissions;
     }
 
     /// Handles an event. [`AgentState::reconcile_if_due`] decides what to do about it.

@@ -77,6 +77,9 @@ pub(super) fn run_image(
     use PropertyValue as V;
     let mut env: BTreeMap<String, String> = spec.env.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     env.entry("MESOS_SANDBOX".to_owned()).or_insert_with(|| SANDBOX.to_owned());
+    if let Some(name) = &facts.name {
+        env.entry("DROVER_NODE".to_owned()).or_insert_with(|| name.clone());
+    }
     // That address is on the node's loopback interface.
     if let Some(address) = facts.api.as_ref().filter(|_| image.options.network == Network::Host) {
         env.entry("DROVER_ADDR".to_owned()).or_insert_with(|| format!("http://{address}"));

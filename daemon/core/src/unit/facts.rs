@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 /// Facts about the node on which plans depend.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeFacts {
+    /// The node's name, which tasks get as `DROVER_NODE`.
+    pub name: Option<String>,
     /// Identifies this run of the service manager. It changes with a reboot, after which no earlier unit exists.
     pub manager_run: String,
     /// systemd's version.
@@ -57,6 +59,7 @@ impl NodeFacts {
     /// A node with systemd 252, the usual directories, no permissions and no Nix. For tests, simulations and examples.
     pub fn example() -> Self {
         Self {
+            name: None,
             manager_run: String::new(),
             systemd: 252,
             is_nixos: false,

@@ -214,6 +214,9 @@ fn command(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> (Vec<String>, E
     let api_url = facts.api.as_ref().map(|api| format!("http://{api}"));
     let mut env: BTreeMap<&str, &str> = spec.env.iter().collect();
     env.entry("MESOS_SANDBOX").or_insert(&sandbox);
+    if let Some(name) = &facts.name {
+        env.entry("DROVER_NODE").or_insert(name);
+    }
     // For `drover`, and for frameworks, which expect the address of a Mesos master.
     if let (Some(url), Some(address)) = (&api_url, &facts.api) {
         env.entry("DROVER_ADDR").or_insert(url);

@@ -74,7 +74,7 @@ fn describe(state: &ClusterState, kind: SubjectKind, name: &str, (agent, needed)
             format!("{name} could not start again"),
             format!("{host}: {needed}."),
             "What runs continues, but nothing starts until a node grants that.",
-            format!("systemctl restart droverd-agent   # on {host}, after adding it to {key}"),
+            format!("systemctl reload-or-restart droverd-agent   # on {host}, after adding it to {key}"),
         )
     } else {
         (
