@@ -43,7 +43,7 @@ class Check(unittest.TestCase):
         self.assertEqual(status, 0, lines)
         self.assertRegex(lines[-1], r"^\d+ passed, 0 failed$")
         table = lines[lines.index("== what it took") + 1 : -1]
-        for part in ("lints", "unit and property tests", "simulation", "lab scenarios", "nemesis", "in all"):
+        for part in ("lints and documentation", "unit, property and simulation tests", "lab scenarios", "nemesis", "in all"):
             self.assertTrue(any(line.endswith(f" s  {part}") for line in table), (part, table))
 
     def test_a_flaky_scenario_is_named_at_the_end_and_is_no_failure(self):
@@ -57,15 +57,15 @@ class Check(unittest.TestCase):
         alone = "test*--exact*a::shaky) echo 'test result: ok. 1 passed; 0 failed; 0 ignored'"
         cases = (
             (f'case "$*" in {alone};; test*) {listed}; {error}; exit 101;; esac', 0, "flaky: a::shaky"),
-            (f'case "$*" in test*) {listed}; {error}; exit 101;; esac', 1, "failed: simulation"),
+            (f'case "$*" in test*) {listed}; {error}; exit 101;; esac', 1, "failed: unit, property and simulation tests"),
             # Another program crashed, and lists nothing.
-            (f'case "$*" in {alone};; test*) {listed}; {error}; {error}; exit 101;; esac', 1, "failed: simulation"),
+            (f'case "$*" in {alone};; test*) {listed}; {error}; {error}; exit 101;; esac', 1, "failed: unit, property and simulation tests"),
         )
         for text, expected, last in cases:
-            program(self.root / "bin/cargo", text)
+            program(self.root / "bin/cargo", f'case "$*" in *--no-run) exit;; esac; {text}')
             status, lines = self.run_check("quick")
             self.assertEqual((status, lines[-2]), (expected, last), text)
-            self.assertRegex(lines[-1], r" 0 failed$" if status == 0 else r" 2 failed$")
+            self.assertRegex(lines[-1], r" 0 failed$" if status == 0 else r" 1 failed$")
 
     def test_a_failure_is_counted_and_named(self):
         program(self.root / "tests/vm/run", "echo '4 passed, 1 failed'; exit 1")
@@ -84,14 +84,14 @@ class Check(unittest.TestCase):
         # The reader of its messages ends, too.
         endless = "exec 2> /dev/null; trap ': > {0}-ended; exit 0' TERM; touch {0}; while :; do sleep 0.01; done"
         program(self.root / "tests/vm/nemesis/run", endless.format("nemesis"))
-        program(self.root / "bin/cargo", f"case \"$*\" in *seeds*) {endless.format('simulation')};; test*) echo 'test result: ok. 7 passed';; esac")
-        begun = "while ! [ -e nemesis -a -e simulation ]; do sleep 0.01; done"
+        program(self.root / "bin/cargo", f"case \"$*\" in clippy*) {endless.format('lints')};; test*) echo 'test result: ok. 7 passed';; esac")
+        begun = "while ! [ -e nemesis -a -e lints ]; do sleep 0.01; done"
         program(self.root / "tests/vm/run", f"[ $1 = --prepare ] || {{ {begun}; kill -TERM $(cat pid); }}")
         done = subprocess.run(
             ["sh", "-c", "echo $$ > pid; exec ./check"], cwd=self.root, env=self.environment, stdin=subprocess.DEVNULL, capture_output=True
         )
         self.assertNotEqual(done.returncode, 0)
-        self.assertLessEqual({"nemesis-ended", "simulation-ended"}, set(os.listdir(self.root)))
+        self.assertLessEqual({"nemesis-ended", "lints-ended"}, set(os.listdir(self.root)))
 
     def test_a_part_without_a_count_is_a_failure(self):
         for text in ("exit 1", "exit 0", "kill -KILL $$"):

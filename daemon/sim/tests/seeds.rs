@@ -1,10 +1,10 @@
-//! The simulation in `./check`. `cargo simulate --seeds 10000` runs more seeds.
+//! The simulation in `./check`. `./check full` also runs the ignored tests, optimised. `cargo simulate --seeds 10000` runs more seeds.
 
 use drover_sim::{Coverage, Failure, Mutant, Options, Plan, run};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Takes a minute and a half on one core.
+/// Enough for every mutant to be detected.
 const SEEDS: u64 = 2500;
 
 /// Each plan in `kept` once revealed a bug; its name describes the bug.
@@ -22,14 +22,24 @@ fn kept_plans_hold() {
 }
 
 #[test]
-fn seeds_hold() {
+fn the_first_seeds_hold() {
+    seeds_hold(400);
+}
+
+#[test]
+#[ignore = "takes minutes if it is optimised"]
+fn all_seeds_hold() {
+    seeds_hold(SEEDS);
+}
+
+fn seeds_hold(count: u64) {
     let (next, total, failed) = (AtomicU64::new(0), Mutex::new(Coverage::default()), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= SEEDS {
+                    if seed >= count {
                         return;
                     }
                     let report = run(&Plan::from_seed(seed), Options::default());
@@ -92,6 +102,7 @@ fn the_same_seed_gives_the_same_run() {
 
 /// Prints which invariant detects each mutant.
 #[test]
+#[ignore = "takes minutes if it is optimised"]
 fn every_mutant_is_detected() {
     for (name, mutant) in Mutant::ALL {
         let needs_frameworks = matches!(mutant, Mutant::AcknowledgesUnread | Mutant::KeepsSubscriptions);
