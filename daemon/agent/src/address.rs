@@ -1,9 +1,10 @@
 //! The node's address, at which other machines and health checks reach its tasks.
 //!
-//! Unless it is configured, it is the source address of connections to a master on another machine, or else that of the
-//! default route. A node that loses its network keeps its address. A node that never had a network uses 127.0.0.1, so
+//! Unless it is configured, it is the source address of connections to a master on another machine, or else to another
+//! node, or else that of the default route. A node that loses its network keeps its address. A node that never had a network uses 127.0.0.1, so
 //! only the node itself reaches its tasks.
 
+use drover_core::services::ServicesRevision;
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::time::Duration;
@@ -26,10 +27,12 @@ const DEFAULT_ROUTE_TARGETS: [IpAddr; 2] =
     [IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1))];
 
 /// Determines the address and follows its changes until `shutdown` is cancelled. `masters` and `learned` are `host:port`.
+/// `services` has the addresses of the nodes.
 pub(crate) async fn follow(
     configured: Option<IpAddr>,
     masters: Vec<String>,
     mut learned: watch::Receiver<Vec<String>>,
+    services: Option<watch::Receiver<ServicesRevision>>,
     shutdown: CancellationToken,
 ) -> watch::Receiver<IpAddr> {
     if let Some(address) = configured {
@@ -38,6 +41,15 @@ pub(crate) async fn follow(
     let all = move |learned: &watch::Receiver<Vec<String>>| [learned.borrow().as_slice(), &masters].concat();
     let mut remotes = resolve(&all(&learned)).await;
     let mut looked_up_at = Instant::now();
+    // For the machine of a cluster's only master. It stays the same, so that no node that joins changes this one's address.
+    let mut node = None;
+    let mut find = move |masters: &BTreeSet<IpAddr>| {
+        if masters.is_empty() && node.is_none() {
+            let nodes = services.as_ref().map(|services| services.borrow().services.nodes.clone()).unwrap_or_default();
+            node = nodes.values().map(|node| node.address).find(is_remote);
+        }
+        masters.iter().chain(&node).chain(&DEFAULT_ROUTE_TARGETS).find_map(|remote| source(*remote))
+    };
     let (sender, address) = watch::channel(find(&remotes).unwrap_or(Ipv4Addr::LOCALHOST.into()));
     tokio::spawn(async move {
         loop {
@@ -71,12 +83,13 @@ async fn resolve(masters: &[String]) -> BTreeSet<IpAddr> {
     };
     // After a timeout, the addresses found so far are used.
     let _ = tokio::time::timeout(LOOKUP_TIMEOUT, all).await;
-    found.retain(|remote| source(*remote).is_some_and(|source| source != *remote));
+    found.retain(is_remote);
     found
 }
 
-fn find(remotes: &BTreeSet<IpAddr>) -> Option<IpAddr> {
-    remotes.iter().chain(&DEFAULT_ROUTE_TARGETS).find_map(|remote| source(*remote))
+/// Whether it is the address of another machine, and has a route.
+fn is_remote(address: &IpAddr) -> bool {
+    source(*address).is_some_and(|source| source != *address)
 }
 
 /// The source address of connections to `remote`, if other machines can reach it. Sends no packet.
@@ -98,15 +111,13 @@ mod tests {
     async fn masters_on_the_same_machine_are_not_used_to_find_the_address() {
         let masters = vec!["127.0.0.1:7071".to_owned(), "[::1]:7071".into(), "no.such.name.invalid:7071".into()];
         assert_eq!(resolve(&masters).await, BTreeSet::new());
-        // The result depends on the machine but is never a loopback address.
-        assert!(find(&BTreeSet::new()).is_none_or(|address| !address.is_loopback()));
     }
 
     #[tokio::test]
     async fn a_configured_address_is_used() {
         let address = "203.0.113.7".parse().unwrap();
         assert_eq!(
-            *follow(Some(address), Vec::new(), watch::channel(Vec::new()).1, CancellationToken::new()).await.borrow(),
+            *follow(Some(address), Vec::new(), watch::channel(Vec::new()).1, None, CancellationToken::new()).await.borrow(),
             address
         );
     }

@@ -43,3 +43,9 @@ with subtest("an expired token"):
     eventually("it has expired", lambda: time.time() > old_at)
     # An expired token is removed when others are created, so the message may vary.
     rejected("the join token ", "drover token create --role agent", token=old)
+
+with subtest("the token still works, and the only master's machine then publishes the address at which the new node reaches it"):
+    join(n1, "agent")
+    n2.succeed(f"drover node join --token {token} --master n1")
+    wanted = n2.succeed("getent ahostsv4 n1").split()[0]
+    eventually("n1 has that address", lambda: wanted in [node.get("address") for node in ask("GET", "/drover/v1/nodes")["nodes"]])

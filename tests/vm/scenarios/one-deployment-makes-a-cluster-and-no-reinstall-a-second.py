@@ -29,6 +29,8 @@ note_start()
 drover = n1.succeed("dirname $(command -v drover)").strip()
 for machine in masters:
     configure(machine)
+    # As on a machine without a configuration: the masters are those of its identity.
+    machine.succeed("test -L /etc/drover/drover.toml || sed -i '/^masters = /d' /etc/drover/drover.toml")
 
 with subtest("two machines wait for their token, and then for a master"):
     n1.succeed("drover cluster secrets /root/secrets")
