@@ -6,6 +6,7 @@ use crate::app::{App, KILL_GRACE_DEFAULT};
 use crate::container::PortMapping;
 use crate::ids::TaskId;
 use crate::task::{Program, TaskSpec, Workload};
+use crate::written_paths::{SHARED_LABEL, SHARED_VARIABLE};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,6 +26,11 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
     env.insert("HOST".into(), host.into());
     env.insert("MESOS_TASK_ID".into(), task.as_str().into());
     env.extend(app.env.iter().map(|(name, value)| (name.into(), value.into())));
+    // Agents read it, so only the label itself may set it.
+    match app.labels.get(SHARED_LABEL).filter(|paths| !paths.contains('\0')) {
+        Some(paths) => env.insert(SHARED_VARIABLE.into(), paths.into()),
+        None => env.remove(SHARED_VARIABLE),
+    };
     TaskSpec {
         workload: Workload::App { app: app.id.clone(), version: app.version },
         program: app.program.clone(),

@@ -16,7 +16,7 @@ use std::fmt;
 pub const SHARED_LABEL: &str = "DROVER_SHARED_PATHS";
 
 /// The variable in which the description of an instance has [`SHARED_LABEL`].
-const SHARED_VARIABLE: &str = "MARATHON_APP_LABEL_DROVER_SHARED_PATHS";
+pub(crate) const SHARED_VARIABLE: &str = "MARATHON_APP_LABEL_DROVER_SHARED_PATHS";
 
 /// These contain sockets and the state of the kernel, but no data that outlives a reboot.
 const VOLATILE: [&str; 5] = ["/dev/shm", "/proc", "/run", "/sys", "/var/run"];
@@ -130,6 +130,17 @@ mod tests {
             assert_eq!(WrittenPaths::of_task(&task_spec(&app, &TaskId::new("db.1"), &[], "a")).to_string(), expect);
             assert_eq!(app.is_exclusive(), !expect.is_empty());
         }
+    }
+
+    #[test]
+    fn only_the_label_lets_an_instance_share_a_path_however_long_it_is() {
+        let of_instance = |app: &App| WrittenPaths::of_task(&task_spec(app, &TaskId::new("db.1"), &[], "a")).to_string();
+        assert_eq!(of_instance(&app("/srv/db", &"/srv/db ".repeat(100))), "");
+        let mut app = app("/srv/db", "");
+        app.labels = [(SHARED_LABEL.to_lowercase(), "/srv".into())].into();
+        assert_eq!(of_instance(&app), "/srv/db");
+        app.env.insert(SHARED_VARIABLE.into(), "/srv".into());
+        assert_eq!(of_instance(&app), "/srv/db");
     }
 
     #[test]
