@@ -294,16 +294,7 @@ fn read_number(text: &str) -> Result<f64, String> {
 
 /// The bytes of a size with a unit, `1.5G`.
 fn size(text: &str) -> Option<f64> {
-    let number = text.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
-    let shift = match text[number.len()..].to_uppercase().as_str() {
-        "K" | "KIB" => 10,
-        "M" | "MIB" => 20,
-        "G" | "GIB" => 30,
-        "T" | "TIB" => 40,
-        _ => return None,
-    };
-    let bytes = read_number(number).ok()? * (1u64 << shift) as f64;
-    bytes.is_finite().then_some(bytes)
+    drover_api::units::size(text).filter(|_| text.ends_with(char::is_alphabetic)).map(|bytes| bytes as f64)
 }
 
 #[cfg(test)]
