@@ -4,7 +4,7 @@
 use crate::app::App;
 use crate::deployment::{Action, ActionKind, Deployment};
 use crate::ids::{AppId, DeploymentId, TaskId};
-use crate::services::{RoutingError, labels};
+use crate::services::{RoutingError, kept_service_ports, labels};
 use crate::settling::is_current;
 use crate::state::{AppChange, AppRecord, ClusterState, Command};
 use crate::time::{Millis, Timestamp};
@@ -276,14 +276,15 @@ impl<'a> ServicePorts<'a> {
         Self { state, requested: apps.flat_map(ports_of).collect(), free: None }
     }
 
-    /// Replaces each port 0: by the current port at that position, else by the lowest free one.
+    /// Replaces each port 0: by the service port that the same port has now, else by the lowest free one.
     fn assign(&mut self, mut app: App, current: Option<&App>) -> Result<App, ChangeError> {
         let mut own: BTreeSet<u16> = app.ports.iter().map(|port| port.port).filter(|port| *port != 0).collect();
+        let kept = current.map(|current| kept_service_ports(current, &app)).unwrap_or_default();
         for index in 0..app.ports.len() {
             if app.ports[index].port != 0 {
                 continue;
             }
-            let before = current.and_then(|current| current.ports.get(index)).map(|port| port.port);
+            let before = kept.get(index).copied().flatten();
             let port = match before.filter(|port| *port != 0 && !own.contains(port)) {
                 Some(port) => port,
                 None => self.next().ok_or_else(|| ChangeError::NoServicePort(app.id.clone()))?,

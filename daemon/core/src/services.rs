@@ -15,16 +15,19 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 pub mod labels;
+mod ports;
 mod routing_error;
 mod tracker;
 
+pub use ports::host_ports;
+pub(crate) use ports::kept_service_ports;
 pub use routing_error::RoutingError;
 pub use tracker::{ChangedObjects, Tracker};
 
 /// All services of the cluster. Clones share unchanged parts, so cloning and comparing them is cheap.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Services {
-    /// All apps that have a service port.
+    /// All apps that have a service port. Edges also get [others](Tracker::for_edges), with an empty list of ports.
     pub apps: BTreeMap<AppId, Arc<Service>>,
     /// All nodes that have reported an address.
     #[serde(default)]
@@ -99,7 +102,7 @@ pub struct ServiceInstance {
     /// The address of its node.
     pub address: IpAddr,
     /// Its host ports, in the order of [`ServiceDefinition::ports`]. 0 if it does not have the port, because it runs
-    /// another version.
+    /// another version. [Edges](Tracker::for_edges) also get the remaining host ports of a draining instance, at the end.
     pub ports: Vec<u16>,
     /// Whether it receives traffic.
     pub state: InstanceState,

@@ -12,6 +12,7 @@ use drover_consensus::{Consensus, EventSubscriber};
 use drover_core::ids::AgentId;
 use drover_core::services::{ChangedObjects, ServiceChange, Services, Tracker};
 use drover_core::state::ClusterState;
+use drover_core::time::Timestamp;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
@@ -118,11 +119,17 @@ pub(crate) struct ServiceWatcher {
     down_edges: watch::Receiver<BTreeSet<AgentId>>,
     /// `None` before the first update, and after events were missed.
     position: Option<(EventSubscriber, Tracker)>,
+    new_tracker: fn(&ClusterState, Timestamp) -> Tracker,
 }
 
 impl ServiceWatcher {
     pub(crate) fn new(consensus: Consensus, down_edges: watch::Receiver<BTreeSet<AgentId>>) -> Self {
-        Self { consensus, down_edges, position: None }
+        Self { consensus, down_edges, position: None, new_tracker: Tracker::new }
+    }
+
+    /// Includes what only edges need, see [`Tracker::for_edges`].
+    pub(crate) fn for_edge(self) -> Self {
+        Self { new_tracker: Tracker::for_edges, ..self }
     }
 
     /// Returns all services at first, and then each change. Cancel safe.
@@ -157,7 +164,7 @@ impl ServiceWatcher {
         let (events, state, index) =
             self.consensus.read(|state: &ClusterState| (events.subscribe(), state.clone(), events.last_index()));
         let mut changed = ChangedObjects::default();
-        let mut tracker = Tracker::new(&state, clock::now());
+        let mut tracker = (self.new_tracker)(&state, clock::now());
         tracker.set_down_edges(self.down_edges.borrow_and_update().clone(), &mut changed);
         tracker.update(&state, changed, clock::now());
         let changes = Services::default().changes_to(tracker.services());

@@ -4,6 +4,7 @@ use super::Time;
 use super::checks::{self, HealthCheckResult};
 use drover_core::app::App;
 use drover_core::ids::{AgentId, AppId, TaskId};
+use drover_core::services::host_ports;
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::task::{TaskState, Workload};
 use drover_core::time::Timestamp;
@@ -132,9 +133,13 @@ pub fn text<'a>(state: &ClusterState, apps: impl Iterator<Item = &'a App>) -> St
         if app.ports.is_empty() {
             line(" ".into(), running.iter().map(|task| task.reachable_address().into_owned()).collect());
         }
+        let Some(record) = state.apps.get(&app.id) else { continue };
+        let ports: Vec<Vec<u16>> = running.iter().map(|task| host_ports(record, task)).collect();
         for (index, port) in app.ports.iter().enumerate() {
-            let host_port = |task: &&drover_core::task::Task| task.allocation.ports.get(index).copied().unwrap_or(0);
-            line(port.port.to_string(), running.iter().map(|task| host_and_port(task, host_port(task))).collect());
+            // An instance of another version may lack the port.
+            let found = running.iter().zip(&ports).filter_map(|(task, ports)| Some((task, *ports.get(index)?)));
+            let cells = found.filter(|(_, port)| *port != 0).map(|(task, port)| host_and_port(task, port));
+            line(port.port.to_string(), cells.collect());
         }
     }
     out

@@ -193,6 +193,46 @@ fn each_kind_of_change_has_its_steps_and_versions() {
     }
 }
 
+/// An app with ports such as `http`, `-` (unnamed), `http=10005` (with a service port) and `-:80` (with a port in a container).
+fn with_named_ports(text: &str) -> App {
+    use crate::container::{ContainerOptions, Network, PortMapping};
+    use crate::image::{Container, ContainerKind, ImageSource};
+    let (mut app, mut mappings) = (app("/a"), Vec::new());
+    for word in text.split(' ') {
+        let (word, inner) = word.split_once(':').map_or((word, None), |(word, port)| (word, port.parse().ok()));
+        let (name, port) = word.split_once('=').map_or((word, 0), |(name, port)| (name, port.parse().unwrap()));
+        let name = (name != "-").then(|| name.to_owned());
+        app.ports.push(PortDefinition { port, protocol: "tcp".into(), name, labels: BTreeMap::new() });
+        mappings.extend(inner.map(|container_port| PortMapping { host_port: 0, container_port, protocol: "tcp".into() }));
+    }
+    app.container = (!mappings.is_empty()).then(|| {
+        let options = ContainerOptions { network: Network::Bridge(mappings), ..ContainerOptions::default() };
+        let source = ImageSource { reference: "web".into(), force_pull: false };
+        Box::new(Container { source, kind: ContainerKind::Docker, options })
+    });
+    app
+}
+
+#[test]
+fn a_port_keeps_its_service_port_when_it_moves() {
+    for (before, after, expect) in [
+        ("http admin", "admin http", &[10001, 10000][..]),
+        ("http", "admin http", &[10001, 10000]),
+        ("http admin metrics", "http metrics", &[10000, 10002]),
+        ("http admin", "web admin", &[10000, 10001]),
+        ("http admin", "admin=10000 http", &[10000, 10002]),
+        ("http -", "- http", &[10001, 10000]),
+        ("- -", "admin - -", &[10002, 10000, 10001]),
+        ("- -", "http -", &[10000, 10001]),
+        ("http:80 admin:81", "admin:80 http:81", &[10001, 10000]),
+        ("-:80 -:81", "-:81 -:80", &[10001, 10000]),
+        ("-:80 -:81", "-:8080 -:81", &[10000, 10001]),
+    ] {
+        let planned = plan(&state_with([with_named_ports(before)]), request([put(with_named_ports(after))], "d")).unwrap();
+        assert_eq!(ports(&planned, "/a"), expect, "{before} -> {after}");
+    }
+}
+
 #[test]
 fn service_ports_are_unique_and_kept_by_position() {
     let mut state = state_with([with_ports(app("/a"), &[0, 0]), with_ports(app("/b"), &[10003])]);

@@ -186,8 +186,6 @@ pub struct Drain {
     pub since: Duration,
     /// How long its last clients may take: the task's `kill_grace`. It starts again when the agent stops the task.
     pub kill_grace: Duration,
-    /// Whether edges report when it is drained. They do not for a deleted app.
-    pub is_reported: bool,
 }
 
 impl Drain {
@@ -195,7 +193,7 @@ impl Drain {
     pub fn is_over(&self, task: &TaskId, edges: &Edges, now: Duration) -> bool {
         let [returned_by, confirmed_by, drained_by] = self.deadlines(edges);
         let is_done = |edge: &Edge| match edge.has_confirmed(self.entry) {
-            true => !self.is_reported || edge.report.drained.contains(task),
+            true => edge.report.drained.contains(task),
             false => now >= confirmed_by,
         };
         now >= drained_by || (now >= returned_by && edges.connected.values().all(is_done))
@@ -228,7 +226,7 @@ mod tests {
     fn an_instance_is_killed_when_no_edge_has_clients_for_it() {
         let (one, other) = (AgentId::new("e1"), AgentId::new("e2"));
         let task = TaskId::new("web.1");
-        let drain = Drain { entry: 7, since: SECOND, kill_grace: SECOND * 10, is_reported: true };
+        let drain = Drain { entry: 7, since: SECOND, kill_grace: SECOND * 10 };
         let mut edges = Edges::default();
         assert!(drain.is_over(&task, &edges, SECOND), "without edges it does not wait");
         let revision = next_revision(0, 7);
@@ -261,7 +259,7 @@ mod tests {
     #[test]
     fn the_wait_for_an_edge_without_confirmation_is_short() {
         let (edge, task) = (AgentId::new("e1"), TaskId::new("web.1"));
-        let drain = Drain { entry: 7, since: SECOND, kill_grace: SECOND * 10, is_reported: true };
+        let drain = Drain { entry: 7, since: SECOND, kill_grace: SECOND * 10 };
         let mut edges = Edges::default();
         edges.sent(&edge, 1, next_revision(0, 7), 7);
         assert!(!drain.is_over(&task, &edges, SECOND * 2));
@@ -272,7 +270,7 @@ mod tests {
     #[test]
     fn an_instance_waits_for_an_edge_whose_agent_restarts() {
         let (edge, task) = (AgentId::new("e1"), TaskId::new("web.1"));
-        let drain = Drain { entry: 7, since: SECOND * 2, kill_grace: SECOND * 10, is_reported: true };
+        let drain = Drain { entry: 7, since: SECOND * 2, kill_grace: SECOND * 10 };
         let mut edges = Edges::default();
         edges.sent(&edge, 1, next_revision(0, 6), 6);
         edges.disconnected(&edge, 1, SECOND);

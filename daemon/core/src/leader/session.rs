@@ -8,7 +8,7 @@ use super::edges::{Drain, Edges};
 use super::reported::{limit_info, limit_status};
 use crate::agent::{ABSENCE_MAX, AgentInfo, Reachability, UsedPorts};
 use crate::health::Health;
-use crate::ids::{AgentId, AppId, TaskId, UNIT_NAME_BYTES_MAX};
+use crate::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
 use crate::reservation::volume_keys;
 use crate::resources::CustomResources;
 use crate::state::{ClusterState, ClusterVersion, Command, supported_version};
@@ -337,12 +337,6 @@ impl Session {
     /// The change of the agent's assignment since the last one that was sent.
     fn assign(&mut self, state: &ClusterState) -> Option<SessionOutput> {
         let Some(agent) = state.agents.get(&self.agent) else { return self.dismiss(state) };
-        let has_ports = |app: &AppId| state.apps.get(app).is_some_and(|record| !record.app.ports.is_empty());
-        for (task, drain) in &mut self.drains {
-            // The app may have been deleted since the wait started.
-            let workload = state.tasks.get(task).map(|task| &task.spec.workload);
-            drain.is_reported = matches!(workload, Some(Workload::App { app, .. }) if has_ports(app));
-        }
         let before = self.sent.as_ref();
         let (edges, _, edges_at) = &self.edges;
         let is_over = |(task, drain): (&TaskId, &Drain)| drain.is_over(task, edges, edges_at.monotonic);
@@ -380,7 +374,7 @@ impl Session {
     /// The wait of a task with a kill request, if it has to wait for edges.
     fn drain(&self, state: &ClusterState, task: &Task) -> Option<Drain> {
         let (edges, entry, now) = &self.edges;
-        let (kill, Workload::App { app, .. }) = (task.kill.as_ref()?, &task.spec.workload) else { return None };
+        let (kill, Workload::App { .. }) = (task.kill.as_ref()?, &task.spec.workload) else { return None };
         // Agents that send no address only accept a kill request together with a new generation.
         if edges.is_empty() || task.address.is_none() || task.started_at.is_none() || task.state != TaskState::Running {
             return None;
@@ -395,16 +389,14 @@ impl Session {
         if !paths.is_empty() && state.tasks_of_agent(&self.agent).any(is_next_writer) {
             return None;
         }
-        let ports = state.apps.get(app).map(|record| record.app.ports.len());
         let start = || Drain {
             entry: *entry,
             // A new leader continues the wait of the previous one.
             since: now.monotonic.saturating_sub(now.time.since(kill.at).to_duration()),
             kill_grace: task.spec.kill_grace.to_duration(),
-            is_reported: ports.is_some(),
         };
         let drain = self.drains.get(&task.id).copied().unwrap_or_else(start);
-        (ports != Some(0) && !drain.is_over(&task.id, edges, now.monotonic)).then_some(drain)
+        (!task.allocation.ports.is_empty() && !drain.is_over(&task.id, edges, now.monotonic)).then_some(drain)
     }
 
     fn is_removed(&self, state: &ClusterState) -> bool {

@@ -1,5 +1,6 @@
 //! Derives the services from the cluster's state, and updates them by examining only what has changed.
 
+use super::ports::host_ports;
 use super::{InstanceState, Service, ServiceChange, ServiceDefinition, ServiceInstance, ServiceNode, ServicePort, Services};
 use crate::agent::Agent;
 use crate::app::{App, PortDefinition};
@@ -8,7 +9,7 @@ use crate::health::Probe;
 use crate::ids::{AgentId, AppId};
 use crate::settling::Settling;
 use crate::state::{AppRecord, ClusterState};
-use crate::task::{Task, TaskState, Workload};
+use crate::task::{TaskState, Workload};
 use crate::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,6 +22,8 @@ pub struct Tracker {
     ready_at: BTreeMap<AppId, Timestamp>,
     /// See [`Tracker::set_down_edges`].
     down_edges: BTreeSet<AgentId>,
+    /// See [`Tracker::for_edges`].
+    is_for_edges: bool,
 }
 
 /// The apps and agents that events may have changed.
@@ -33,10 +36,20 @@ pub struct ChangedObjects {
 impl Tracker {
     /// Derives all services.
     pub fn new(state: &ClusterState, now: Timestamp) -> Self {
-        let mut tracker = Self::default();
-        let all = ChangedObjects { apps: state.apps.keys().cloned().collect(), agents: state.agents.keys().cloned().collect() };
-        tracker.update(state, all, now);
-        tracker
+        Self::default().with_all(state, now)
+    }
+
+    /// Derives all services, and adds the host ports that are about to be closed although no service port leads to them any
+    /// more: those of a deleted app, and those that a new version has removed. Requests may still be in progress there, and
+    /// edges report when they have finished.
+    pub fn for_edges(state: &ClusterState, now: Timestamp) -> Self {
+        Self { is_for_edges: true, ..Self::default() }.with_all(state, now)
+    }
+
+    fn with_all(mut self, state: &ClusterState, now: Timestamp) -> Self {
+        let apps = state.apps.keys().chain(state.apps_with_tasks()).cloned().collect();
+        self.update(state, ChangedObjects { apps, agents: state.agents.keys().cloned().collect() }, now);
+        self
     }
 
     /// The present services.
@@ -64,13 +77,17 @@ impl Tracker {
         let mut changes = Vec::new();
         for app in apps {
             self.ready_at.remove(&app);
-            let service = state.apps.get(&app).filter(|record| !record.app.ports.is_empty()).map(|record| {
+            let mut service = state.apps.get(&app).filter(|record| !record.app.ports.is_empty()).map(|record| {
                 let (service, ready_at) = service_of(state, record, now);
                 if let Some(at) = ready_at {
                     self.ready_at.insert(app.clone(), at);
                 }
-                Arc::new(service)
+                service
             });
+            if self.is_for_edges {
+                add_closing_ports(state, &app, &mut service);
+            }
+            let service = service.map(Arc::new);
             changes.extend(Service::changes(&app, self.services.apps.get(&app), service.as_ref()));
             match service {
                 Some(service) => drop(self.services.apps.insert(app, service)),
@@ -146,7 +163,7 @@ fn service_of(state: &ClusterState, record: &AppRecord, now: Timestamp) -> (Serv
             }
             _ => InstanceState::NotReady,
         };
-        service.instances.insert(task.id.clone(), ServiceInstance { address, ports: ports_of(record, task), state });
+        service.instances.insert(task.id.clone(), ServiceInstance { address, ports: host_ports(record, task), state });
     }
     // If masters cannot reach any instance, they themselves are more likely to be disconnected. Traffic then goes to
     // the instances that were healthy last.
@@ -156,6 +173,18 @@ fn service_of(state: &ClusterState, record: &AppRecord, now: Timestamp) -> (Serv
         }
     }
     (service, ready_at)
+}
+
+/// Gives each draining instance all its host ports. If the app has no service, all its instances are draining.
+fn add_closing_ports(state: &ClusterState, app: &AppId, service: &mut Option<Service>) {
+    let has_service = service.is_some();
+    for task in state.tasks_of_app(app).filter(|task| task.started_at.is_some() && !task.allocation.ports.is_empty()) {
+        let Some(address) = task.address.filter(|_| !has_service || task.kill.is_some()) else { continue };
+        let draining = || ServiceInstance { address, ports: Vec::new(), state: InstanceState::Draining };
+        let ports = &mut service.get_or_insert_default().instances.entry(task.id.clone()).or_insert_with(draining).ports;
+        let known: BTreeSet<u16> = ports.iter().copied().collect();
+        ports.extend(task.allocation.ports.iter().filter(|port| !known.contains(port)));
+    }
 }
 
 impl ServiceDefinition {
@@ -183,25 +212,4 @@ impl ServiceDefinition {
         };
         Self { labels: app.labels.clone(), ports: app.ports.iter().enumerate().map(port).collect() }
     }
-}
-
-/// Returns the instance's host ports in the order of the app's present ports. An instance of another version may have
-/// them in another order, or lack some, and traffic must not reach the wrong port.
-fn ports_of(record: &AppRecord, task: &Task) -> Vec<u16> {
-    let ports = &task.allocation.ports;
-    let launched_from = match &task.spec.workload {
-        Workload::App { version, .. } => record.versions.get(version),
-        Workload::Run { .. } | Workload::Framework { .. } => None,
-    };
-    let Some(before) = launched_from.map(|app| &app.ports).filter(|before| **before != record.app.ports) else {
-        return ports.clone();
-    };
-    let position = |port: &PortDefinition| {
-        let same_port = before.iter().position(|known| known.port == port.port);
-        let same_name = || before.iter().position(|known| port.name.is_some() && known.name == port.name);
-        let only_one = || (before.len() == 1 && record.app.ports.len() == 1).then_some(0);
-        same_port.or_else(same_name).or_else(only_one)
-    };
-    let host_port = |port| position(port).and_then(|index| ports.get(index)).copied().unwrap_or(0);
-    record.app.ports.iter().map(host_port).collect()
 }

@@ -400,7 +400,7 @@ impl Session {
         messages.into_iter().try_for_each(|message| self.send_message(message))?;
         if let ServiceFeed::None = self.services {
             self.services = match (is_edge, gets_services) {
-                (true, _) => ServiceFeed::Edge(Box::new(self.agents.follow_services(&self.consensus))),
+                (true, _) => ServiceFeed::Edge(Box::new(self.agents.follow_services(&self.consensus).for_edge())),
                 (false, true) => ServiceFeed::Subscription(
                     self.agents.service_publisher.subscribe(|| self.agents.follow_services(&self.consensus)),
                 ),

@@ -92,6 +92,69 @@ fn ports_keep_their_meaning_when_their_order_changes() {
     assert_eq!(service.instances.values().next().unwrap().ports, [0, had[1], had[0]]);
 }
 
+/// Ports such as `http`, `-` (unnamed) and `http=10005` (with a service port).
+fn named_ports(text: &str) -> Vec<PortDefinition> {
+    let port = |word: &str| {
+        let (name, port) = word.split_once('=').map_or((word, 0), |(name, port)| (name, port.parse().unwrap()));
+        PortDefinition { port, protocol: "tcp".into(), name: (name != "-").then(|| name.into()), labels: BTreeMap::new() }
+    };
+    text.split_whitespace().map(port).collect()
+}
+
+/// An app with one running instance, and the host ports of that.
+fn running_with(ports: &str) -> (Sim, Vec<u16>) {
+    let mut sim = Sim::new(&["a1"]);
+    sim.put(|app| (app.instances, app.ports) = (1, named_ports(ports)));
+    sim.settle();
+    let had = sim.state.tasks.values().next().unwrap().allocation.ports.clone();
+    (sim, had)
+}
+
+fn first_ports(tracker: &Tracker) -> &[u16] {
+    &tracker.services().apps.values().next().unwrap().instances.values().next().unwrap().ports
+}
+
+#[test]
+fn an_old_instance_is_reached_at_the_port_of_that_name_or_not_at_all() {
+    for (before, after, expect) in [
+        ("http admin", "admin http", &[Some(1), Some(0)][..]),
+        ("http", "admin http", &[None, Some(0)]),
+        ("http admin metrics", "http metrics", &[Some(0), Some(2)]),
+        ("http admin", "http metrics", &[Some(0), None]),
+        ("http=10080 admin=10081", "admin=10080 http=10081", &[Some(1), Some(0)]),
+        ("http=10080", "-=10080 http=10081", &[None, Some(0)]),
+        ("- -", "http admin", &[Some(0), Some(1)]),
+        ("default", "http admin", &[Some(0), None]),
+        ("http", "web", &[Some(0)]),
+    ] {
+        let (mut sim, had) = running_with(before);
+        sim.put(|app| app.ports = named_ports(after));
+        let expect: Vec<u16> = expect.iter().map(|index| index.map_or(0, |index: usize| had[index])).collect();
+        assert_eq!(first_ports(&Tracker::new(&sim.state, sim.now)), expect, "{before} -> {after}");
+    }
+}
+
+#[test]
+fn ports_keep_their_meaning_when_the_history_drops_the_version_of_an_instance() {
+    let (mut sim, had) = running_with("http admin");
+    let first = sim.state.apps["/web"].app.version;
+    sim.put_by_force(|app| app.instances = 2);
+    sim.put_by_force(|app| app.ports = named_ports("admin http"));
+    sim.state.apps.get_mut("/web").unwrap().versions.remove(&first).unwrap();
+    assert_eq!(first_ports(&Tracker::new(&sim.state, sim.now)), [had[1], had[0]]);
+}
+
+#[test]
+fn edges_wait_for_the_requests_at_a_port_that_was_removed() {
+    for (after, order) in [("admin", [1, 0]), ("", [0, 1])] {
+        let (mut sim, had) = running_with("http admin metrics");
+        let task = sim.state.tasks.keys().next().unwrap().clone();
+        sim.put(|app| app.ports = named_ports(after));
+        sim.apply(Command::KillTask { task, why: "replaced".into(), at: sim.now }).result.unwrap();
+        assert_eq!(first_ports(&Tracker::for_edges(&sim.state, sim.now)), [had[order[0]], had[order[1]], had[2]], "{after}");
+    }
+}
+
 #[test]
 fn an_only_port_keeps_its_visitors_when_it_gets_another_number() {
     let mut sim = Sim::new(&["a1"]);
@@ -198,9 +261,8 @@ fn an_instance_does_not_wait_for_visitors_if_another_task_is_about_to_write_its_
     }
 }
 
-/// Edges know nothing of a deleted app, so they do not say when its last visitor has gone.
 #[test]
-fn an_instance_does_not_wait_for_visitors_once_its_app_is_deleted() {
+fn an_instance_of_a_deleted_app_waits_for_its_requests() {
     let (mut sim, mut session, mut edges, edge) = session_and_edge();
     let ends = sim.state.tasks.keys().next().unwrap().clone();
     sim.apply(Command::KillTask { task: ends.clone(), why: "enough".into(), at: sim.now }).result.unwrap();
@@ -215,8 +277,26 @@ fn an_instance_does_not_wait_for_visitors_once_its_app_is_deleted() {
     let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now: sim.now };
     let command = change::plan(&sim.state, request).expect("the change can be planned").command();
     assert_eq!(sim.apply(command).result, Ok(()));
+    session.set_edges(Arc::new(edges.clone()), 7, sim.clock());
+    assert!(said(session.applied(&sim.state)).is_empty(), "it still has visitors");
+    assert!(Tracker::new(&sim.state, sim.now).services().apps.is_empty(), "only edges still know the app");
+    let mut tracker = Tracker::for_edges(&sim.state, sim.now);
+    let service = &tracker.services().apps["/web"];
+    assert!(service.definition.ports.is_empty());
+    for task in sim.state.tasks.values() {
+        let instance = &service.instances[&task.id];
+        assert_eq!((instance.state, &instance.ports), (InstanceState::Draining, &task.allocation.ports));
+    }
+
+    edges.received(&edge, 1, EdgeReport { revision, drained: [ends.clone()].into(), ..EdgeReport::default() });
     session.set_edges(Arc::new(edges), 7, sim.clock());
     assert_eq!(said(session.applied(&sim.state)), [(ends, true)].into());
+    sim.events.clear();
+    sim.settle();
+    let mut changed = ChangedObjects::default();
+    sim.events.iter().for_each(|event| changed.add(event));
+    tracker.update(&sim.state, changed, sim.now);
+    assert!(tracker.services().apps.is_empty(), "the app is gone with its last instance");
 }
 
 proptest! {
