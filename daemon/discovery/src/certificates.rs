@@ -3,12 +3,17 @@
 //! HAProxy reads copies of them. A certificate and its key are renewed one after the other. A reload between the two steps must
 //! not close the TLS port, so the copy of the old pair is used until the new pair is complete.
 
+use crate::certificate_list::Certificate;
 use crate::files;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use tracing::warn;
+use x509_parser::extensions::GeneralName;
+use x509_parser::oid_registry::OID_KEY_TYPE_EC_PUBLIC_KEY;
+use x509_parser::pem::Pem;
 
 /// Prefix of the names of copies.
 pub(crate) const COPY_PREFIX: &str = "certificate-";
@@ -21,47 +26,68 @@ type Stamp = (u64, u64, i64, i64);
 pub(crate) struct Certificates {
     stamps: BTreeMap<PathBuf, Stamp>,
     /// By the path in the operator's directory.
-    found: BTreeMap<PathBuf, Certificate>,
+    found: BTreeMap<PathBuf, Versions>,
     /// Digests of certificates that HAProxy has rejected.
     rejected: BTreeSet<String>,
 }
 
-/// Digests of a certificate with its key.
+/// The versions of a file in the operator's directory.
 #[derive(Debug, Default)]
-struct Certificate {
-    newest: Option<String>,
+struct Versions {
+    newest: Option<Version>,
     /// The last one that HAProxy has accepted.
-    accepted: Option<String>,
+    accepted: Option<Version>,
 }
 
-impl Certificate {
-    fn current(&self, rejected: &BTreeSet<String>) -> Option<&String> {
-        self.newest.as_ref().filter(|newest| !rejected.contains(*newest)).or(self.accepted.as_ref())
+/// A certificate with its key.
+#[derive(Debug, Clone, Default)]
+struct Version {
+    digest: String,
+    names: BTreeSet<String>,
+    is_ecdsa: bool,
+    /// In seconds since 1970. Empty if the file has no certificate.
+    validity: Range<i64>,
+}
+
+impl Versions {
+    fn current(&self, rejected: &BTreeSet<String>) -> Option<&Version> {
+        self.newest.as_ref().filter(|newest| !rejected.contains(&newest.digest)).or(self.accepted.as_ref())
     }
 }
 
 impl Certificates {
-    /// Copies each `*.pem` of `directory`, together with its `*.pem.key`. Returns the paths of the copies in `copies`, with
-    /// their digests. For files that cannot be read, or that HAProxy has rejected, the previous copy is used. Returns nothing
-    /// if the directory does not exist.
+    /// Copies each `*.pem` of `directory`, together with its `*.pem.key`, to `copies`. Returns the copies, with their validity at
+    /// `now`, in seconds since 1970. For files that cannot be read, or that HAProxy has rejected, the previous copy is used.
+    /// Returns nothing if the directory does not exist.
     ///
     /// # Errors
     /// The directory cannot be read, or a copy cannot be written.
-    pub(crate) fn refresh(&mut self, directory: &Path, copies: &Path) -> io::Result<BTreeMap<String, String>> {
+    pub(crate) fn refresh(&mut self, directory: &Path, copies: &Path, now: i64) -> io::Result<Vec<Certificate>> {
         let stamps = stamps(directory)?;
         if stamps != self.stamps {
             self.found.retain(|path, _| stamps.contains_key(path));
             for path in stamps.keys().filter(|path| path.extension().is_some_and(|end| end == "pem")) {
                 let found = self.found.entry(path.clone()).or_default();
                 match read(path, &stamps) {
-                    Ok(content) => found.newest = Some(copy(&content, copies)?),
+                    Ok(content) => {
+                        found.newest = Some(Version { digest: copy(&content, copies)?, ..parse(&content).unwrap_or_default() })
+                    }
                     Err(error) => warn!("cannot read the certificate {}: {error}", path.display()),
                 }
             }
             self.stamps = stamps;
         }
-        let current = self.found.values().filter_map(|found| found.current(&self.rejected));
-        Ok(current.map(|digest| (path_of(copies, digest).display().to_string(), digest.clone())).collect())
+        let certificate = |(path, found): (&PathBuf, &Versions)| {
+            let Version { digest, names, is_ecdsa, validity } = found.current(&self.rejected)?;
+            Some(Certificate {
+                file: path.file_name()?.to_string_lossy().into_owned(),
+                path: path_of(copies, digest).display().to_string(),
+                names: names.clone(),
+                is_ecdsa: *is_ecdsa,
+                is_valid: validity.contains(&now),
+            })
+        };
+        Ok(self.found.iter().filter_map(certificate).collect())
     }
 
     /// Records that HAProxy has accepted the returned certificates.
@@ -75,8 +101,8 @@ impl Certificates {
     pub(crate) fn reject(&mut self, errors: &str) -> Vec<String> {
         let mut files = Vec::new();
         for (path, found) in &self.found {
-            if let Some(newest) = found.newest.as_ref().filter(|newest| errors.contains(newest.as_str()))
-                && self.rejected.insert(newest.clone())
+            if let Some(newest) = found.newest.as_ref().filter(|newest| errors.contains(&newest.digest))
+                && self.rejected.insert(newest.digest.clone())
             {
                 files.push(path.display().to_string());
             }
@@ -116,6 +142,28 @@ fn read(path: &Path, stamps: &BTreeMap<PathBuf, Stamp>) -> io::Result<Vec<u8>> {
     Ok(content)
 }
 
+/// Describes the first certificate of a file, without the digest. Like HAProxy, it counts the common name as a host name.
+fn parse(content: &[u8]) -> Option<Version> {
+    // Text between the blocks, such as the attributes of an exported key, may be in any encoding.
+    let text = String::from_utf8_lossy(content);
+    let pem = Pem::iter_from_buffer(text.as_bytes()).flatten().find(|pem| pem.label.ends_with("CERTIFICATE"))?;
+    let certificate = pem.parse_x509().ok()?;
+    let alternatives = certificate.subject_alternative_name().ok().flatten().into_iter();
+    let alternatives = alternatives.flat_map(|extension| &extension.value.general_names);
+    let hosts = alternatives.filter_map(|name| if let GeneralName::DNSName(host) = name { Some(*host) } else { None });
+    let common = certificate.subject().iter_common_name().filter_map(|name| name.as_str().ok());
+    let is_host = |name: &&str| {
+        let rest = name.strip_prefix("*.").unwrap_or(name);
+        (1..=253).contains(&rest.len()) && rest.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
+    };
+    Some(Version {
+        digest: String::new(),
+        names: hosts.chain(common).filter(is_host).map(str::to_ascii_lowercase).collect(),
+        is_ecdsa: certificate.public_key().algorithm.algorithm == OID_KEY_TYPE_EC_PUBLIC_KEY,
+        validity: certificate.validity().not_before.timestamp()..certificate.validity().not_after.timestamp(),
+    })
+}
+
 /// Writes a copy, if it does not exist, and returns its digest.
 fn copy(content: &[u8], copies: &Path) -> io::Result<String> {
     let digest = files::digest_of(content);
@@ -136,11 +184,29 @@ mod tests {
     use super::*;
 
     #[test]
+    fn names_and_validity_are_read_from_the_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut params =
+            rcgen::CertificateParams::new(["Shop.example", "*.shop.example", "not a name"].map(str::to_owned)).unwrap();
+        params.distinguished_name.push(rcgen::DnType::CommonName, "common.example");
+        (params.not_before, params.not_after) = (rcgen::date_time_ymd(1970, 1, 2), rcgen::date_time_ymd(1970, 1, 3));
+        let key = rcgen::KeyPair::generate().unwrap();
+        let content = format!("Bag Attributes\n{}{}", key.serialize_pem(), params.self_signed(&key).unwrap().pem());
+        std::fs::write(directory.path().join("shop.pem"), content.replace('\n', "\r\n")).unwrap();
+        let mut certificates = Certificates::default();
+        for (now, is_valid) in [(86_399, false), (86_400, true), (2 * 86_400, false)] {
+            let found = certificates.refresh(directory.path(), &directory.path().join("copies"), now).unwrap().remove(0);
+            assert_eq!((found.file.as_str(), found.is_ecdsa, found.is_valid), ("shop.pem", true, is_valid));
+            assert_eq!(Vec::from_iter(found.names), ["*.shop.example", "common.example", "shop.example"]);
+        }
+    }
+
+    #[test]
     fn the_old_certificate_is_used_until_the_new_one_is_complete() {
         let directory = tempfile::tempdir().unwrap();
         let (source, copies) = (directory.path().join("source"), directory.path().join("copies"));
         let mut certificates = Certificates::default();
-        assert_eq!(certificates.refresh(&source, &copies).unwrap(), BTreeMap::new());
+        assert_eq!(certificates.refresh(&source, &copies, 0).unwrap(), []);
         std::fs::create_dir(&source).unwrap();
         let write = |name: &str, content: &str| std::fs::write(source.join(name), content).unwrap();
         for (name, content) in [("a.pem", "1"), ("b.pem", "2"), ("b.pem.key", "3"), ("README", "4")] {
@@ -150,18 +216,15 @@ mod tests {
         std::os::unix::fs::symlink("/missing", source.join("c.pem")).unwrap();
         std::fs::create_dir(source.join("d.pem")).unwrap();
         let contents = |certificates: &mut Certificates| -> Vec<String> {
-            let found = certificates.refresh(&source, &copies).unwrap();
-            let mut contents: Vec<String> = found.keys().map(|path| std::fs::read_to_string(path).unwrap()).collect();
-            contents.sort();
-            contents
+            let found = certificates.refresh(&source, &copies, 0).unwrap();
+            found.iter().map(|found| std::fs::read_to_string(&found.path).unwrap()).collect()
         };
         assert_eq!(contents(&mut certificates), ["1", "2\n3"]);
         certificates.mark_accepted();
 
         write("b.pem", "new");
         assert_eq!(contents(&mut certificates), ["1", "new\n3"]);
-        let errors = certificates.refresh(&source, &copies).unwrap().keys().map(String::as_str).collect::<Vec<_>>().join(" ");
-        let of_b = errors.split(' ').find(|path| std::fs::read_to_string(path).unwrap() == "new\n3").unwrap().to_owned();
+        let of_b = certificates.refresh(&source, &copies, 0).unwrap().remove(1).path;
         assert_eq!(certificates.reject(&format!("'{of_b}': no match")), [source.join("b.pem").display().to_string()]);
         assert_eq!(contents(&mut certificates), ["1", "2\n3"]);
         write("b.pem.key", "key");

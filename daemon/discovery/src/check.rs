@@ -71,7 +71,7 @@ pub(crate) fn affected_apps(errors: &str, configuration: &Configuration) -> BTre
             line.split_once(&format!("{CANDIDATE}:")).map(|(_, rest)| rest.split(|c: char| !c.is_ascii_digit()).next());
         let by_line = number.flatten().and_then(|number| app_at(&text, number.parse().ok()?));
         let by_name = configuration.backends.iter().find(|(name, _)| line.contains(&format!("'{name}'")));
-        let app = by_line.and_then(|app| AppId::parse(app).ok()).or_else(|| by_name?.1.apps.first().cloned());
+        let app = by_line.and_then(|app| AppId::parse(app).ok()).or_else(|| Some(by_name?.1.apps.first()?.0.clone()));
         if let Some(app) = app {
             messages.entry(app).or_insert_with(|| message_of(line).to_owned());
         }

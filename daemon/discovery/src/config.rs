@@ -31,6 +31,9 @@ pub struct EdgeConfig {
     pub haproxy_groups: Option<BTreeSet<String>>,
     /// Networks of load balancers in front of this edge. They must send the client's address with the PROXY protocol.
     pub proxies: BTreeSet<String>,
+    /// Networks of load balancers whose `X-Forwarded-…` and `Forwarded` headers reach the apps. `None` means private networks
+    /// and `proxies`.
+    pub trusted_balancers: Option<BTreeSet<String>>,
     /// Target of `/.well-known/acme-challenge/` on `http_port`, for all host names: an ACME client.
     pub acme_challenges: Option<SocketAddr>,
     /// Log each request and connection in HAProxy's journal.
@@ -68,6 +71,7 @@ impl Default for EdgeConfig {
             ports: Ports::from_ranges([(10_000, 20_000)]),
             haproxy_groups: None,
             proxies: BTreeSet::new(),
+            trusted_balancers: None,
             acme_challenges: None,
             log_requests: false,
             hard_stop_after: Duration::from_secs(300),

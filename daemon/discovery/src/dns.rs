@@ -58,6 +58,8 @@ pub struct DnsConfig {
     pub domain: Domain,
     /// Zone with names in the format of mesos-dns.
     pub mesos_domain: Option<Domain>,
+    /// Port of the masters' HTTP API, for their SRV records in that zone.
+    pub api_port: u16,
 }
 
 impl Default for DnsConfig {
@@ -68,6 +70,7 @@ impl Default for DnsConfig {
             // ICANN has reserved `internal` for private use, and validating resolvers know that it is unsigned.
             domain: domain("drover.internal"),
             mesos_domain: Some(domain("mesos")),
+            api_port: 7070,
         }
     }
 }
@@ -165,7 +168,7 @@ pub async fn run(
     services: watch::Receiver<ServicesRevision>,
     shutdown: CancellationToken,
 ) {
-    let zones = Zones::new(config.domain.0, config.mesos_domain.map(|domain| domain.0));
+    let zones = Zones::new(config.domain.0, config.mesos_domain.map(|domain| domain.0), config.api_port);
     let source = Source { zones: Arc::new(Mutex::new(zones)), services };
     // Dropping it stops the tasks.
     let mut tasks = JoinSet::new();

@@ -37,6 +37,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
+use x509_parser::time::ASN1Time;
 
 #[cfg(test)]
 mod tests;
@@ -322,7 +323,9 @@ impl Edge {
         let own_ports = self.worker(pid).await?.ports.clone();
         let configuration = self.configuration(&current.services, &own_ports)?;
         let worker = self.worker(pid).await?;
-        let lacks_servers = worker.update_instances(&configuration.backends).await?;
+        let draining = draining(&current.services);
+        let addresses: BTreeSet<SocketAddr> = draining.values().flatten().copied().collect();
+        let lacks_servers = worker.update_instances(&configuration, &addresses).await?;
         let has_changed_structure = worker.digest != configuration.digest;
         for old in &processes.old {
             let refreshed = match self.worker(*old).await {
@@ -338,7 +341,7 @@ impl Edge {
             }
         }
         // From now on, only ready instances get new connections. New apps are only served after the reload.
-        let (drained, are_all_drained) = self.drained(&current.services).await?;
+        let (drained, are_all_drained) = self.drained(draining, &addresses).await?;
         let report = report(current, drained, &configuration, &self.config);
         if self.is_reloading() {
             return Ok(Iteration::wait(SHORT_INTERVAL));
@@ -448,7 +451,7 @@ impl Edge {
             self.rejected.iter().map(|(app, (_, message))| (app.clone(), message.clone())).collect();
         if self.config.https_port.is_some() {
             let directory = &self.config.certificates;
-            let found = self.certificates.refresh(directory, &self.config.directory);
+            let found = self.certificates.refresh(directory, &self.config.directory, ASN1Time::now().timestamp());
             self.conditions.certificates =
                 found.with_context(|| format!("cannot copy certificates from {}", directory.display()))?;
         }
@@ -493,12 +496,14 @@ impl Edge {
     }
 
     /// The draining instances without connections in any process, and whether these are all draining instances.
-    async fn drained(&self, services: &Services) -> anyhow::Result<(BTreeSet<TaskId>, bool)> {
-        let draining = draining(services);
-        let addresses: BTreeSet<SocketAddr> = draining.values().flatten().copied().collect();
+    async fn drained(
+        &self,
+        draining: BTreeMap<TaskId, BTreeSet<SocketAddr>>,
+        addresses: &BTreeSet<SocketAddr>,
+    ) -> anyhow::Result<(BTreeSet<TaskId>, bool)> {
         let mut busy = BTreeSet::new();
         for worker in self.workers.values() {
-            busy.extend(worker.busy(&addresses).await.context("HAProxy's worker does not respond")?);
+            busy.extend(worker.busy(addresses).await.context("HAProxy's worker does not respond")?);
         }
         let all = draining.len();
         let is_drained = |addresses: &BTreeSet<SocketAddr>| addresses.is_disjoint(&busy);
@@ -659,7 +664,7 @@ impl Edge {
         let entries = std::fs::read_dir(&self.config.directory).into_iter().flatten().flatten();
         for entry in entries {
             let name = entry.file_name().to_string_lossy().into_owned();
-            let is_ours = ["hosts-", "certificates-", COPY_PREFIX].iter().any(|stem| name.starts_with(stem));
+            let is_ours = ["hosts-", "timeouts-", "certificates-", COPY_PREFIX].iter().any(|stem| name.starts_with(stem));
             let mut files = used.iter().flatten().flat_map(|configuration| &configuration.files);
             let mut is_used = || files.any(|(file, content)| *file == name || content.contains(&name));
             if is_ours && !is_used() {

@@ -4,6 +4,7 @@
 //! conditions of the node. It is a pure function, so edges with the same input write the same file. [`edge::run`] applies it to
 //! a running HAProxy, and [`dns::run`] is the DNS server. Both run until their token is cancelled, and leave no tasks behind.
 
+mod certificate_list;
 mod certificates;
 mod check;
 mod cli;
@@ -18,6 +19,7 @@ mod worker;
 pub mod dns;
 pub mod edge;
 
+pub use certificate_list::Certificate;
 pub use config::{EdgeConfig, LabelPermissions};
 pub use metrics::EDGE as METRICS;
 pub use render::{Backend, Configuration, Instances, NodeConditions, render};

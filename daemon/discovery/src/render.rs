@@ -9,15 +9,27 @@
 //! Instances are assigned to existing servers without a reload: [`Configuration::update_instances`] updates them, and only
 //! considers apps whose instances have changed. If [`Configuration::digest`] changes, a reload is needed.
 
+use crate::certificate_list::{self, Certificate};
 use crate::config::EdgeConfig;
 use crate::files::digest_of;
 use drover_core::ids::AppId;
-use drover_core::services::labels::{Claim, InstanceProtocol, Labels, Mode, Route};
-use drover_core::services::{InstanceState, RoutingError, Services};
+use drover_core::services::labels::{Claim, Labels, Mode, Route};
+use drover_core::services::{InstanceState, RoutingError, ServicePort, Services};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::Arc;
+
+mod http;
+
+/// Longest pause of a client or an instance within a request, in seconds, unless the app has another timeout.
+const TIMEOUT_S: u32 = 30;
+
+/// Longest time without data in a tunnel, which is a TCP connection or a WebSocket, in seconds.
+const TUNNEL_TIMEOUT_S: u32 = 3600;
+
+/// Name of the section with the defaults of HTTP backends.
+const HTTP_DEFAULTS: &str = "http_apps";
 
 /// Fewest servers of a backend.
 const SERVERS_MIN: usize = 8;
@@ -43,8 +55,8 @@ pub struct NodeConditions {
     pub taken_ports: BTreeSet<u16>,
     /// Apps whose configuration HAProxy has rejected, with its message.
     pub rejected_apps: BTreeMap<AppId, String>,
-    /// Paths of files with a key and its certificates, with digests of their content.
-    pub certificates: BTreeMap<String, String>,
+    /// The certificates of the TLS port.
+    pub certificates: Vec<Certificate>,
 }
 
 /// A rendered configuration.
@@ -67,10 +79,12 @@ pub struct Configuration {
 /// The instances of one port of an app.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backend {
-    /// The first app defines how requests are handled. Further ones belong to the same deployment group.
-    pub apps: Vec<AppId>,
-    /// Index of the port in the app's definition.
-    pub index: usize,
+    /// Apps, each with the index of the port in its definition. The first app defines how requests are handled. Further ones
+    /// belong to the same deployment group.
+    pub apps: Vec<(AppId, usize)>,
+    /// Identifies the port across changes of the backend's name, which has its service port or its index: the app or the
+    /// deployment group, and the port's name. `None` for an unnamed port among several.
+    pub(crate) identity: Option<String>,
     /// Port of the edge for this backend alone.
     pub port: Option<u16>,
     /// Host names with paths that select this backend.
@@ -93,11 +107,12 @@ pub struct Instances {
 /// A port of an app while the configuration is rendered.
 struct Entry<'a> {
     app: &'a AppId,
-    /// Further apps of the same deployment group.
-    group: Vec<&'a AppId>,
+    /// Further apps of the same deployment group, with the index of the port.
+    group: Vec<(&'a AppId, usize)>,
     index: usize,
     route: Route,
     name: String,
+    identity: Option<String>,
     port: Option<u16>,
     hosts: Vec<String>,
 }
@@ -118,20 +133,23 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
 
     let mut files = BTreeMap::new();
     let mut body = Text::default();
-    body.defaults(check_interval_s(entries.len()));
+    let check_interval_s = check_interval_s(entries.len());
+    body.defaults(format_args!("defaults {HTTP_DEFAULTS}"), check_interval_s);
+    body.line("mode http");
+    body.lines(http::forwarding(config));
+    body.defaults("defaults", check_interval_s);
     let is_free = |port: &u16| !node.taken_ports.contains(port);
     if let Some(address) = config.statistics.filter(|address| is_free(&address.port())) {
         body.statistics(address);
     }
-    let map = add_file(&mut files, config, "hosts", "map", &hosts, &hosts);
+    let map = add_file(&mut files, config, "hosts", "map", hosts);
+    let timeouts = client_timeouts(&entries, &mut files, config);
     if let Some(port) = config.http_port.filter(is_free) {
-        body.shared_frontend("http", port, config, "", &map);
+        body.shared_frontend("http", port, config, "", &map, &timeouts);
     }
     if let Some(port) = https.filter(is_free) {
-        let list: String = node.certificates.keys().map(|path| format!("{path}\n")).collect();
-        let content: String = node.certificates.iter().map(|(path, digest)| format!("{path} {digest}\n")).collect();
-        let list = add_file(&mut files, config, "certificates", "list", &list, &content);
-        body.shared_frontend("https", port, config, &format!(" ssl crt-list {list} alpn h2,http/1.1"), &map);
+        let list = add_file(&mut files, config, "certificates", "list", certificate_list::list(&node.certificates));
+        body.shared_frontend("https", port, config, &format!(" ssl crt-list {list} alpn h2,http/1.1"), &map, &timeouts);
     }
     if let Some(taken) = shared.iter().find(|port| !is_free(port)) {
         for entry in entries.iter().filter(|entry| !entry.hosts.is_empty()) {
@@ -144,12 +162,17 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
     let backend = |entry: Entry<'_>| {
         let mut text = Text::default();
         text.entry(&entry, config, https.filter(is_free));
-        let Entry { app, group, index, name, port, hosts, .. } = entry;
-        let apps = std::iter::once(app).chain(group).cloned().collect::<Vec<_>>();
-        let instances = Arc::new(Instances::of(services, &apps, index));
-        (name, Backend { apps, index, port, hosts, instances, text: text.0 })
+        let Entry { app, group, index, name, identity, port, hosts, .. } = entry;
+        let apps: Vec<_> = std::iter::once((app, index)).chain(group).map(|(app, index)| (app.clone(), index)).collect();
+        let instances = Arc::new(Instances::of(services, &apps));
+        (name, Backend { apps, identity, port, hosts, instances, text: text.0 })
     };
     let backends: BTreeMap<String, Backend> = entries.into_iter().map(backend).collect();
+    if !ports.iter().any(is_free) {
+        // Newer releases of HAProxy reject a configuration without any listener, and would keep the ports of the last app open.
+        body.section("\nfrontend idle");
+        body.line(format_args!("bind unix@{} mode 600", config.directory.join("idle.sock").display()));
+    }
     let global = global(config);
     // The id of the app in a comment has no effect on HAProxy.
     let texts = [&global.0, &body.0].into_iter().chain(backends.values().map(|backend| &backend.text));
@@ -187,8 +210,8 @@ impl Configuration {
             return false;
         }
         let changed: BTreeSet<&AppId> = changed.into_iter().map(|((app, _), _)| app).collect();
-        for backend in self.backends.values_mut().filter(|backend| backend.apps.iter().any(|app| changed.contains(app))) {
-            let instances = Instances::of(services, &backend.apps, backend.index);
+        for backend in self.backends.values_mut().filter(|backend| backend.apps.iter().any(|(app, _)| changed.contains(app))) {
+            let instances = Instances::of(services, &backend.apps);
             if instances != *backend.instances {
                 backend.instances = Arc::new(instances);
             }
@@ -200,16 +223,30 @@ impl Configuration {
     pub(crate) fn with_instances_of(&self, newer: &Self) -> Self {
         let mut updated = self.clone();
         for (name, backend) in &mut updated.backends {
-            backend.instances = newer.backends.get(name).map(|newer| Arc::clone(&newer.instances)).unwrap_or_default();
+            let newer = successor(&newer.backends, name, backend.identity.as_ref());
+            backend.instances = newer.map(|newer| Arc::clone(&newer.instances)).unwrap_or_default();
         }
         updated
     }
 }
 
+/// The backend that serves the same port as the backend `name` of an older configuration. If ports were reordered or have got
+/// other service ports, it has another name, and `name` may belong to another port.
+pub(crate) fn successor<'a>(
+    backends: &'a BTreeMap<String, Backend>,
+    name: &str,
+    identity: Option<&String>,
+) -> Option<&'a Backend> {
+    let is_same = |backend: &&Backend| identity.is_none() || backend.identity.as_ref() == identity;
+    let by_name = backends.get(name);
+    by_name.filter(is_same).or_else(|| identity.and_then(|_| backends.values().find(is_same))).or(by_name)
+}
+
 impl Instances {
-    fn of(services: &Services, apps: &[AppId], index: usize) -> Self {
+    fn of(services: &Services, apps: &[(AppId, usize)]) -> Self {
         let mut instances = Self::default();
-        for instance in apps.iter().filter_map(|app| services.apps.get(app)).flat_map(|service| service.instances.values()) {
+        let services = apps.iter().filter_map(|(app, index)| Some((services.apps.get(app)?, *index)));
+        for (instance, index) in services.flat_map(|(service, index)| service.instances.values().map(move |one| (one, index))) {
             // Port 0 means that the instance is of a version without this port.
             let Some(port) = instance.ports.get(index).filter(|port| **port > 0) else { continue };
             let is_ready = instance.state == InstanceState::Ready;
@@ -243,7 +280,7 @@ fn entries<'a>(
     node: &NodeConditions,
     errors: &mut RoutingErrors,
 ) -> Vec<Entry<'a>> {
-    let mut entries = Vec::new();
+    let mut apps = Vec::new();
     for (app, service) in &services.apps {
         if let Some(reason) = node.rejected_apps.get(app) {
             let error = RoutingError {
@@ -265,32 +302,40 @@ fn entries<'a>(
         if !found.is_empty() {
             errors.insert(app.clone(), found);
         }
-        entries.extend(routes.into_iter().map(|(index, route)| {
-            let name = match &deployment {
-                Some(group) => format!("{}:{index}", haproxy_name(&group.key(app))),
-                None => backend_name(app, route.service_port, config),
-            };
-            let started_at = deployment.as_ref().map(|group| group.started_at.clone());
-            (started_at, Entry { app, group: Vec::new(), index, route, name, port: None, hosts: Vec::new() })
-        }));
+        apps.push((app, &service.definition.ports, routes, deployment));
     }
-    merge_groups(entries)
-}
-
-/// Merges entries with the same name, which belong to the same deployment group: the oldest app defines the settings, and all
-/// provide instances.
-fn merge_groups(mut entries: Vec<(Option<String>, Entry<'_>)>) -> Vec<Entry<'_>> {
-    entries.sort_by(|(one, _), (other, _)| one.cmp(other));
-    let mut merged: Vec<Entry<'_>> = Vec::new();
-    let mut indexes: BTreeMap<String, usize> = BTreeMap::new();
-    for (_, entry) in entries {
-        let index = *indexes.entry(entry.name.clone()).or_insert(merged.len());
-        match merged.get_mut(index) {
-            Some(oldest) => oldest.group.push(entry.app),
-            None => merged.push(entry),
+    // The oldest app of a deployment group defines the settings and the names of the backends, and all provide instances.
+    apps.sort_by_cached_key(|(.., deployment)| deployment.as_ref().map(|group| group.started_at.clone()));
+    let mut oldest: BTreeMap<String, &Vec<ServicePort>> = BTreeMap::new();
+    let mut entries: Vec<Entry<'_>> = Vec::new();
+    let mut positions: BTreeMap<String, usize> = BTreeMap::new();
+    for (app, ports, routes, deployment) in apps.into_iter().filter(|(_, _, routes, _)| !routes.is_empty()) {
+        let key = deployment.map(|group| group.key(app));
+        let group = key.as_ref().map(|key| (haproxy_name(key), *oldest.entry(key.clone()).or_insert(ports)));
+        for (index, route) in routes {
+            let shared = group.as_ref().and_then(|(key, oldest)| Some(format!("{key}:{}", index_in(oldest, ports, index)?)));
+            let name = shared.unwrap_or_else(|| backend_name(app, route.service_port, config));
+            let port = ports[index].name.as_deref().or((ports.len() == 1).then_some(""));
+            let identity = port.map(|port| format!("{} {port}", key.as_deref().unwrap_or(app.as_str())));
+            let position = *positions.entry(name.clone()).or_insert(entries.len());
+            match entries.get_mut(position) {
+                Some(first) => first.group.push((app, index)),
+                None => {
+                    entries.push(Entry { app, group: Vec::new(), index, route, name, identity, port: None, hosts: Vec::new() })
+                }
+            }
         }
     }
-    merged
+    entries
+}
+
+/// The index that the port `index` of `ports` has in the oldest app of its deployment group: that of the same name, or else the
+/// same index. `None` if that index belongs to another of `ports`.
+fn index_in(oldest: &[ServicePort], ports: &[ServicePort], index: usize) -> Option<usize> {
+    let find = |ports: &[ServicePort], port: &ServicePort| {
+        ports.iter().position(|other| port.name.is_some() && other.name == port.name)
+    };
+    find(oldest, &ports[index]).or_else(|| oldest.get(index).and_then(|port| find(ports, port)).is_none().then_some(index))
 }
 
 /// The name of the backend for a service port of an app. HAProxy 3.3 and newer reject a backend with the name of a frontend, so
@@ -403,18 +448,29 @@ fn claim_hosts(entries: &mut [Entry<'_>], errors: &mut RoutingErrors) -> String 
     holders.iter().map(|(host, (_, backend))| format!("{host} {backend}\n")).collect()
 }
 
+/// The lines with which the ports for host names allow clients the timeouts of their apps, if these are longer than the default.
+fn client_timeouts(entries: &[Entry<'_>], files: &mut BTreeMap<String, String>, config: &EdgeConfig) -> Vec<String> {
+    let with_hosts = entries.iter().filter(|entry| !entry.hosts.is_empty());
+    let longer =
+        with_hosts.filter_map(|entry| Some((&entry.name, entry.route.timeout.filter(|seconds| *seconds > TIMEOUT_S)?)));
+    let Some(longest) = longer.clone().map(|(_, seconds)| seconds).max() else { return Vec::new() };
+    let map =
+        add_file(files, config, "timeouts", "map", longer.map(|(name, seconds)| format!("{name} {seconds}000\n")).collect());
+    // Older releases have one timeout for all clients of a port. There the server's timeout limits a pause in a request.
+    vec![
+        ".if version_atleast(2.9)".to_owned(),
+        format!("http-request set-timeout client var(txn.backend),map_str_int({map},{TIMEOUT_S}000)"),
+        ".else".to_owned(),
+        format!("timeout client {longest}s"),
+        ".endif".to_owned(),
+    ]
+}
+
 /// Adds a file whose name contains a digest of its content, and returns its path.
-fn add_file(
-    files: &mut BTreeMap<String, String>,
-    config: &EdgeConfig,
-    stem: &str,
-    extension: &str,
-    text: &str,
-    digested: &str,
-) -> String {
-    let name = format!("{stem}-{}.{extension}", digest_of(digested.as_bytes()));
+fn add_file(files: &mut BTreeMap<String, String>, config: &EdgeConfig, stem: &str, extension: &str, text: String) -> String {
+    let name = format!("{stem}-{}.{extension}", digest_of(text.as_bytes()));
     let path = config.directory.join(&name).display().to_string();
-    files.insert(name, text.to_owned());
+    files.insert(name, text);
     path
 }
 
@@ -452,15 +508,19 @@ impl Text {
         self.0.push_str(&format!("    {line}\n"));
     }
 
-    fn defaults(&mut self, check_interval_s: usize) {
-        self.section("\ndefaults");
+    fn lines(&mut self, lines: impl IntoIterator<Item = impl Display>) {
+        lines.into_iter().for_each(|line| self.line(line));
+    }
+
+    fn defaults(&mut self, section: impl Display, check_interval_s: usize) {
+        self.section(format_args!("\n{section}"));
         // Use another instance if one does not accept the connection.
         self.line("option redispatch 1");
         self.line("retries 3");
         self.line("timeout connect 1s");
-        self.line("timeout client 30s");
-        self.line("timeout server 30s");
-        self.line("timeout tunnel 1h");
+        self.line(format_args!("timeout client {TIMEOUT_S}s"));
+        self.line(format_args!("timeout server {TIMEOUT_S}s"));
+        self.line(format_args!("timeout tunnel {TUNNEL_TIMEOUT_S}s"));
         self.line("timeout http-request 15s");
         self.line("timeout http-keep-alive 10s");
         self.line("timeout queue 10s");
@@ -501,7 +561,7 @@ impl Text {
     }
 
     /// Adds a frontend for host names and paths.
-    fn shared_frontend(&mut self, name: &str, port: u16, config: &EdgeConfig, options: &str, map: &str) {
+    fn shared_frontend(&mut self, name: &str, port: u16, config: &EdgeConfig, options: &str, map: &str, timeouts: &[String]) {
         self.section(format_args!("\nfrontend {name}_{port}"));
         self.line("mode http");
         self.binds(port, config, options, Mode::Http);
@@ -520,6 +580,7 @@ impl Text {
             "http-request return status 404 content-type text/plain string \"No app has this host name and path.\\n\" \
              if !{ var(txn.backend) -m found }",
         );
+        self.lines(timeouts);
         self.line("use_backend %[var(txn.backend)]");
         if let Some(address) = challenges {
             self.section(format_args!("\nbackend {ACME}"));
@@ -546,9 +607,13 @@ impl Text {
             self.section(format_args!("frontend port_{port}"));
             self.line(format_args!("mode {mode}"));
             self.binds(port, config, &options, route.mode);
+            self.lines(
+                route.timeout.filter(|seconds| *seconds > TIMEOUT_S).map(|seconds| format!("timeout client {seconds}s")),
+            );
             self.line(format_args!("default_backend {name}"));
         }
-        self.section(format_args!("backend {name}"));
+        let defaults = if route.mode == Mode::Http { format!(" from {HTTP_DEFAULTS}") } else { String::new() };
+        self.section(format_args!("backend {name}{defaults}"));
         // Logs changes of servers. Frontends only log requests if configured, because that costs a fifth of HAProxy's CPU time.
         self.line("log global");
         self.line(format_args!("mode {mode}"));
@@ -556,69 +621,18 @@ impl Text {
         for network in &route.networks {
             self.line(format_args!("acl allowed src {network}"));
         }
-        if let Some(seconds) = route.timeout {
-            let kind = if route.mode == Mode::Http { "server" } else { "tunnel" };
-            self.line(format_args!("timeout {kind} {seconds}s"));
-        }
         match route.mode {
-            Mode::Http => self.http(entry, config, https),
-            Mode::Tcp if route.networks.is_empty() => {}
-            Mode::Tcp => self.line("tcp-request content reject unless allowed"),
-        }
-    }
-
-    fn http(&mut self, entry: &Entry<'_>, config: &EdgeConfig, https: Option<u16>) {
-        let Entry { route, name, .. } = entry;
-        match route.protocol {
-            InstanceProtocol::Http => {}
-            // The health check only tests whether the node responds.
-            InstanceProtocol::Https => self.line("default-server ssl verify none alpn h2,http/1.1 no-check-ssl"),
-            InstanceProtocol::H2 => self.line("default-server proto h2"),
-        }
-        self.line("option forwardfor");
-        // An instance may close a connection while a request is being sent on it.
-        self.line("retry-on conn-failure empty-response");
-        self.line("http-request disable-l7-retry unless { method GET HEAD OPTIONS }");
-        if !route.networks.is_empty() {
-            self.line("http-request deny unless allowed");
-        }
-        if let Some((http, https)) = config.http_port.zip(https).filter(|_| route.redirects_to_https) {
-            let port = if https == 443 { String::new() } else { format!(":{https}") };
-            self.line(format_args!(
-                "http-request redirect prefix https://%[var(txn.host)]{port} code 301 if {{ fe_name http_{http} }}"
-            ));
-        }
-        if let Some(auth) = &route.auth {
-            self.line(format_args!("http-request auth realm \"{}\" unless {{ http_auth({name}) }}", auth.realm));
-        }
-        if let Some(home) = &route.home {
-            self.line(format_args!("http-request redirect location {home} code 301 if {{ path / }}"));
-        }
-        self.line("http-request set-header X-Forwarded-Port %[dst_port]");
-        self.line("http-request set-header X-Forwarded-Proto https if { ssl_fc }");
-        if let Some(strip) = &route.strip {
-            self.line(format_args!("http-request set-path %[path,bytes({})] if {{ path_beg {strip}/ }}", strip.len()));
-            self.line(format_args!("http-request set-path / if {{ path {strip} }}"));
-        }
-        if let Some(prepend) = &route.prepend {
-            for origin in route.hosts.iter().flat_map(|host| [format!("http://{host}"), format!("https://{host}")]) {
-                self.line(format_args!(
-                    "http-response set-header Location %[res.fhdr(location),bytes({})] if {{ res.fhdr(location) -m beg {origin}/ }}",
-                    origin.len()
-                ));
+            Mode::Http => {
+                self.lines(route.timeout.map(|seconds| format!("timeout server {seconds}s")));
+                // A timeout for responses must not close a quiet WebSocket earlier than the default does.
+                let tunnel = route.timeout.filter(|seconds| *seconds > TUNNEL_TIMEOUT_S);
+                self.lines(tunnel.map(|seconds| format!("timeout tunnel {seconds}s")));
+                self.lines(http::rules(name, route, config, https));
             }
-            self.line(format_args!(
-                "http-response set-header Location {prepend}%[res.fhdr(location)] if {{ res.fhdr(location) -m beg / }} \
-                 !{{ res.fhdr(location) -m beg // {prepend}/ }}"
-            ));
-        }
-        if route.has_hsts {
-            self.line("http-response set-header Strict-Transport-Security max-age=15768000 if { ssl_fc }");
-        }
-        if route.is_sticky {
-            // The cookie is derived from address, port and key, so it is the same on all edges.
-            self.line("cookie drover insert indirect nocache httponly dynamic");
-            self.line(format_args!("dynamic-cookie-key {name}"));
+            Mode::Tcp => {
+                self.lines(route.timeout.map(|seconds| format!("timeout tunnel {seconds}s")));
+                self.lines((!route.networks.is_empty()).then_some("tcp-request content reject unless allowed"));
+            }
         }
     }
 

@@ -50,8 +50,9 @@ pub(crate) fn read(response: &str) -> Table {
 /// Computes the commands that assign the servers of a backend to its instances.
 ///
 /// New instances are added first, so that the backend is never empty without need. An instance that is draining or not ready
-/// keeps its server, because the connections to it are counted there.
-pub(crate) fn changes(backend: &str, servers: &[Server], instances: &Instances) -> Changes {
+/// keeps its server, because the connections to it are counted there. So does a `draining` address that no longer belongs to the
+/// backend, such as one of a deleted app.
+pub(crate) fn changes(backend: &str, servers: &[Server], instances: &Instances, draining: &BTreeSet<SocketAddr>) -> Changes {
     let mut missing = instances.ready.clone();
     let (mut in_maintenance, mut obsolete) = (Vec::new(), Vec::new());
     for server in servers {
@@ -61,7 +62,9 @@ pub(crate) fn changes(backend: &str, servers: &[Server], instances: &Instances) 
             _ => in_maintenance.push(server),
         }
     }
-    let is_kept = |server: &Server| server.address.is_some_and(|address| instances.not_ready.contains(&address));
+    let is_kept = |server: &Server| {
+        server.address.is_some_and(|address| instances.not_ready.contains(&address) || draining.contains(&address))
+    };
     let mut commands = Vec::new();
     assign(backend, &mut missing, &mut in_maintenance, is_kept, &mut commands);
     commands.extend(obsolete.iter().map(|server| format!("set server {backend}/{} state maint", server.name)));
@@ -108,6 +111,9 @@ pub(crate) fn connections(response: &str) -> BTreeMap<(String, String), u64> {
 mod tests {
     use super::*;
 
+    /// The port of an instance of a deleted app.
+    const DELETED: u16 = 9;
+
     fn address(port: u16) -> SocketAddr {
         SocketAddr::from(([10, 0, 0, 7], port))
     }
@@ -121,7 +127,12 @@ mod tests {
         };
         let servers: Vec<Server> = servers.iter().enumerate().map(server).collect();
         let addresses = |ports: &[u16]| ports.iter().map(|port| address(*port)).collect();
-        let changes = changes("b", &servers, &Instances { ready: addresses(ready), not_ready: addresses(not_ready) });
+        let changes = changes(
+            "b",
+            &servers,
+            &Instances { ready: addresses(ready), not_ready: addresses(not_ready) },
+            &[address(DELETED)].into(),
+        );
         let expect: Vec<String> = expect.iter().map(|command| format!("set server b/{command}")).collect();
         assert_eq!(changes.commands, expect, "{servers:?} for {ready:?}");
         changes.lacks_servers
@@ -136,6 +147,7 @@ mod tests {
         let replaced = ["s3 addr 10.0.0.7 port 2", "s3 state ready", "s2 state maint"];
         check(&[(3, false), (1, true), (0, false)], &[2], &[1, 3], &replaced);
         check(&[(1, true)], &[2], &[], &["s1 state maint", "s1 addr 10.0.0.7 port 2", "s1 state ready"]);
+        check(&[(DELETED, false), (0, false)], &[2], &[], &["s2 addr 10.0.0.7 port 2", "s2 state ready"]);
         assert!(check(&[(1, true)], &[2], &[1], &["s1 state maint"]), "a reload is needed");
     }
 

@@ -6,7 +6,7 @@
 
 use crate::cli::Cli;
 use crate::metrics::COMMANDS;
-use crate::render::{ACME, Backend, Instances};
+use crate::render::{ACME, Configuration, Instances, successor};
 use crate::servers::{self, Server};
 use anyhow::{Context, bail};
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +27,8 @@ pub(crate) struct Worker {
     /// Ports on which it listens.
     pub(crate) ports: BTreeSet<u16>,
     backends: BTreeMap<String, LoadedBackend>,
+    /// The [identity](crate::Backend::identity) of each backend, from the time when the loaded configuration was the desired one.
+    identities: BTreeMap<String, Option<String>>,
     /// When the state of all servers was last read; `None` if it must be read again.
     refreshed_at: Option<Instant>,
 }
@@ -49,16 +51,29 @@ impl Worker {
         let digest = response.lines().find_map(|line| line.strip_prefix("description: drover ")).unwrap_or_default().trim();
         let frontends = response.lines().filter_map(|line| line.split_once(",FRONTEND,"));
         let ports = frontends.filter_map(|(name, _)| name.rsplit_once('_')?.1.parse().ok()).collect();
-        Ok(Self { cli, pid, digest: digest.to_owned(), ports, backends: BTreeMap::new(), refreshed_at: None })
+        Ok(Self {
+            cli,
+            pid,
+            digest: digest.to_owned(),
+            ports,
+            backends: BTreeMap::new(),
+            identities: BTreeMap::new(),
+            refreshed_at: None,
+        })
     }
 
-    /// Assigns the servers to the current instances. Returns whether there are too few servers.
+    /// Assigns the servers to the current instances. Returns whether there are too few servers. Servers with a `draining`
+    /// address are not reassigned.
     ///
     /// # Errors
     /// The worker does not respond, or has not executed the commands.
-    pub(crate) async fn update_instances(&mut self, desired: &BTreeMap<String, Backend>) -> anyhow::Result<bool> {
+    pub(crate) async fn update_instances(
+        &mut self,
+        desired: &Configuration,
+        draining: &BTreeSet<SocketAddr>,
+    ) -> anyhow::Result<bool> {
         self.refresh_servers().await?;
-        let (mut commands, backends, lacks_servers) = self.changes(desired);
+        let (mut commands, backends, lacks_servers) = self.changes(desired, draining);
         if commands.is_empty() {
             return Ok(lacks_servers);
         }
@@ -67,7 +82,7 @@ impl Worker {
         // If the commands fail, the next call reads the state of all servers.
         let refreshed_at = self.refreshed_at.take();
         self.execute(&commands).await?;
-        let (remaining, _, lacks_servers) = self.changes(desired);
+        let (remaining, _, lacks_servers) = self.changes(desired, draining);
         if let Some(first) = remaining.first() {
             bail!("HAProxy has not executed its commands, such as: {first}");
         }
@@ -100,21 +115,25 @@ impl Worker {
 
     /// Returns the commands that assign the servers to the desired instances, the affected backends, and whether one of them
     /// lacks servers.
-    fn changes(&mut self, desired: &BTreeMap<String, Backend>) -> (Vec<String>, Vec<String>, bool) {
+    fn changes(&mut self, desired: &Configuration, draining: &BTreeSet<SocketAddr>) -> (Vec<String>, Vec<String>, bool) {
         let (mut commands, mut backends, mut lacks_servers) = (Vec::new(), Vec::new(), false);
         let no_instances = Arc::default();
         // Both maps usually have the same backends, and comparing names is faster than a lookup.
-        let mut next = desired.iter();
+        let mut next = desired.backends.iter();
+        let is_loaded = self.digest == desired.digest;
         for (name, loaded) in &mut self.backends {
             let backend = match next.next() {
-                Some((same, backend)) if same == name => Some(backend),
-                _ => desired.get(name),
+                Some((same, backend)) if is_loaded && same == name => Some(backend),
+                _ => successor(&desired.backends, name, self.identities.get(name).and_then(Option::as_ref)),
             };
             let instances = backend.map_or(&no_instances, |backend| &backend.instances);
             if loaded.instances.as_ref().is_some_and(|known| Arc::ptr_eq(known, instances)) {
                 continue;
             }
-            let changes = servers::changes(name, &loaded.servers, instances);
+            if is_loaded {
+                self.identities.insert(name.clone(), backend.and_then(|backend| backend.identity.clone()));
+            }
+            let changes = servers::changes(name, &loaded.servers, instances, draining);
             lacks_servers |= changes.lacks_servers;
             if !changes.commands.is_empty() {
                 commands.extend(changes.commands);
@@ -207,7 +226,7 @@ mod tests {
     }
 
     /// The backends of `/a` and `/b`, whose instances have these ports.
-    fn backends(ports: [&[u16]; 2]) -> BTreeMap<String, Backend> {
+    fn backends(ports: [&[u16]; 2]) -> Configuration {
         let mut services = Services::default();
         for (at, ports) in ports.into_iter().enumerate() {
             let mut service = Service::default();
@@ -229,7 +248,7 @@ mod tests {
             service.instances = ports.iter().map(instance).collect();
             services.apps.insert(AppId::parse(["/a", "/b"][at]).unwrap(), Arc::new(service));
         }
-        render(&services, &EdgeConfig::default(), &NodeConditions::default()).backends
+        render(&services, &EdgeConfig::default(), &NodeConditions::default())
     }
 
     #[tokio::test]
@@ -251,26 +270,26 @@ mod tests {
         };
 
         let desired = backends([&[1], &[2]]);
-        assert!(!worker.update_instances(&desired).await.unwrap());
+        assert!(!worker.update_instances(&desired, &BTreeSet::new()).await.unwrap());
         assert!(serves("a_10000", 1) && serves("b_10001", 2));
         commands();
-        worker.update_instances(&desired).await.unwrap();
+        worker.update_instances(&desired, &BTreeSet::new()).await.unwrap();
         assert_eq!(commands(), [""; 0], "nothing has changed");
 
         let mut desired = desired;
-        desired.insert("a_10000".to_owned(), backends([&[1, 3], &[]]).remove("a_10000").unwrap());
-        worker.update_instances(&desired).await.unwrap();
+        desired.backends.insert("a_10000".to_owned(), backends([&[1, 3], &[]]).backends.remove("a_10000").unwrap());
+        worker.update_instances(&desired, &BTreeSet::new()).await.unwrap();
         let expected =
             ["set server a_10000/s2 addr 10.0.0.7 port 3", "set server a_10000/s2 state ready", "show servers state a_10000"];
         assert_eq!(commands(), expected);
 
         haproxy.response("set server b_10001/s1 state maint");
         worker.refreshed_at = Instant::now().checked_sub(REFRESH_INTERVAL);
-        worker.update_instances(&desired).await.unwrap();
+        worker.update_instances(&desired, &BTreeSet::new()).await.unwrap();
         assert!(serves("b_10001", 2));
-        desired.insert("a_10000".to_owned(), backends([&[1, 3, 4], &[]]).remove("a_10000").unwrap());
+        desired.backends.insert("a_10000".to_owned(), backends([&[1, 3, 4], &[]]).backends.remove("a_10000").unwrap());
         for _ in 0..2 {
-            assert!(worker.update_instances(&desired).await.unwrap(), "there are two servers");
+            assert!(worker.update_instances(&desired, &BTreeSet::new()).await.unwrap(), "there are two servers");
         }
     }
 }

@@ -3,7 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
 use drover_core::ids::{AppId, TaskId};
-use drover_core::services::{InstanceState, Service, ServiceDefinition, ServiceInstance, Services, ServicesRevision};
+use drover_core::services::{
+    InstanceState, Service, ServiceDefinition, ServiceInstance, ServicePort, Services, ServicesRevision,
+};
 use drover_discovery::dns::{self, DnsConfig, InheritedSockets};
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, RecordType};
@@ -26,7 +28,10 @@ fn current(revision: u64, instances: u8) -> ServicesRevision {
         let (address, state) = ([10, 0, 0, number].into(), InstanceState::Ready);
         (TaskId::of_app(&app, &format!("i{number}")), ServiceInstance { address, ports: Vec::new(), state })
     };
-    let service = Service { definition: ServiceDefinition::default(), instances: (0..instances).map(instance).collect() };
+    let port =
+        ServicePort { port: 10_000, name: None, tcp: true, udp: false, has_http_check: false, labels: Default::default() };
+    let definition = ServiceDefinition { ports: vec![port], ..ServiceDefinition::default() };
+    let service = Service { definition, instances: (0..instances).map(instance).collect() };
     let services = Services { apps: [(app, Arc::new(service))].into(), ..Services::default() };
     ServicesRevision { number: revision, services: Arc::new(services) }
 }

@@ -402,6 +402,59 @@ async fn who_came_before_a_reload_is_waited_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_requests_of_a_deleted_app_are_waited_for() {
+    let (web, instance) = (free_port(), Instance::start("web"));
+    let (id, task) = (AppId::parse("/web").unwrap(), TaskId::new("web"));
+    let mut edge = Edge::start(Services { apps: [(id, with(web, &[("web", &instance)]))].into(), ..Services::default() }).await;
+    edge.until("the app answers", |_| get(web, "web").is_ok_and(|(status, _)| status == 200)).await;
+    let mut visitor = TcpStream::connect((LOOPBACK, web)).unwrap();
+    visitor.write_all(b"GET /held HTTP/1.1\r\nhost: web\r\n\r\n").unwrap();
+    assert!(visitor.read(&mut [0; 4096]).unwrap() > 0, "the answer begins");
+
+    edge.change(|services| {
+        Arc::make_mut(services.apps.get_mut("/web").unwrap()).definition = Default::default();
+        instances_of(services, "/web").get_mut(&task).unwrap().state = InstanceState::Draining;
+    })
+    .await;
+    assert!(!edge.applied.borrow().drained.contains(&task), "a visitor is there");
+    edge.until("its port is closed", |edge| edge.reloads() == Some(1) && get(web, "web").is_err()).await;
+    edge.change(|_| {}).await;
+    assert!(!edge.applied.borrow().drained.contains(&task), "the visitor is still there");
+    instance.held.lock().unwrap().iter_mut().for_each(|stream| stream.write_all(b"!").unwrap());
+    edge.until("the instance is drained", |edge| edge.applied.borrow().drained.contains(&task)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_host_name_leads_to_its_port_until_the_reload_that_gives_it_another_number() {
+    let (first, second, names) = (free_port(), free_port(), free_port());
+    let (http, admin) = (Instance::start("http"), Instance::start("admin"));
+    let service = |numbers: [u16; 2]| {
+        let mut service = app(0);
+        let port = service.definition.ports.remove(0);
+        let named = |(name, number): (&str, u16)| ServicePort { port: number, name: Some(name.to_owned()), ..port.clone() };
+        service.definition.ports = ["http", "admin"].into_iter().zip(numbers).map(named).collect();
+        service
+            .definition
+            .labels
+            .extend([("HAPROXY_0_VHOST", "web"), ("HAPROXY_GROUP", "x")].map(|(a, b)| (a.into(), b.into())));
+        let ports = vec![http.address.port(), admin.address.port()];
+        service.instances.insert(TaskId::new("web"), ServiceInstance { ports, ..ready(&http) });
+        [(AppId::parse("/web").unwrap(), Arc::new(service))].into()
+    };
+    let services = Services { apps: service([first, second]), ..Services::default() };
+    let mut edge = Edge::start_for_names(services, Some((names, http.address))).await;
+    edge.until("the app answers", |_| get(names, "web").is_ok_and(|(status, _)| status == 200)).await;
+    edge.change(|_| {}).await;
+    let held = edge.directory.path().join(HELD);
+    std::fs::write(&held, "").unwrap();
+    edge.change(|services| services.apps = service([second, first])).await;
+    assert_eq!((get(names, "web").unwrap(), edge.reloads()), ((200, "http".to_owned()), Some(0)));
+    std::fs::remove_file(held).unwrap();
+    edge.until("the ports are swapped", |_| get(first, "web").is_ok_and(|(_, name)| name == "admin")).await;
+    assert_eq!(get(names, "web").unwrap(), (200, "http".to_owned()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_port_that_another_program_holds_harms_nobody_else() {
     let (web, port) = (free_port(), free_port());
     let instance = Instance::start("web");

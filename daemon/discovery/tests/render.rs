@@ -4,7 +4,7 @@
 
 use drover_core::ids::{AppId, TaskId};
 use drover_core::services::{InstanceState, RoutingError, Service, ServiceInstance, ServicePort, Services};
-use drover_discovery::{Configuration, EdgeConfig, LabelPermissions, NodeConditions, render};
+use drover_discovery::{Certificate, Configuration, EdgeConfig, LabelPermissions, NodeConditions, render};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use std::collections::BTreeMap;
@@ -99,7 +99,7 @@ fn every_label_makes_what_haproxy_takes() {
         let certificate = directory.path().join("a.pem");
         let made = rcgen::generate_simple_self_signed(["web.example.org".to_owned()]).unwrap();
         std::fs::write(&certificate, made.cert.pem() + &made.signing_key.serialize_pem()).unwrap();
-        let certificates = [(certificate.display().to_string(), "digest".to_owned())].into();
+        let certificates = vec![Certificate { path: certificate.display().to_string(), ..Certificate::default() }];
         for node in [NodeConditions { certificates, ..NodeConditions::default() }, NodeConditions::default()] {
             let made = render(&services, &config, &node);
             assert_eq!(routing_errors(&made), [""; 0], "{labels:?}");
@@ -224,7 +224,7 @@ fn what_the_operator_decides_closes_a_port_that_asks_for_it() {
     let check = |config: &EdgeConfig, labels: &[(&str, &str)], served: &[usize], expect: &str| {
         let services = services(&[("/web", &[10_000, 10_001], labels, &[])]);
         let made = render(&services, config, &NodeConditions::default());
-        assert_eq!(made.backends.values().map(|backend| backend.index).collect::<Vec<_>>(), served, "{labels:?}");
+        assert_eq!(made.backends.values().map(|backend| backend.apps[0].1).collect::<Vec<_>>(), served, "{labels:?}");
         assert!(routing_errors(&made).concat().contains(expect), "{labels:?}: {:?}", routing_errors(&made));
     };
     let group = ("HAPROXY_GROUP", "external");
@@ -268,9 +268,34 @@ fn blue_and_green_are_one_for_visitors() {
     assert_eq!(made(&[(blue, &[10_001], &old, &[Ready])]).2, both.2, "the last step needs no reload");
 }
 
+#[test]
+fn blue_and_green_share_the_ports_of_the_same_name() {
+    let labels = [("HAPROXY_DEPLOYMENT_GROUP", "web"), ("HAPROXY_GROUP", "x")];
+    let ready = &[InstanceState::Ready];
+    let mut services = services(&[("/web-blue", &[10_000], &labels, ready), ("/web-green", &[10_001, 10_002], &labels, ready)]);
+    let ports = services.apps.values_mut().flat_map(|service| &mut Arc::make_mut(service).definition.ports);
+    ports.zip(["http", "admin", "http"]).for_each(|(port, name)| port.name = Some(name.to_owned()));
+    let made = render(&services, &config(Path::new("/edge")), &NodeConditions::default());
+    let ports = |name: &str| made.backends[name].instances.ready.iter().map(|at| at.port()).collect::<Vec<_>>();
+    assert_eq!((ports("web:web:0"), ports("web-green_10001")), (vec![31_000, 31_101], vec![31_100]));
+}
+
+#[test]
+fn a_timeout_never_shortens_the_life_of_a_quiet_websocket() {
+    for (mode, timeout, expect) in [("http", "5m", None), ("http", "2h", Some("7200s")), ("tcp", "5m", Some("300s"))] {
+        let services = services(&[("/web", &[10_000], &[("HAPROXY_0_MODE", mode), ("HAPROXY_0_TIMEOUT", timeout)], &[])]);
+        let text = render(&services, &config(Path::new("/edge")), &NodeConditions::default()).text();
+        let mut backend = text.lines().skip_while(|line| !line.starts_with("backend web_10000"));
+        assert_eq!(backend.find_map(|line| line.strip_prefix("    timeout tunnel ")), expect, "{mode} {timeout}");
+    }
+}
+
 /// First words of all lines that may be written.
 const DIRECTIVES: &[&str] = &[
     "#",
+    ".else",
+    ".endif",
+    ".if",
     "acl",
     "backend",
     "balance",
@@ -285,6 +310,7 @@ const DIRECTIVES: &[&str] = &[
     "global",
     "group",
     "hard-stop-after",
+    "http-after-response",
     "http-request",
     "http-response",
     "log",

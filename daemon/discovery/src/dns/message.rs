@@ -120,7 +120,7 @@ mod tests {
             ServicePort { port: 10_000, name: None, tcp: true, udp: false, has_http_check: false, labels: Default::default() };
         let definition = ServiceDefinition { ports: vec![port], ..ServiceDefinition::default() };
         let service = Service { definition, instances: (0..instances).map(instance).collect() };
-        let mut zones = Zones::new(Name::from_ascii("drover.internal.").unwrap(), None);
+        let mut zones = Zones::new(Name::from_ascii("drover.internal.").unwrap(), None, 7070);
         zones.set_services(&Arc::new(Services { apps: [(app, Arc::new(service))].into(), ..Services::default() }));
         zones
     }

@@ -12,7 +12,10 @@
 //! | `web-shop.marathon.mesos` | the ready instances, as in mesos-dns |
 //! | `_web-shop._tcp.marathon.mesos` | the same, with all their host ports; `_http._web-shop._tcp.marathon.mesos` has one port |
 //! | `web.shop.marathon.mesos` | the same |
-//! | `leader.mesos`, `master.mesos`, `marathon.mesos`, `slave.mesos` | the first three: the leader; the last: all nodes |
+//! | `web-shop.marathon.slave.mesos` | the same; the other names of apps also exist below `slave` |
+//! | `leader.mesos`, `master.mesos`, `master0.mesos`, `marathon.mesos`, `chronos.mesos` | the leader |
+//! | `_leader._tcp.mesos`, `_master._tcp.mesos`, `_framework._tcp.marathon.mesos` | the leader, with the port of the API |
+//! | `slave.mesos` | all nodes |
 //!
 //! `edge`, `leader` and `node` are reserved: they take precedence over apps with these names.
 
@@ -39,6 +42,8 @@ pub(super) struct Zones {
     domain: Name,
     /// The zone of mesos-dns.
     mesos: Option<Name>,
+    /// Port of the masters' HTTP API.
+    api_port: u16,
     services: Arc<Services>,
     /// Apps by name, starting from the root (`shop.web`), so that the apps of a group are adjacent.
     apps: BTreeMap<String, Vec<AppId>>,
@@ -77,6 +82,8 @@ enum Resolution<'a> {
     Suffix,
     Addresses(BTreeSet<IpAddr>),
     Ports(Vec<HostPort<'a>>),
+    /// The HTTP API of the leader.
+    Api,
 }
 
 struct HostPort<'a> {
@@ -93,9 +100,9 @@ enum Protocol {
 }
 
 impl Zones {
-    pub(super) fn new(domain: Name, mesos: Option<Name>) -> Self {
+    pub(super) fn new(domain: Name, mesos: Option<Name>, api_port: u16) -> Self {
         let (apps, tasks, nodes, hosts) = Default::default();
-        Self { domain, mesos, services: Arc::default(), apps, tasks, nodes, hosts }
+        Self { domain, mesos, api_port, services: Arc::default(), apps, tasks, nodes, hosts }
     }
 
     /// Replaces the services. Only updates the indexes if the set of apps or the nodes have changed.
@@ -113,11 +120,11 @@ impl Zones {
                 self.hosts.entry(node.address).or_default().insert(name);
             }
         }
-        if before.apps.keys().eq(services.apps.keys()) {
+        if named_apps(&before).eq(named_apps(services)) {
             return;
         }
         (self.apps, self.tasks) = Default::default();
-        for app in services.apps.keys() {
+        for app in named_apps(services) {
             let labels = dns_labels(app);
             self.apps.entry(labels.join(".")).or_default().push(app.clone());
             if let Some(label) = mesos_label(&labels) {
@@ -153,7 +160,12 @@ impl Zones {
             Resolution::Ports(ports) if matches!(kind, RecordType::SRV | RecordType::ANY) => {
                 (records, additional) = select(ports, rotation).iter().filter_map(|port| self.port_records(name, port)).unzip();
             }
-            Resolution::Suffix | Resolution::Ports(_) => {}
+            Resolution::Api if matches!(kind, RecordType::SRV | RecordType::ANY) => {
+                let leader = zone.prepend_label("leader").ok().zip(self.services.leader);
+                (records, additional) =
+                    leader.map(|(target, address)| srv_records(name, target, address, self.api_port)).into_iter().unzip();
+            }
+            Resolution::Suffix | Resolution::Ports(_) | Resolution::Api => {}
         }
         if name == zone && is_requested(&authority) {
             records.push(authority.clone());
@@ -185,23 +197,41 @@ impl Zones {
 
     /// Resolves a name in the domain of mesos-dns. `labels` are those before the domain.
     fn in_mesos(&self, labels: &[&str]) -> Option<Resolution<'_>> {
-        let apps = |task: &str| self.tasks.get(task).map(Vec::as_slice);
         match labels {
-            [] | ["_tcp" | "_udp", "marathon"] => Some(Resolution::Suffix),
-            ["leader" | "master" | "marathon"] => Some(self.leader()),
+            [] | ["_tcp" | "_udp"] | ["_tcp", "chronos"] | ["marathon", "slave"] => Some(Resolution::Suffix),
+            ["leader" | "master" | "master0" | "marathon" | "chronos"] => Some(self.leader()),
+            ["_leader" | "_master", "_tcp" | "_udp"] => Some(Resolution::Api),
+            // An app with the name `framework` takes precedence.
+            ["_framework", "_tcp", "marathon"] if !self.tasks.contains_key("framework") => Some(Resolution::Api),
+            ["_framework", "_tcp", "chronos"] => Some(Resolution::Api),
             ["slave"] => Some(self.nodes(|_| true)),
-            [task, "marathon"] => Some(self.addresses(apps(task)?, false)),
-            [task, protocol @ ("_tcp" | "_udp"), "marathon"] => self
-                .ports(apps(task.strip_prefix('_')?)?, false, |service| ports_for(service, Protocol::of(protocol)).collect()),
-            [port, task, protocol @ ("_tcp" | "_udp"), "marathon"] => {
-                let (port, task) = (port.strip_prefix('_')?, task.strip_prefix('_')?);
-                let name = |service: &_| find_port(service, port, Protocol::of(protocol)).into_iter().collect();
-                self.ports(apps(task)?, false, name)
-            }
-            // `web.shop` means the same as `web-shop`.
-            [task @ .., "marathon"] => Some(self.addresses(apps(&task.join("-"))?, false)),
+            // The address of an instance is always that of its node, so both forms mean the same.
+            [app @ .., "marathon"] | [app @ .., "marathon", "slave"] => self.in_marathon(app),
             _ => None,
         }
+    }
+
+    /// Resolves the name of an app in the domain of mesos-dns. `labels` are those before `marathon`.
+    fn in_marathon(&self, labels: &[&str]) -> Option<Resolution<'_>> {
+        let apps = |task: &[&str]| self.tasks.get(&task.join("-")).map(Vec::as_slice);
+        let [service @ .., protocol @ ("_tcp" | "_udp")] = labels else {
+            // `web.shop` means the same as `web-shop`.
+            return Some(self.addresses(apps(labels)?, false));
+        };
+        let (port, task) = match service {
+            [] => return Some(Resolution::Suffix),
+            [port, task @ ..] if task.first().is_some_and(|task| task.starts_with('_')) => {
+                (Some(port.strip_prefix('_')?), task)
+            }
+            // `_web.shop._tcp` is below `shop._tcp`.
+            task if apps(task).is_some() => return Some(Resolution::Suffix),
+            task => (None, task),
+        };
+        let apps = self.tasks.get(task.join("-").strip_prefix('_')?)?;
+        self.ports(apps, false, |service| match port {
+            Some(port) => find_port(service, port, Protocol::of(protocol)).into_iter().collect(),
+            None => ports_for(service, Protocol::of(protocol)).collect(),
+        })
     }
 
     fn leader(&self) -> Resolution<'_> {
@@ -289,9 +319,7 @@ impl Zones {
         let labels = std::iter::once(instance_id).chain(dns_labels(port.app).into_iter().rev());
         // An app whose id has a label that is too long for the DNS has no name.
         let target = Name::from_labels(labels.map(str::as_bytes)).ok()?.append_domain(&self.domain).ok()?;
-        let address = address_record(&target, port.address);
-        let port = RData::SRV(SRV::new(0, 1, port.port, target));
-        Some((Record::from_rdata(name.clone(), TTL, port), address))
+        Some(srv_records(name, target, port.address, port.port))
     }
 }
 
@@ -310,6 +338,11 @@ fn labels_below(zone: &Name, name: &Name) -> Option<Vec<String>> {
         false => "?".to_owned(),
     };
     zone.zone_of(name).then(|| name.iter().take(name.iter().count() - zone.iter().count()).map(text).collect())
+}
+
+/// The apps that have a name. An edge also has those without ports, until their last instance has stopped.
+fn named_apps(services: &Services) -> impl Iterator<Item = &AppId> {
+    services.apps.iter().filter(|(_, service)| !service.definition.ports.is_empty()).map(|(app, _)| app)
 }
 
 /// The DNS labels of an app's name, starting from the root. A segment of its id may contain several.
@@ -354,6 +387,12 @@ fn find_port(service: &ServiceDefinition, name: &str, protocol: Protocol) -> Opt
     by_name.or_else(|| ports_for(service, protocol).find(|index| index.to_string() == name))
 }
 
+/// An SRV record, and the address record of its target.
+fn srv_records(name: &Name, target: Name, address: IpAddr, port: u16) -> (Record, Record) {
+    let address = address_record(&target, address);
+    (Record::from_rdata(name.clone(), TTL, RData::SRV(SRV::new(0, 1, port, target))), address)
+}
+
 fn address_record(name: &Name, address: IpAddr) -> Record {
     Record::from_rdata(name.clone(), TTL, address.into())
 }
@@ -374,177 +413,4 @@ fn select<T>(mut all: Vec<T>, rotation: usize) -> Vec<T> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use drover_core::ids::AgentId;
-    use drover_core::services::ServicePort;
-
-    fn port(name: Option<&str>, tcp: bool, udp: bool) -> ServicePort {
-        ServicePort { port: 10_000, name: name.map(str::to_owned), tcp, udp, has_http_check: false, labels: BTreeMap::new() }
-    }
-
-    /// An app with the TCP port `http`, and an unnamed port for both protocols. `instances` are their numbers and states.
-    fn service(app: &str, instances: &[(u8, InstanceState)]) -> (AppId, Arc<Service>) {
-        let app = AppId::parse(app).unwrap();
-        let instance = |(number, state): &(u8, InstanceState)| {
-            let ports = vec![31_000 + u16::from(*number), 32_000 + u16::from(*number)];
-            let address = IpAddr::from([10, 0, 0, *number]);
-            (TaskId::of_app(&app, &format!("i{number}")), ServiceInstance { address, ports, state: *state })
-        };
-        let instances = instances.iter().map(instance).collect();
-        let ports = vec![port(Some("http"), true, false), port(None, true, true)];
-        (app, Arc::new(Service { definition: ServiceDefinition { labels: BTreeMap::new(), ports }, instances }))
-    }
-
-    fn services(apps: impl IntoIterator<Item = (AppId, Arc<Service>)>) -> Arc<Services> {
-        let node = |(name, number, is_edge): (&str, u8, bool)| {
-            let address = IpAddr::from([10, 0, 1, number]);
-            (AgentId::new(name), ServiceNode { name: name.to_owned(), address, is_edge, is_down: false })
-        };
-        let nodes = [("n1", 1, false), ("N2.example.org", 2, true), ("n3", 3, true)].map(node);
-        Arc::new(Services {
-            apps: apps.into_iter().collect(),
-            nodes: Arc::new(nodes.into()),
-            leader: Some([10, 0, 1, 9].into()),
-        })
-    }
-
-    fn zones(apps: impl IntoIterator<Item = (AppId, Arc<Service>)>) -> Zones {
-        let mut zones = Zones::new(Name::from_ascii("drover.internal.").unwrap(), Some(Name::from_ascii("mesos.").unwrap()));
-        zones.set_services(&services(apps));
-        zones
-    }
-
-    /// The response in short form; `-` for a name without records of this type.
-    fn ask(zones: &Zones, question: &str) -> String {
-        let (name, kind) = question.split_once(' ').unwrap();
-        match zones.answer(&Name::from_ascii(format!("{name}.")).unwrap(), kind.parse().unwrap(), 0) {
-            Answer::Refused => "refused".to_owned(),
-            Answer::NoSuchName { .. } => "no such name".to_owned(),
-            Answer::Found { records, .. } if records.is_empty() => "-".to_owned(),
-            Answer::Found { records, .. } => {
-                records.iter().map(|record| record.data.to_string()).collect::<Vec<_>>().join(", ")
-            }
-        }
-    }
-
-    #[test]
-    fn names_resolve_to_instances() {
-        use InstanceState::{Draining, NotReady, Ready};
-        let zones = zones([
-            service("/shop/web", &[(1, Ready), (2, Ready), (3, NotReady), (4, Draining)]),
-            service("/shop/db.main", &[(5, NotReady)]),
-            service("/edge", &[(6, Ready)]),
-        ]);
-        for (question, answer) in [
-            ("web.shop.drover.internal A", "10.0.0.1, 10.0.0.2"),
-            ("WEB.Shop.Drover.Internal A", "10.0.0.1, 10.0.0.2"),
-            ("web.shop.drover.internal AAAA", "-"),
-            ("web.shop.drover.internal TXT", "-"),
-            ("_all.web.shop.drover.internal A", "10.0.0.1, 10.0.0.2, 10.0.0.3, 10.0.0.4"),
-            ("i3.web.shop.drover.internal A", "10.0.0.3"),
-            ("i9.web.shop.drover.internal A", "no such name"),
-            ("shop.drover.internal A", "-"),
-            ("sho.drover.internal A", "no such name"),
-            ("web.drover.internal A", "no such name"),
-            ("db.main.shop.drover.internal A", "-"),
-            ("_all.db.main.shop.drover.internal A", "10.0.0.5"),
-            ("main.shop.drover.internal A", "-"),
-            (r"web\.shop.drover.internal A", "no such name"),
-            ("edge.drover.internal A", "10.0.1.2, 10.0.1.3"),
-            ("_all.edge.drover.internal A", "10.0.0.6"),
-            ("drover.internal A", "-"),
-            ("drover.internal SOA", "drover.internal. drover.internal. 1 3600 3600 3600 1"),
-            ("internal A", "refused"),
-            ("example.org A", "refused"),
-            ("leader.drover.internal A", "10.0.1.9"),
-            ("node.drover.internal A", "-"),
-            ("n1.node.drover.internal A", "10.0.1.1"),
-            ("n2.example.org.node.drover.internal A", "10.0.1.2"),
-            ("example.org.node.drover.internal A", "-"),
-            ("org.node.drover.internal A", "-"),
-            ("rg.node.drover.internal A", "no such name"),
-            ("n4.node.drover.internal A", "no such name"),
-            ("3.1.0.10.in-addr.arpa PTR", "n3.node.drover.internal."),
-            ("4.1.0.10.in-addr.arpa PTR", "refused"),
-            ("1.0.10.in-addr.arpa PTR", "refused"),
-            // Ports.
-            (
-                "_http._tcp.web.shop.drover.internal SRV",
-                "0 1 31001 i1.web.shop.drover.internal., 0 1 31002 i2.web.shop.drover.internal.",
-            ),
-            ("_0._tcp._all.db.main.shop.drover.internal SRV", "0 1 31005 i5.db.main.shop.drover.internal."),
-            ("_1._udp._all.db.main.shop.drover.internal SRV", "0 1 32005 i5.db.main.shop.drover.internal."),
-            ("_http._tcp.db.main.shop.drover.internal SRV", "-"),
-            ("_http._tcp.web.shop.drover.internal A", "-"),
-            ("_http._udp.web.shop.drover.internal SRV", "no such name"),
-            ("_2._tcp.web.shop.drover.internal SRV", "no such name"),
-            ("http._tcp.web.shop.drover.internal SRV", "no such name"),
-            ("_tcp.web.shop.drover.internal SRV", "-"),
-            // Names of mesos-dns.
-            ("web-shop.marathon.mesos A", "10.0.0.1, 10.0.0.2"),
-            ("web.shop.marathon.mesos A", "10.0.0.1, 10.0.0.2"),
-            ("edge.marathon.mesos A", "10.0.0.6"),
-            ("master.mesos A", "10.0.1.9"),
-            ("shop.marathon.mesos A", "-"),
-            ("_shop._tcp.marathon.mesos SRV", "no such name"),
-            ("web.marathon.mesos A", "no such name"),
-            ("marathon.mesos A", "10.0.1.9"),
-            ("leader.mesos A", "10.0.1.9"),
-            ("slave.mesos A", "10.0.1.1, 10.0.1.2, 10.0.1.3"),
-            ("_tcp.marathon.mesos SRV", "-"),
-            ("_edge._tcp.marathon.mesos SRV", "0 1 31006 i6.edge.drover.internal., 0 1 32006 i6.edge.drover.internal."),
-            ("_http._edge._tcp.marathon.mesos SRV", "0 1 31006 i6.edge.drover.internal."),
-            ("i6.edge.drover.internal A", "10.0.0.6"),
-            ("_http._web-shop._udp.marathon.mesos SRV", "no such name"),
-        ] {
-            assert_eq!(ask(&zones, question), answer, "{question}");
-        }
-    }
-
-    #[test]
-    fn an_edge_without_haproxy_is_returned_only_if_there_is_no_other() {
-        let mut zones = zones([]);
-        for (down, answer) in [(&["n3"][..], "10.0.1.2"), (&["n3", "N2.example.org"], "10.0.1.2, 10.0.1.3")] {
-            let mut services = Services::clone(&services([]));
-            Arc::make_mut(&mut services.nodes).values_mut().for_each(|node| node.is_down = down.contains(&node.name.as_str()));
-            zones.set_services(&Arc::new(services));
-            assert_eq!(ask(&zones, "edge.drover.internal A"), answer, "without {down:?}");
-        }
-    }
-
-    #[test]
-    fn apps_with_the_same_name_are_merged() {
-        let ready = |app, number| service(app, &[(number, InstanceState::Ready)]);
-        // Shortened as in mesos-dns, it would have the name of the first app.
-        let long = format!("/b-c-a{}x", "-".repeat(60));
-        let zones = zones([
-            ready("/a/b-c", 1),
-            ready("/c-a/b", 2),
-            ready("/shop/web/v2", 3),
-            ready("/shop/v2.web", 4),
-            ready(&long, 5),
-        ]);
-        assert_eq!(ask(&zones, "b-c-a.marathon.mesos A"), "10.0.0.1, 10.0.0.2");
-        assert_eq!(ask(&zones, "v2.web.shop.drover.internal A"), "10.0.0.3, 10.0.0.4");
-    }
-
-    #[test]
-    fn names_change_with_the_services() {
-        let mut zones = zones([service("/web", &[(1, InstanceState::Ready)])]);
-        zones.set_services(&services([service("/web", &[(2, InstanceState::Ready)])]));
-        assert_eq!(ask(&zones, "web.drover.internal A"), "10.0.0.2");
-        zones.set_services(&services([service("/api", &[(3, InstanceState::Ready)])]));
-        assert_eq!(ask(&zones, "web.drover.internal A"), "no such name");
-        assert_eq!(ask(&zones, "api.marathon.mesos A"), "10.0.0.3");
-    }
-
-    #[test]
-    fn responses_are_rotated_and_limited() {
-        let many: Vec<u16> = (0..5000).collect();
-        assert_eq!(select(many.clone(), 3)[..2], [3, 4]);
-        assert_eq!(select(many.clone(), 4999)[..2], [4999, 0]);
-        assert_eq!(select(many, 65_535).len(), RECORDS_MAX);
-        assert!(select(Vec::<u16>::new(), 7).is_empty());
-    }
-}
+mod tests;

@@ -1,5 +1,6 @@
 //! `[dns]`: this node resolves the names of apps.
 
+use super::edge::port;
 use super::reader::{Reader, text};
 use super::values::{address, unless_off};
 use drover_discovery::dns::{DnsConfig, Domain};
@@ -14,7 +15,8 @@ pub(super) fn dns(reader: &mut Reader<'_>) -> Option<DnsConfig> {
     if mesos_domain.as_ref() == Some(&domain) {
         reader.error("mesos_domain", "must differ from domain");
     }
-    listen.map(|listen| DnsConfig { listen, domain, mesos_domain })
+    let api_port = reader.value("api_port", default.api_port, port);
+    listen.map(|listen| DnsConfig { listen, domain, mesos_domain, api_port })
 }
 
 fn domain_name(value: &toml::Value) -> Result<Domain, String> {

@@ -23,9 +23,8 @@ pub(super) fn edge(reader: &mut Reader<'_>) -> EdgeConfig {
                 false => Ok(()),
             })
         }),
-        proxies: reader.value("proxies", default.proxies, |value| {
-            texts(value)?.iter().map(|text| network(text).map_err(|why| format!("{why}, such as \"10.0.0.0/8\""))).collect()
-        }),
+        proxies: reader.value("proxies", default.proxies, networks),
+        trusted_balancers: reader.optional("trusted_balancers", networks),
         acme_challenges: reader.optional("acme_challenges", address),
         log_requests: reader.value("log_requests", default.log_requests, boolean),
         hard_stop_after: reader
@@ -47,9 +46,13 @@ pub(super) fn edge(reader: &mut Reader<'_>) -> EdgeConfig {
     config
 }
 
-fn port(value: &toml::Value) -> Result<u16, String> {
+pub(super) fn port(value: &toml::Value) -> Result<u16, String> {
     let port = value.as_integer().and_then(|port| u16::try_from(port).ok()).filter(|port| *port > 0);
     port.ok_or_else(|| "must be a port".to_owned())
+}
+
+fn networks(value: &toml::Value) -> Result<BTreeSet<String>, String> {
+    texts(value)?.iter().map(|text| network(text).map_err(|why| format!("{why}, such as \"10.0.0.0/8\""))).collect()
 }
 
 fn addresses(value: &toml::Value) -> Result<Vec<IpAddr>, String> {

@@ -92,6 +92,7 @@ fn a_file_with_all_settings_is_read() {
         https_port = "off"
         groups = ["external"]
         proxies = ["10.9.0.0/16", "10.0.0.9"]
+        trusted_balancers = ["203.0.113.7"]
         acme_challenges = "127.0.0.1:8402"
         log_requests = true
         hard_stop_after = "1h"
@@ -100,6 +101,7 @@ fn a_file_with_all_settings_is_read() {
         listen = "10.0.0.7:8653"
         domain = "apps.example.org"
         mesos_domain = "off"
+        api_port = 5050
     "#;
     let config = parse(content, &[]).unwrap();
     let (master, agent) = (config.master.unwrap(), config.agent.unwrap());
@@ -133,10 +135,14 @@ fn a_file_with_all_settings_is_read() {
     assert_eq!((edge.http_port, edge.https_port, edge.haproxy_groups), (Some(80), None, Some(["external".to_owned()].into())));
     assert_eq!(edge.proxies, ["10.9.0.0/16".to_owned(), "10.0.0.9/32".to_owned()].into());
     assert_eq!((edge.acme_challenges, edge.log_requests), (Some("127.0.0.1:8402".parse().unwrap()), true));
+    assert_eq!(edge.trusted_balancers, Some(["203.0.113.7/32".to_owned()].into()));
     assert_eq!(edge.hard_stop_after, Duration::from_secs(3600));
     assert!(edge.permissions.bind_options && !edge.permissions.certificate_paths);
     let domain = Domain::parse("apps.example.org").unwrap();
-    assert_eq!(config.dns, Some(DnsConfig { listen: "10.0.0.7:8653".parse().unwrap(), domain, mesos_domain: None }));
+    assert_eq!(
+        config.dns,
+        Some(DnsConfig { listen: "10.0.0.7:8653".parse().unwrap(), domain, mesos_domain: None, api_port: 5050 })
+    );
     assert_eq!(agent.reserved[&Role::new("db")].mem_bytes, Some(1 << 30));
 }
 

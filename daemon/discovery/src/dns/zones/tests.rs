@@ -1,0 +1,187 @@
+
+use super::*;
+use drover_core::ids::AgentId;
+use drover_core::services::ServicePort;
+
+fn port(name: Option<&str>, tcp: bool, udp: bool) -> ServicePort {
+    ServicePort { port: 10_000, name: name.map(str::to_owned), tcp, udp, has_http_check: false, labels: BTreeMap::new() }
+}
+
+/// An app with the TCP port `http`, and an unnamed port for both protocols. `instances` are their numbers and states.
+fn service(app: &str, instances: &[(u8, InstanceState)]) -> (AppId, Arc<Service>) {
+    let app = AppId::parse(app).unwrap();
+    let instance = |(number, state): &(u8, InstanceState)| {
+        let ports = vec![31_000 + u16::from(*number), 32_000 + u16::from(*number)];
+        let address = IpAddr::from([10, 0, 0, *number]);
+        (TaskId::of_app(&app, &format!("i{number}")), ServiceInstance { address, ports, state: *state })
+    };
+    let instances = instances.iter().map(instance).collect();
+    let ports = vec![port(Some("http"), true, false), port(None, true, true)];
+    (app, Arc::new(Service { definition: ServiceDefinition { labels: BTreeMap::new(), ports }, instances }))
+}
+
+fn services(apps: impl IntoIterator<Item = (AppId, Arc<Service>)>) -> Arc<Services> {
+    let node = |(name, number, is_edge): (&str, u8, bool)| {
+        let address = IpAddr::from([10, 0, 1, number]);
+        (AgentId::new(name), ServiceNode { name: name.to_owned(), address, is_edge, is_down: false })
+    };
+    let nodes = [("n1", 1, false), ("N2.example.org", 2, true), ("n3", 3, true)].map(node);
+    Arc::new(Services { apps: apps.into_iter().collect(), nodes: Arc::new(nodes.into()), leader: Some([10, 0, 1, 9].into()) })
+}
+
+fn zones(apps: impl IntoIterator<Item = (AppId, Arc<Service>)>) -> Zones {
+    let mut zones = Zones::new(Name::from_ascii("drover.internal.").unwrap(), Some(Name::from_ascii("mesos.").unwrap()), 7070);
+    zones.set_services(&services(apps));
+    zones
+}
+
+/// The response in short form; `-` for a name without records of this type.
+fn ask(zones: &Zones, question: &str) -> String {
+    let (name, kind) = question.split_once(' ').unwrap();
+    match zones.answer(&Name::from_ascii(format!("{name}.")).unwrap(), kind.parse().unwrap(), 0) {
+        Answer::Refused => "refused".to_owned(),
+        Answer::NoSuchName { .. } => "no such name".to_owned(),
+        Answer::Found { records, .. } if records.is_empty() => "-".to_owned(),
+        Answer::Found { records, .. } => records.iter().map(|record| record.data.to_string()).collect::<Vec<_>>().join(", "),
+    }
+}
+
+#[test]
+fn names_resolve_to_instances() {
+    use InstanceState::{Draining, NotReady, Ready};
+    let zones = zones([
+        service("/shop/web", &[(1, Ready), (2, Ready), (3, NotReady), (4, Draining)]),
+        service("/shop/db.main", &[(5, NotReady)]),
+        service("/edge", &[(6, Ready)]),
+    ]);
+    for (question, answer) in [
+        ("web.shop.drover.internal A", "10.0.0.1, 10.0.0.2"),
+        ("WEB.Shop.Drover.Internal A", "10.0.0.1, 10.0.0.2"),
+        ("web.shop.drover.internal AAAA", "-"),
+        ("web.shop.drover.internal TXT", "-"),
+        ("_all.web.shop.drover.internal A", "10.0.0.1, 10.0.0.2, 10.0.0.3, 10.0.0.4"),
+        ("i3.web.shop.drover.internal A", "10.0.0.3"),
+        ("i9.web.shop.drover.internal A", "no such name"),
+        ("shop.drover.internal A", "-"),
+        ("sho.drover.internal A", "no such name"),
+        ("web.drover.internal A", "no such name"),
+        ("db.main.shop.drover.internal A", "-"),
+        ("_all.db.main.shop.drover.internal A", "10.0.0.5"),
+        ("main.shop.drover.internal A", "-"),
+        (r"web\.shop.drover.internal A", "no such name"),
+        ("edge.drover.internal A", "10.0.1.2, 10.0.1.3"),
+        ("_all.edge.drover.internal A", "10.0.0.6"),
+        ("drover.internal A", "-"),
+        ("drover.internal SOA", "drover.internal. drover.internal. 1 3600 3600 3600 1"),
+        ("internal A", "refused"),
+        ("example.org A", "refused"),
+        ("leader.drover.internal A", "10.0.1.9"),
+        ("node.drover.internal A", "-"),
+        ("n1.node.drover.internal A", "10.0.1.1"),
+        ("n2.example.org.node.drover.internal A", "10.0.1.2"),
+        ("example.org.node.drover.internal A", "-"),
+        ("org.node.drover.internal A", "-"),
+        ("rg.node.drover.internal A", "no such name"),
+        ("n4.node.drover.internal A", "no such name"),
+        ("3.1.0.10.in-addr.arpa PTR", "n3.node.drover.internal."),
+        ("4.1.0.10.in-addr.arpa PTR", "refused"),
+        ("1.0.10.in-addr.arpa PTR", "refused"),
+        // Ports.
+        (
+            "_http._tcp.web.shop.drover.internal SRV",
+            "0 1 31001 i1.web.shop.drover.internal., 0 1 31002 i2.web.shop.drover.internal.",
+        ),
+        ("_0._tcp._all.db.main.shop.drover.internal SRV", "0 1 31005 i5.db.main.shop.drover.internal."),
+        ("_1._udp._all.db.main.shop.drover.internal SRV", "0 1 32005 i5.db.main.shop.drover.internal."),
+        ("_http._tcp.db.main.shop.drover.internal SRV", "-"),
+        ("_http._tcp.web.shop.drover.internal A", "-"),
+        ("_http._udp.web.shop.drover.internal SRV", "no such name"),
+        ("_2._tcp.web.shop.drover.internal SRV", "no such name"),
+        ("http._tcp.web.shop.drover.internal SRV", "no such name"),
+        ("_tcp.web.shop.drover.internal SRV", "-"),
+        // Names of mesos-dns.
+        ("web-shop.marathon.mesos A", "10.0.0.1, 10.0.0.2"),
+        ("web.shop.marathon.mesos A", "10.0.0.1, 10.0.0.2"),
+        ("edge.marathon.mesos A", "10.0.0.6"),
+        ("master.mesos A", "10.0.1.9"),
+        ("shop.marathon.mesos A", "-"),
+        ("_shop._tcp.marathon.mesos SRV", "no such name"),
+        ("web.marathon.mesos A", "no such name"),
+        ("marathon.mesos A", "10.0.1.9"),
+        ("leader.mesos A", "10.0.1.9"),
+        ("slave.mesos A", "10.0.1.1, 10.0.1.2, 10.0.1.3"),
+        ("_tcp.marathon.mesos SRV", "-"),
+        ("_edge._tcp.marathon.mesos SRV", "0 1 31006 i6.edge.drover.internal., 0 1 32006 i6.edge.drover.internal."),
+        ("_http._edge._tcp.marathon.mesos SRV", "0 1 31006 i6.edge.drover.internal."),
+        ("i6.edge.drover.internal A", "10.0.0.6"),
+        ("_http._web-shop._udp.marathon.mesos SRV", "no such name"),
+        ("web-shop.marathon.slave.mesos A", "10.0.0.1, 10.0.0.2"),
+        ("web.shop.marathon.slave.mesos A", "10.0.0.1, 10.0.0.2"),
+        ("web.marathon.slave.mesos A", "no such name"),
+        ("marathon.slave.mesos A", "-"),
+        ("_udp.marathon.slave.mesos SRV", "-"),
+        ("_edge._udp.marathon.slave.mesos SRV", "0 1 32006 i6.edge.drover.internal."),
+        ("_web.shop._udp.marathon.mesos SRV", "0 1 32001 i1.web.shop.drover.internal., 0 1 32002 i2.web.shop.drover.internal."),
+        (
+            "_http._web.shop._tcp.marathon.mesos SRV",
+            "0 1 31001 i1.web.shop.drover.internal., 0 1 31002 i2.web.shop.drover.internal.",
+        ),
+        ("shop._tcp.marathon.mesos SRV", "-"),
+        ("_leader._tcp.mesos SRV", "0 1 7070 leader.mesos."),
+        ("_leader._udp.mesos SRV", "0 1 7070 leader.mesos."),
+        ("_leader._tcp.mesos A", "-"),
+        ("_master._tcp.mesos SRV", "0 1 7070 leader.mesos."),
+        ("_framework._tcp.marathon.mesos SRV", "0 1 7070 leader.mesos."),
+        ("_framework._tcp.chronos.mesos SRV", "0 1 7070 leader.mesos."),
+        ("_tcp.mesos SRV", "-"),
+        ("master0.mesos A", "10.0.1.9"),
+        ("chronos.mesos A", "10.0.1.9"),
+    ] {
+        assert_eq!(ask(&zones, question), answer, "{question}");
+    }
+}
+
+#[test]
+fn an_edge_without_haproxy_is_returned_only_if_there_is_no_other() {
+    let mut zones = zones([]);
+    for (down, answer) in [(&["n3"][..], "10.0.1.2"), (&["n3", "N2.example.org"], "10.0.1.2, 10.0.1.3")] {
+        let mut services = Services::clone(&services([]));
+        Arc::make_mut(&mut services.nodes).values_mut().for_each(|node| node.is_down = down.contains(&node.name.as_str()));
+        zones.set_services(&Arc::new(services));
+        assert_eq!(ask(&zones, "edge.drover.internal A"), answer, "without {down:?}");
+    }
+}
+
+#[test]
+fn apps_with_the_same_name_are_merged() {
+    let ready = |app, number| service(app, &[(number, InstanceState::Ready)]);
+    // Shortened as in mesos-dns, it would have the name of the first app.
+    let long = format!("/b-c-a{}x", "-".repeat(60));
+    let zones =
+        zones([ready("/a/b-c", 1), ready("/c-a/b", 2), ready("/shop/web/v2", 3), ready("/shop/v2.web", 4), ready(&long, 5)]);
+    assert_eq!(ask(&zones, "b-c-a.marathon.mesos A"), "10.0.0.1, 10.0.0.2");
+    assert_eq!(ask(&zones, "v2.web.shop.drover.internal A"), "10.0.0.3, 10.0.0.4");
+}
+
+#[test]
+fn names_change_with_the_services() {
+    let mut zones = zones([service("/web", &[(1, InstanceState::Ready)])]);
+    zones.set_services(&services([service("/web", &[(2, InstanceState::Ready)])]));
+    assert_eq!(ask(&zones, "web.drover.internal A"), "10.0.0.2");
+    zones.set_services(&services([service("/api", &[(3, InstanceState::Ready)])]));
+    assert_eq!(ask(&zones, "web.drover.internal A"), "no such name");
+    assert_eq!(ask(&zones, "api.marathon.mesos A"), "10.0.0.3");
+    let (app, mut deleted) = service("/api", &[(3, InstanceState::Draining)]);
+    Arc::make_mut(&mut deleted).definition.ports.clear();
+    zones.set_services(&services([(app, deleted)]));
+    assert_eq!(ask(&zones, "_all.api.drover.internal A"), "no such name");
+}
+
+#[test]
+fn responses_are_rotated_and_limited() {
+    let many: Vec<u16> = (0..5000).collect();
+    assert_eq!(select(many.clone(), 3)[..2], [3, 4]);
+    assert_eq!(select(many.clone(), 4999)[..2], [4999, 0]);
+    assert_eq!(select(many, 65_535).len(), RECORDS_MAX);
+    assert!(select(Vec::<u16>::new(), 7).is_empty());
+}
