@@ -15,7 +15,7 @@ pub enum Error {
     /// The registry has no such image, or none for this node's architecture.
     #[error("{0}")]
     NotFound(String),
-    /// The registry refuses access.
+    /// The registry refuses access, or asks for a long pause.
     #[error("{0}")]
     Denied(String),
     /// The registry is unreachable, too slow, or does not follow the protocol.
@@ -60,6 +60,11 @@ pub(crate) fn printable(text: impl AsRef<[u8]>) -> String {
     let mut characters = text.trim().chars().map(|character| if character.is_control() { ' ' } else { character });
     let start: String = characters.by_ref().take(MAX_CHARACTERS).collect();
     if characters.next().is_some() { start + "..." } else { start }
+}
+
+/// The innermost cause of an error. Unlike the others, it has no URL.
+pub(crate) fn root_cause(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| printable(error.to_string()), root_cause)
 }
 
 /// Turns the error of a file operation into one of the store.

@@ -27,6 +27,8 @@ pub struct Image {
     pub size: u64,
     /// How its author wants it to be run.
     pub config: Config,
+    /// How many entries of its layers had a user or a group beyond `Settings::id_count`, which became nobody.
+    pub files_of_nobody: u64,
 }
 
 /// The defaults for tasks of an image. The values are as the image's author wrote them, and are not checked.

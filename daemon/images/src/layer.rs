@@ -25,6 +25,8 @@ const MAX_PATH_BYTES: usize = 4095;
 /// The free room is checked each time that this much was written, counting a block for each entry.
 const ROOM_CHECK_BYTES: u64 = 4 << 20;
 const SETUID_AND_SETGID: u32 = 0o6000;
+/// Replaces an id beyond the node's range. Such ids mostly come from archives that were unpacked while the image was built.
+const NOBODY: u32 = 65_534;
 
 /// Merges the layers of one image. The content of files goes to the disk at once, under numbers.
 pub(crate) struct Unpacker<'a> {
@@ -33,6 +35,8 @@ pub(crate) struct Unpacker<'a> {
     root: Directory,
     /// For directories that only appear in the paths of other entries.
     implied: Attributes,
+    /// How many entries got [`NOBODY`] as their user or group.
+    pub(crate) files_of_nobody: u64,
     layer: usize,
     buffer: Vec<u8>,
 }
@@ -83,7 +87,15 @@ impl<'a> Unpacker<'a> {
         let owner = (settings.id_count > 0).then_some((settings.id_base, settings.id_base));
         let implied = Attributes { owner, mode: 0o755, modified: 0, extended: Vec::new() };
         let budget = Budget { settings, go_on, files: 0, bytes: 0, metadata_bytes: 0, bytes_since_room_check: 0 };
-        Ok(Self { budget, staged, root: Directory::new(implied.clone()), implied, layer: 0, buffer: vec![0; BUFFER_BYTES] })
+        Ok(Self {
+            budget,
+            staged,
+            root: Directory::new(implied.clone()),
+            implied,
+            files_of_nobody: 0,
+            layer: 0,
+            buffer: vec![0; BUFFER_BYTES],
+        })
     }
 
     /// Applies the next layer. As in Docker, its first bytes decide how it is compressed, not its media type.
@@ -155,11 +167,8 @@ impl<'a> Unpacker<'a> {
         // Old archives mark directories only with a slash.
         let is_directory = kind == EntryType::Directory || (kind == EntryType::Regular && path.ends_with(b"/"));
         let Some((parent, name)) = self.locate(path)? else {
-            if !is_directory {
-                return Err(malformed("the root must be a directory"));
-            }
-            self.root.attributes = self.attributes(entry)?.for_directory();
-            return Ok(());
+            // As in Docker, the root does not get the mode of the directory from which a layer was made.
+            return if is_directory { Ok(()) } else { Err(malformed("the root must be a directory")) };
         };
         if let Some(hidden) = name.strip_prefix(b".wh.") {
             let directory = self.make_parents(&parent)?;
@@ -272,12 +281,10 @@ impl<'a> Unpacker<'a> {
         let modified = header.mtime().ok().and_then(|seconds| seconds.try_into().ok()).unwrap_or(0);
 
         let Settings { id_base, id_count, .. } = *self.budget.settings;
-        if id_count > 0 && uid.max(gid) >= id_count.into() {
-            return Err(malformed(format!(
-                "it belongs to {uid}:{gid}, but the node's `id_count` permits only ids below {id_count}"
-            )));
-        }
-        let owner = (id_count > 0).then(|| (id_base + uid as u32, id_base + gid as u32));
+        self.files_of_nobody += u64::from(id_count > 0 && uid.max(gid) >= id_count.into());
+        let shifted =
+            |id: u64| id_base + u32::try_from(id).ok().filter(|id| *id < id_count).unwrap_or(NOBODY.min(id_count - 1));
+        let owner = (id_count > 0).then(|| (shifted(uid), shifted(gid)));
         Ok(Attributes { owner, mode, modified, extended })
     }
 

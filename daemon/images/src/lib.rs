@@ -8,6 +8,7 @@
 //! `CAP_DAC_OVERRIDE`. It sets the setgid bit of directories, which systemd's `RestrictSUIDSGID=` forbids.
 
 mod client;
+mod connection;
 mod error;
 mod image;
 mod layer;

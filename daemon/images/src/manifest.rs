@@ -1,5 +1,6 @@
 //! What a node accepts of the JSON documents of an image, in OCI's and in Docker's format.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashSet};
 
 use oci_client::manifest::{self as oci, ImageIndexEntry, OciDescriptor, OciManifest, Platform};
@@ -57,18 +58,21 @@ pub(crate) fn parts(manifest: OciManifest) -> Result<(Descriptor, Vec<Descriptor
     }
 }
 
-/// The first entry of an index that runs on `architecture`.
-pub(crate) fn select(entries: &[ImageIndexEntry], architecture: &str) -> Result<Digest, Error> {
-    let matching = entries.iter().find(|entry| entry.platform.as_ref().is_some_and(|platform| runs_on(platform, architecture)));
-    let unspecific = || entries.iter().find(|entry| entry.platform.is_none());
+/// The entry of an index with the highest variant that runs on `architecture`, and whether the index names its platform.
+pub(crate) fn select(entries: &[ImageIndexEntry], architecture: &str) -> Result<(Digest, bool), Error> {
+    let fitting =
+        entries.iter().filter_map(|entry| Some((entry, entry.platform.as_ref().filter(|of| runs_on(of, architecture))?)));
+    let best = fitting.min_by_key(|(_, platform)| Reverse(platform.variant.as_deref().and_then(level)));
+    let entry = best.map(|(entry, _)| entry).or_else(|| entries.iter().find(|entry| entry.platform.is_none()));
     let platforms = entries.iter().filter_map(|entry| entry.platform.as_ref());
-    digest(&matching.or_else(unspecific).ok_or_else(|| other_platforms(platforms, architecture))?.digest)
+    Ok((digest(&entry.ok_or_else(|| other_platforms(platforms, architecture))?.digest)?, best.is_some()))
 }
 
-/// Reads the configuration of an image, which must run on `architecture`.
-pub(crate) fn config(bytes: &[u8], architecture: &str) -> Result<Config, Error> {
+/// Reads the configuration of an image, which must run on `architecture`, if there is one. That of a cross-built image often has
+/// the architecture of its builder, so it only counts if no index has named one.
+pub(crate) fn config(bytes: &[u8], architecture: Option<&str>) -> Result<Config, Error> {
     let ConfigFile { platform, config } = parse(bytes, "configuration")?;
-    if let Some(platform) = platform
+    if let Some((platform, architecture)) = platform.zip(architecture)
         && !platform.architecture.to_string().is_empty()
         && !runs_on(&platform, architecture)
     {
@@ -91,12 +95,23 @@ pub(crate) fn config(bytes: &[u8], architecture: &str) -> Result<Config, Error> 
 }
 
 fn runs_on(platform: &Platform, node: &str) -> bool {
-    let (architecture, variant) = node.split_once('/').unwrap_or((node, ""));
-    let variant_fits = match (architecture, platform.variant.as_deref().unwrap_or_default()) {
-        (_, "") | ("amd64", "v1") | ("arm64", "v8") => true,
-        (_, needed) => needed == variant,
-    };
+    let (architecture, variant) = node.split_once('/').unwrap_or(match node {
+        "amd64" => (node, "v1"),
+        "arm" => (node, "v7"),
+        "arm64" => (node, "v8"),
+        _ => (node, ""),
+    });
+    let needed = platform.variant.as_deref().unwrap_or_default();
+    let variant_fits =
+        needed.is_empty() || needed == variant || level(needed).is_some_and(|needed| Some(needed) <= level(variant));
     platform.os.to_string() == "linux" && platform.architecture.to_string() == architecture && variant_fits
+}
+
+/// The numbers of a variant such as `v7` or `v8.2`. A processor also runs the programs of lower ones.
+fn level(variant: &str) -> Option<(u32, u32)> {
+    let number = variant.strip_prefix('v').unwrap_or(variant);
+    let (major, minor) = number.split_once('.').unwrap_or((number, "0"));
+    major.parse().ok().zip(minor.parse().ok())
 }
 
 fn other_platforms<'a>(platforms: impl Iterator<Item = &'a Platform>, architecture: &str) -> Error {

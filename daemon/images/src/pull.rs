@@ -17,7 +17,7 @@ use crate::client::Client;
 use crate::error::{At, printable, within};
 use crate::layer::Unpacker;
 use crate::manifest::{self, Descriptor};
-use crate::store::{Work, check_room};
+use crate::store::{Origin, Work, check_room};
 use crate::{Config, Digest, Error, Image, Reference, Settings, Store};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
@@ -31,6 +31,15 @@ pub struct Progress {
     pub downloaded_bytes: u64,
     /// The size of all layers, as they are downloaded.
     pub total_bytes: u64,
+}
+
+/// The manifest for this node.
+struct Resolved {
+    digest: Digest,
+    manifest: OciManifest,
+    origin: Origin,
+    /// Whether an index has named its platform.
+    has_platform: bool,
 }
 
 struct Pull<'a> {
@@ -92,14 +101,18 @@ impl Pull<'_> {
 
     async fn try_source(&self, host: &str) -> Result<Image, Error> {
         let (limits, client) = (&self.settings.limits, Client::new(self.settings, host, self.reference.repository())?);
-        let (digest, manifest) = self.in_time(self.manifest(&client)).await?;
+        if let Some(image) = self.in_time(self.unchanged(&client)).await? {
+            return Ok(image);
+        }
+        let Resolved { digest, manifest, origin, has_platform } = self.in_time(self.manifest(&client)).await?;
         let (config, layers) = manifest::parts(manifest)?;
         let total_bytes = layers.iter().map(|layer| layer.size).fold(0, u64::saturating_add);
         loop {
             // The store is asked second: while this pull has the directory, no other one can add the image.
             let work = self.store.try_work(&digest)?;
             let (store, reference, wanted) = (self.store.clone(), self.reference.clone(), digest.clone());
-            if let Some(image) = joined(spawn_blocking(move || store.name(&reference, &wanted)).await)? {
+            let origin = origin.clone();
+            if let Some(image) = joined(spawn_blocking(move || store.name(&reference, &wanted, origin)).await)? {
                 return Ok(image);
             }
             let Some(work) = work else {
@@ -114,21 +127,35 @@ impl Pull<'_> {
             check_room(&work.path, total_bytes, limits.min_free_bytes)?;
 
             let config = self.in_time(client.blob(&config, Vec::new(), |_| {})).await?;
-            let config = manifest::config(&config, &self.settings.architecture)?;
+            let config = manifest::config(&config, (!has_platform).then_some(self.settings.architecture.as_str()))?;
             self.progress.send_replace(Progress { downloaded_bytes: 0, total_bytes });
             self.fetch(&client, work, &digest, config, &layers).await?;
         }
     }
 
-    /// The manifest for this node, and its digest.
-    async fn manifest(&self, client: &Client<'_>) -> Result<(Digest, OciManifest), Error> {
+    /// The image in the store, if its tag has not moved since the last pull.
+    async fn unchanged(&self, client: &Client<'_>) -> Result<Option<Image>, Error> {
+        let known = self.store.origin(self.reference)?.filter(|origin| origin.architecture == self.settings.architecture);
+        match known.zip(self.reference.tag().filter(|_| self.reference.digest().is_none())) {
+            Some((origin, tag)) if client.digest_of(tag).await?.as_ref() == Some(&origin.digest) => {
+                self.store.find(self.reference)
+            }
+            _ => Ok(None),
+        }
+    }
+
+    async fn manifest(&self, client: &Client<'_>) -> Result<Resolved, Error> {
         let name =
             self.reference.digest().map_or_else(|| self.reference.tag().unwrap_or_default().to_owned(), Digest::to_string);
         let mut bytes = client.manifest(&name).await?;
+        let origin = Origin { digest: Digest::of(&bytes), architecture: self.settings.architecture.clone() };
+        let mut has_platform = false;
         if let OciManifest::ImageIndex(index) = manifest::read(&bytes)? {
-            bytes = client.manifest(&manifest::select(&index.manifests, &self.settings.architecture)?.to_string()).await?;
+            let selected;
+            (selected, has_platform) = manifest::select(&index.manifests, &self.settings.architecture)?;
+            bytes = client.manifest(&selected.to_string()).await?;
         }
-        Ok((Digest::of(&bytes), manifest::read(&bytes)?))
+        Ok(Resolved { digest: Digest::of(&bytes), manifest: manifest::read(&bytes)?, origin, has_platform })
     }
 
     /// Downloads the layers, while a thread unpacks those that have been verified and then publishes the image.
@@ -153,7 +180,7 @@ impl Pull<'_> {
             for _ in 0..count {
                 unpacker.add(receiver.recv().map_err(|_| stopped())?)?;
             }
-            store.publish(work, &digest, config, |root, shared| unpacker.write(root, shared))
+            store.publish(work, &digest, config, unpacker.files_of_nobody, |root, shared| unpacker.write(root, shared))
         });
         let downloads = stream::iter(0..count).map(|index| self.download(client, &layers[index]));
         let downloads = downloads.buffered(self.settings.limits.parallel_downloads).try_for_each(|file| {

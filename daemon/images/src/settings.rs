@@ -1,9 +1,11 @@
 //! What an operator can configure.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::PathBuf;
 
-use drover_core::image::is_registry;
+use drover_core::image::{ImageName, is_registry};
+use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
 const MIB: u64 = 1 << 20;
@@ -24,6 +26,15 @@ pub struct Settings {
     /// The download rate of one pull. By default there is no limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_bytes_per_second: Option<u64>,
+    /// The proxy for all requests, as `http://host:port`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<String>,
+    /// A file with one line, `user:password`, for the proxy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxy_credentials_file: Option<PathBuf>,
+    /// Domains, addresses and networks that are reached without the proxy.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub no_proxy: Vec<String>,
     /// By `host` or `host:port`, as in references. Other registries are used with HTTPS and without credentials.
     pub registries: BTreeMap<String, Registry>,
     /// What one pull may use.
@@ -37,7 +48,8 @@ pub struct Registry {
     /// A file with one line, `user:password`. Each pull reads it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub credentials_file: Option<PathBuf>,
-    /// Registries (`host` or `host:port`) that are tried in this order before this one. Each uses its own entry.
+    /// Registries that are tried in this order before this one: `host` or `host:port`, and a `/path` if their repositories are
+    /// below one. Each uses the entry of its host.
     pub mirrors: Vec<String>,
     /// Use HTTP instead of HTTPS.
     pub insecure: bool,
@@ -81,22 +93,57 @@ impl Settings {
     pub fn faults(&self) -> Vec<String> {
         let limits = &self.limits;
         let ids_fit = self.id_count == 0 || (self.id_base > 0 && self.id_base.checked_add(self.id_count).is_some());
+        let proxy =
+            self.proxy.as_deref().map(|url| Url::parse(url).ok().filter(|url| matches!(url.scheme(), "http" | "https")));
+        let is_exception = |text: &String| {
+            let is_network =
+                text.split_once('/').is_some_and(|(ip, bits)| ip.parse::<IpAddr>().is_ok() && bits.parse::<u8>().is_ok());
+            let is_domain = !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c));
+            is_network || is_domain || text.parse::<IpAddr>().is_ok()
+        };
         let rules = [
             (self.directory.is_absolute(), "directory: must be an absolute path"),
             (ids_fit, "id_base: must be above 0, and with id_count below 4294967296"),
             (self.max_bytes_per_second != Some(0), "max_bytes_per_second: must be above 0; omit it for no limit"),
+            (!matches!(proxy, Some(None)), "proxy: must be a URL such as http://proxy.example:3128"),
+            (
+                proxy.flatten().is_none_or(|url| url.username().is_empty() && url.password().is_none()),
+                "proxy: must not contain credentials; put `user:password` into a proxy_credentials_file",
+            ),
+            (
+                self.no_proxy.iter().all(is_exception),
+                "no_proxy: must have one domain, address or network (10.0.0.0/8) in each entry, without a port or a `*`",
+            ),
             (limits.max_depth <= 512, "limits.max_depth: must be at most 512"),
             ((1..=86_400).contains(&limits.idle_timeout_seconds), "limits.idle_timeout_seconds: must be 1 to 86400"),
             ((1..=86_400).contains(&limits.pull_timeout_seconds), "limits.pull_timeout_seconds: must be 1 to 86400"),
             (limits.attempts > 0, "limits.attempts: must be above 0"),
             (limits.parallel_downloads > 0, "limits.parallel_downloads: must be above 0"),
         ];
-        let hosts = self.registries.iter().flat_map(|(host, registry)| registry.mirrors.iter().chain([host]));
-        let bad_hosts = hosts
-            .filter(|host| !is_registry(host) || **host != host.to_ascii_lowercase())
+        let is_host = |host: &str| is_registry(host) && host == host.to_ascii_lowercase();
+        let bad_hosts = self.registries.keys().filter(|host| !is_host(host));
+        let bad_hosts = bad_hosts
             .map(|host| format!("registries: `{host}` must be `host` or `host:port` in lowercase, without a scheme or a path"));
-        rules.into_iter().filter(|(holds, _)| !holds).map(|(_, fault)| fault.to_owned()).chain(bad_hosts).collect()
+        let is_mirror = |mirror: &str| is_host(split_mirror(mirror).0) && format!("{mirror}/a").parse::<ImageName>().is_ok();
+        let bad_mirrors = self.registries.values().flat_map(|registry| &registry.mirrors).filter(|mirror| !is_mirror(mirror));
+        let bad_mirrors = bad_mirrors.map(|mirror| {
+            format!("registries: the mirror `{mirror}` must be `host`, `host:port` or `host/path` in lowercase, without a scheme or a last slash")
+        });
+        let broken = rules.into_iter().filter(|(holds, _)| !holds).map(|(_, fault)| fault.to_owned());
+        broken.chain(bad_hosts).chain(bad_mirrors).collect()
     }
+}
+
+impl Registry {
+    /// The hosts of its mirrors, as in [`Settings::registries`].
+    pub fn mirror_hosts(&self) -> impl Iterator<Item = &str> {
+        self.mirrors.iter().map(|mirror| split_mirror(mirror).0)
+    }
+}
+
+/// The host of a mirror, and its path.
+pub(crate) fn split_mirror(mirror: &str) -> (&str, Option<&str>) {
+    mirror.split_once('/').map_or((mirror, None), |(host, path)| (host, Some(path)))
 }
 
 impl Default for Settings {
@@ -114,6 +161,9 @@ impl Default for Settings {
             id_count: 65_536,
             architecture: architecture.to_owned(),
             max_bytes_per_second: None,
+            proxy: None,
+            proxy_credentials_file: None,
+            no_proxy: Vec::new(),
             registries: BTreeMap::new(),
             limits: Limits::default(),
         }

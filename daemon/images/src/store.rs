@@ -81,12 +81,23 @@ struct Format {
 struct ImageRecord {
     size: u64,
     config: Config,
+    #[serde(default)]
+    files_of_nobody: u64,
 }
 
 #[derive(Serialize, Deserialize)]
 struct ReferenceRecord {
     reference: Reference,
     digest: Digest,
+    /// Earlier releases did not record it.
+    origin: Option<Origin>,
+}
+
+/// What a reference named in the registry, an index or a manifest, and the architecture for which an image was chosen from that.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Origin {
+    pub(crate) digest: Digest,
+    pub(crate) architecture: String,
 }
 
 /// The directory of one pull, and the right to pull its image. Dropping it removes the directory.
@@ -264,6 +275,7 @@ impl Store {
         work: Work,
         digest: &Digest,
         config: Config,
+        files_of_nobody: u64,
         write: impl FnOnce(&Path, &Path) -> Result<(u64, Vec<(PathBuf, PathBuf)>), Error>,
     ) -> Result<(), Error> {
         let lock = self.lock()?;
@@ -271,7 +283,7 @@ impl Store {
         fs::create_dir(&draft).at(&draft)?;
         let (size, new_files) = write(&draft.join("root"), &self.directory.join("files"))?;
         let record = draft.join("image.json");
-        serde_json::to_vec(&ImageRecord { size, config })
+        serde_json::to_vec(&ImageRecord { size, config, files_of_nobody })
             .map_err(io::Error::from)
             .and_then(|json| fs::write(&record, json))
             .at(&record)?;
@@ -290,20 +302,35 @@ impl Store {
     }
 
     /// Records that `reference` names this image, and returns the image. `None` if the store does not have it.
-    pub(crate) fn name(&self, reference: &Reference, digest: &Digest) -> Result<Option<Image>, Error> {
+    pub(crate) fn name(&self, reference: &Reference, digest: &Digest, origin: Origin) -> Result<Option<Image>, Error> {
         let Some(image) = self.get(digest)? else { return Ok(None) };
         let path = self.reference_path(reference);
-        if read::<ReferenceRecord>(&path)?.is_none_or(|record| record.digest != *digest) {
+        if read::<ReferenceRecord>(&path)?
+            .is_none_or(|record| record.digest != *digest || record.origin.as_ref() != Some(&origin))
+        {
             let _lock = self.lock()?;
-            self.replace(&path, &ReferenceRecord { reference: reference.clone(), digest: digest.clone() })?;
+            self.replace(
+                &path,
+                &ReferenceRecord { reference: reference.clone(), digest: digest.clone(), origin: Some(origin) },
+            )?;
         }
         Ok(Some(image))
     }
 
+    /// What `reference` named at its last pull.
+    pub(crate) fn origin(&self, reference: &Reference) -> Result<Option<Origin>, Error> {
+        Ok(read::<ReferenceRecord>(&self.reference_path(reference))?.and_then(|record| record.origin))
+    }
+
     fn load(&self, digest: &Digest) -> Result<Option<Image>, Error> {
         let path = self.record_path(digest);
-        let image =
-            |ImageRecord { size, config }| Image { digest: digest.clone(), root: path.with_file_name("root"), size, config };
+        let image = |ImageRecord { size, config, files_of_nobody }| Image {
+            digest: digest.clone(),
+            root: path.with_file_name("root"),
+            size,
+            config,
+            files_of_nobody,
+        };
         Ok(read(&path)?.map(image))
     }
 

@@ -70,7 +70,14 @@ async fn attributes_are_kept_except_those_that_grant_privileges() {
         assert_eq!(root.metadata().unwrap().uid(), base);
         // Shifted in 32 bits, this would be the node's root.
         let foreign = layer().entry(EntryType::Regular, "a", b"", |header| header.set_uid((1 << 32) - u64::from(base)));
-        node.refuses(&node.registry.push("foreign", &[foreign]), "permits only ids below 65536").await;
+        let foreign = foreign.entry(EntryType::Directory, "b", b"", |header| {
+            header.set_uid(7);
+            header.set_gid(197_121);
+        });
+        let image = node.unpack(&[foreign.pax(&[("uid", "5000000000")]).symlink("c", "a")]).await;
+        let owners = ["a", "b", "c"].map(|name| image.root.join(name).symlink_metadata().unwrap());
+        assert_eq!(owners.map(|of| (of.uid() - base, of.gid() - base)), [(65_534, 0), (7, 65_534), (65_534, 0)]);
+        assert_eq!(image.files_of_nobody, 3);
     }
 }
 
@@ -80,7 +87,16 @@ async fn without_shifted_ids_the_owner_can_remove_every_directory() {
     node.settings.id_count = 0;
     let closed = |layer: Layer, path| layer.entry(EntryType::Directory, path, b"", |header| header.set_mode(0o050));
     let root = node.unpack(&[["./", "a"].into_iter().fold(layer(), closed)]).await.root;
-    assert_eq!([".", "a"].map(|name| root.join(name).metadata().unwrap().mode() & 0o7777), [0o750; 2]);
+    assert_eq!([".", "a"].map(|name| root.join(name).metadata().unwrap().mode() & 0o7777), [0o755, 0o750]);
+}
+
+#[tokio::test]
+async fn an_entry_for_the_root_does_not_close_it() {
+    let node = Node::new();
+    for name in ["./", ".", "/", "a/.."] {
+        let image = node.unpack(&[layer().entry(EntryType::Directory, name, b"", |header| header.set_mode(0o700))]).await;
+        assert_eq!(image.root.metadata().unwrap().mode() & 0o7777, 0o755, "{name}");
+    }
 }
 
 #[tokio::test]

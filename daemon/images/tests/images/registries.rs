@@ -3,10 +3,10 @@
 use std::fs;
 use std::io::Write;
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use drover_images::{Config, Digest, Error, Progress, pull};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::support::{Layer, Node, Registry, hang, layer, response};
 
@@ -271,4 +271,136 @@ async fn the_rate_limit_covers_all_layers_together() {
     };
     pull(&node.settings, &reference, watch).await.unwrap();
     assert!(arrived.unwrap() > Duration::from_millis(550), "{arrived:?}");
+}
+
+/// An index with an image for each platform. Each has its platform in the file `is`, and was built on amd64.
+fn index_of(registry: &Registry, platforms: &[&str]) -> Value {
+    let entry = |platform: &&str| {
+        let manifest = registry.manifest(&json!({"os": "linux", "architecture": "amd64"}), &[layer().file("is", platform)]);
+        let (mut entry, mut parts) = (registry.put(manifest.to_string().as_bytes()), platform.split('/'));
+        entry["platform"] = json!({"os": "linux", "architecture": parts.next(), "variant": parts.next()});
+        entry
+    };
+    json!({"schemaVersion": 2, "manifests": platforms.iter().map(entry).collect::<Vec<_>>()})
+}
+
+#[tokio::test]
+async fn the_index_decides_the_platform_and_the_highest_variant_that_runs_is_taken() {
+    let mut node = Node::new();
+    let platforms = ["arm/v5", "arm/v6", "arm/v8", "arm64", "amd64", "amd64/v2", "amd64/v4"];
+    let reference = node.registry.tag("1", &index_of(&node.registry, &platforms));
+    for (architecture, expect) in [("arm64", "arm64"), ("arm/v7", "arm/v6"), ("arm/v5", "arm/v5"), ("amd64/v3", "amd64/v2")] {
+        node.settings.architecture = architecture.into();
+        assert_eq!(fs::read_to_string(node.pull(&reference).await.unwrap().root.join("is")).unwrap(), expect);
+    }
+    node.settings.architecture = "arm/v4".into();
+    node.refuses(&reference, "not available for linux/arm/v4").await;
+}
+
+#[tokio::test]
+async fn a_tag_that_has_not_moved_costs_only_a_head_request() {
+    let node = Node::new();
+    let methods = || node.registry.requests(|_| true).into_iter().map(|request| request.method).collect::<Vec<_>>();
+    let references =
+        [node.registry.tag("index", &index_of(&node.registry, &["amd64"])), node.registry.push("plain", &[layer()])];
+    for reference in &references {
+        let (image, before) = (node.pull(reference).await.unwrap(), methods().len());
+        assert_eq!(node.pull(reference).await.unwrap(), image);
+        assert_eq!(methods()[before..], ["HEAD"]);
+    }
+    let moved = node.registry.push("index", &[layer().file("moved", "")]);
+    assert!(node.pull(&moved).await.unwrap().root.join("moved").exists());
+    for (status, file) in [(405, "no-head"), (200, "no-digest")] {
+        node.registry
+            .behave(move |request, _| if request.method == "HEAD" { response(status, "", b"") } else { request.response() });
+        assert!(node.pull(&node.registry.push("index", &[layer().file(file, "")])).await.unwrap().root.join(file).exists());
+    }
+}
+
+#[tokio::test]
+async fn a_pause_that_the_registry_asks_for_is_kept_unless_it_is_long() {
+    let pull_after = async |status: u16, part: &'static str, retry_after: fn() -> String| {
+        let mut node = Node::new();
+        node.settings.limits.attempts = 2;
+        let refused_at = Mutex::new(None);
+        node.registry.behave(move |request, _| {
+            let is_early = || refused_at.lock().unwrap().get_or_insert_with(Instant::now).elapsed() < Duration::from_secs(1);
+            match request.path.contains(part) && is_early() {
+                true => response(status, &format!("retry-after: {}\r\n", retry_after()), b""),
+                false => request.response(),
+            }
+        });
+        node.pull(&node.registry.push("1", &[])).await.map(drop).map_err(|error| error.to_string())
+    };
+    let date = || httpdate::fmt_http_date(SystemTime::now() + Duration::from_secs(3));
+    let (manifest, blob, outage, long) = tokio::join!(
+        pull_after(429, "/manifests/", || "1".into()),
+        pull_after(429, "/blobs/", date),
+        pull_after(503, "/manifests/", || "1".into()),
+        pull_after(429, "/manifests/", || "21600".into()),
+    );
+    assert_eq!([manifest, blob, outage], [Ok(()), Ok(()), Ok(())]);
+    assert!(long.as_ref().unwrap_err().ends_with("(status 429); it asks to try again in 21600 s"), "{long:?}");
+}
+
+#[tokio::test]
+async fn an_outage_of_the_token_service_is_retried_and_is_not_a_matter_of_credentials() {
+    let mut node = Node::new();
+    node.settings.limits.attempts = 2;
+    let reference = node.registry.push("1", &[]);
+    let challenge = format!("www-authenticate: Bearer realm=\"http://{}/token\"\r\n", node.registry.host);
+    let statuses = Mutex::new([503, 503, 429, 200].into_iter());
+    node.registry.behave(move |request, _| match request.header("authorization") {
+        _ if request.path.starts_with("/token") => {
+            response(statuses.lock().unwrap().next().unwrap(), "retry-after: 0\r\n", br#"{"token": "t"}"#)
+        }
+        "Bearer t" => request.response(),
+        _ => response(401, &challenge, b""),
+    });
+    let error = node.refuses(&reference, "has a token service that is unavailable (status 503)").await;
+    assert!(!error.to_string().contains("credentials"), "{error}");
+    node.pull(&reference).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_mirror_may_have_a_path() {
+    let (mut node, mirror) = (Node::new(), Registry::start());
+    mirror.push("1", &[layer().file("mirror", "")]);
+    node.entry(&mirror.host).insecure = true;
+    node.entry(&node.registry.host.clone()).mirrors = vec![format!("{}/cache/hub", mirror.host)];
+    assert!(node.pull(&node.registry.push("1", &[])).await.unwrap().root.join("mirror").exists());
+    assert_eq!(mirror.requests(|request| !request.path.starts_with("/v2/cache/hub/some/app/")).len(), 0);
+}
+
+#[tokio::test]
+async fn requests_go_through_the_proxy_except_for_no_proxy() {
+    let (mut node, proxy) = (Node::new(), Registry::start());
+    let (ca_file, credentials) = (node.directory.path().join("ca.pem"), node.directory.path().join("credentials"));
+    let secure = Registry::with_tls(&ca_file);
+    node.entry(&secure.host).ca_file = Some(ca_file);
+    node.settings.proxy = Some(format!("http://{}", proxy.host));
+    proxy.behave(|request, client| match (request.header("proxy-authorization"), request.method.as_str()) {
+        ("Basic bWU6c2VjcmV0", "CONNECT") => {
+            let mut server = std::net::TcpStream::connect(&request.path).unwrap();
+            client.write_all(b"HTTP/1.1 200 -\r\n\r\n").unwrap();
+            let (mut from, mut to) = (client.try_clone().unwrap(), server.try_clone().unwrap());
+            std::thread::spawn(move || std::io::copy(&mut from, &mut to));
+            _ = std::io::copy(&mut server, client);
+            Vec::new()
+        }
+        ("Basic bWU6c2VjcmV0", _) => request.response(),
+        _ => response(407, "", b""),
+    });
+    // The proxy has its own content for plain HTTP.
+    proxy.push("1", &[layer().file("proxy", "")]);
+    let (plain, with_tls) = (node.registry.push("1", &[layer().file("direct", "")]), secure.push("1", &[layer()]));
+    node.refuses(&plain, "the proxy wants other credentials").await;
+    node.refuses(&with_tls, "the node's proxy is http://").await;
+
+    fs::write(&credentials, "me:secret\n").unwrap();
+    node.settings.proxy_credentials_file = Some(credentials);
+    assert!(node.pull(&plain).await.unwrap().root.join("proxy").exists());
+    node.pull(&with_tls).await.unwrap();
+    node.settings.no_proxy = vec!["127.0.0.0/8".into()];
+    assert!(node.pull(&plain).await.unwrap().root.join("direct").exists());
 }

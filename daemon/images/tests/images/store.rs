@@ -137,9 +137,12 @@ fn other_ids_and_wrong_settings_are_refused() {
     assert!(Store::open(&node.settings).unwrap_err().to_string().contains("empty the directory"));
     node.settings = Settings { directory: "relative".into(), id_base: 0, ..Settings::default() };
     node.entry("docker.io").mirrors.push("https://mirror.example".into());
+    node.entry("docker.io").mirrors.extend(["mirror.example/a/b", "mirror.example/", "mirror.example/A"].map(String::from));
+    node.settings.proxy = Some("http://me:secret@proxy.example".into());
+    node.settings.no_proxy = vec!["a.example, b.example".into()];
     let faults = node.settings.faults();
     assert_eq!(
         faults.iter().filter_map(|fault| fault.split(':').next()).collect::<Vec<_>>(),
-        ["directory", "id_base", "registries"]
+        ["directory", "id_base", "proxy", "no_proxy", "registries", "registries", "registries"]
     );
 }

@@ -69,6 +69,7 @@ pub(crate) fn layer() -> Layer {
 
 #[derive(Clone)]
 pub(crate) struct Request {
+    pub(crate) method: String,
     pub(crate) path: String,
     headers: BTreeMap<String, String>,
     /// What a correct registry has at this path.
@@ -92,6 +93,9 @@ impl Request {
     pub(crate) fn response(&self) -> Vec<u8> {
         match (&self.content, self.offset()) {
             (None, _) => response(404, "", br#"{"errors": [{"code": "MANIFEST_UNKNOWN", "message": "unknown\nto us"}]}"#),
+            (Some(content), _) if self.method == "HEAD" => {
+                response(200, &format!("docker-content-digest: {}\r\n", Digest::of(content)), b"")
+            }
             (Some(content), 0) => response(200, "", content),
             (Some(content), offset) => {
                 let range = format!("content-range: bytes {offset}-{}/{}\r\n", content.len() - 1, content.len());
@@ -190,15 +194,16 @@ impl Registry {
 
 fn serve(mut stream: impl Read + Write, mut socket: TcpStream, shared: &Mutex<Shared>) -> Option<()> {
     let mut reader = BufReader::new(&mut stream);
-    if !reader.fill_buf().ok()?.starts_with(b"GET ") {
+    if !reader.fill_buf().ok()?.first()?.is_ascii_uppercase() {
         return stream.write_all(&response(400, "", b"")).ok();
     }
     let mut lines = reader.lines().map_while(Result::ok).take_while(|line| !line.is_empty());
-    let path = lines.next()?.split(' ').nth(1)?.to_owned();
+    let line = lines.next()?;
+    let (method, path) = (line.split(' ').next()?.to_owned(), line.split(' ').nth(1)?.to_owned());
     let headers =
         lines.filter_map(|line| line.split_once(": ").map(|(name, value)| (name.to_owned(), value.to_owned()))).collect();
     let mut shared = shared.lock().unwrap();
-    let request = Request { content: shared.content.get(path.rsplit('/').next()?).cloned(), path, headers };
+    let request = Request { content: shared.content.get(path.rsplit('/').next()?).cloned(), method, path, headers };
     shared.requests.push(request.clone());
     let behaviour = Arc::clone(&shared.behaviour);
     drop(shared);
