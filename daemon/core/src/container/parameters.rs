@@ -26,8 +26,8 @@ const CAPABILITIES: [&str; 10] = [
     "CAP_SYS_CHROOT",
 ];
 
-const SUPPORTED: &str = "add-host, cap-add, cap-drop, dns, dns-option, dns-search, entrypoint, env, hostname, label, log-driver, \
-                         read-only, shm-size, sysctl, tmpfs, user, workdir";
+const SUPPORTED: &str = "add-host, cap-add, cap-drop, dns, dns-option, dns-search, entrypoint, env, hostname, init, label, \
+                         log-driver, read-only, shm-size, sysctl, tmpfs, user, workdir";
 
 /// Options for which a definition has another field.
 const REPLACED: &[(&[&str], &str)] = &[
@@ -73,6 +73,8 @@ pub struct RunOptions {
     pub env: BTreeMap<String, String>,
     /// Its host name.
     pub hostname: Option<String>,
+    /// Whether process 1 is an init, which starts the program and reaps orphans.
+    pub has_init: bool,
     /// Whether the root is read-only.
     pub is_read_only: bool,
     /// The size of `/dev/shm`.
@@ -98,6 +100,7 @@ impl Default for RunOptions {
             entrypoint: None,
             env: BTreeMap::new(),
             hostname: None,
+            has_init: false,
             is_read_only: false,
             shm_bytes: SHM_BYTES,
             sysctls: BTreeMap::new(),
@@ -164,13 +167,12 @@ impl RunOptions {
                 self.env.insert(name.to_owned(), text.to_owned());
             }
             "h" | "hostname" => self.hostname = Some(word(value, ".-_", 64)?),
+            "init" => self.has_init = switch(value)?,
             // Only Docker's own clients would show it.
             "l" | "label" => {}
             "log-driver" if value == "journald" => {}
             "log-driver" => return Err("must have the value journald: all output goes to the journal".to_owned()),
-            "read-only" => {
-                self.is_read_only = value.is_empty() || value.parse().map_err(|_| "must have the value true or false")?;
-            }
+            "read-only" => self.is_read_only = switch(value)?,
             "shm-size" => self.shm_bytes = size(value).ok_or("must have a size such as 256m as its value")?,
             "sysctl" => {
                 let pair = value.split_once('=').filter(|(name, _)| name.starts_with("net.") && !name.contains(".."));
@@ -210,6 +212,11 @@ fn word(text: &str, others: &str, bytes_max: usize) -> Result<String, String> {
         true => Ok(text.to_owned()),
         false => Err(format!("must have at most {bytes_max} letters, digits and characters of {others:?} in its value")),
     }
+}
+
+/// An option of Docker that needs no value.
+fn switch(text: &str) -> Result<bool, &'static str> {
+    Ok(text.is_empty() || text.parse().map_err(|_| "must have the value true or false")?)
 }
 
 fn absolute(path: &str) -> Result<&str, &'static str> {
@@ -274,12 +281,14 @@ mod tests {
             ("tmpfs", "/run:size=1k,exec"),
             ("env", "A=b=c"),
             ("read-only", ""),
+            ("init", "true"),
         ];
         let options = parse(&pairs, false).unwrap();
         assert_eq!(options.capabilities, ["CAP_NET_BIND_SERVICE".to_owned()].into());
         assert_eq!(options.hosts, [("fd00::1".parse().unwrap(), "db".to_owned())]);
         assert_eq!(options.tmpfs["/run"], ["nosuid", "nodev", "size=1024"]);
         assert_eq!((options.shm_bytes, options.env["A"].as_str(), options.is_read_only), (1 << 30, "b=c", true));
+        assert!(options.has_init && !parse(&[("init", "false")], false).unwrap().has_init);
     }
 
     #[test]

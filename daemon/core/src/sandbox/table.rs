@@ -138,9 +138,18 @@ pub(super) const REFUSED: &[(&str, &str)] = &[
     ),
     ("MountFlags", "would let mounts of the task reach the host"),
     ("MountAPIVFS", "only has an effect with a separate root directory, which tasks do not have"),
-    ("StateDirectory*", "systemd would hand any directory of that name to the task; $STATE_DIRECTORY exists already"),
-    ("RuntimeDirectory*", "systemd would hand any directory of that name to the task; $STATE_DIRECTORY exists already"),
-    ("CacheDirectory*", "systemd would hand any directory of that name to the task; $STATE_DIRECTORY exists already"),
+    (
+        "StateDirectory*",
+        "systemd would hand any directory of that name to the task. The task has its own, but the next task gets an empty one: for data that must last, name a user and a directory of the node in ReadWritePaths",
+    ),
+    (
+        "RuntimeDirectory*",
+        "systemd would hand any directory of that name to the task; each task has its own working directory and /tmp",
+    ),
+    (
+        "CacheDirectory*",
+        "systemd would hand any directory of that name to the task; each task has its own working directory and /tmp",
+    ),
     ("LogsDirectory*", "systemd would hand any directory of that name to the task; logs go to the journal"),
     ("ConfigurationDirectory*", "systemd would hand any directory of that name to the task"),
     ("Environment*", "use `env` in the app or `environmentVariables` in the job instead"),

@@ -316,7 +316,7 @@ fn namespaces(text: &str) -> Result<u64, String> {
     Ok(if inverted { all & !mask } else { mask })
 }
 
-/// Signals that stop programs, with their numbers on Linux (signal(7)).
+/// Signals with their numbers on Linux (signal(7)). Of two names, the first is the usual one.
 const SIGNALS: &[(&str, i32)] = &[
     ("SIGHUP", 1),
     ("SIGINT", 2),
@@ -334,18 +334,40 @@ const SIGNALS: &[(&str, i32)] = &[
     ("SIGALRM", 14),
     ("SIGTERM", 15),
     ("SIGSTKFLT", 16),
+    ("SIGCHLD", 17),
+    ("SIGCONT", 18),
+    ("SIGSTOP", 19),
+    ("SIGTSTP", 20),
+    ("SIGTTIN", 21),
+    ("SIGTTOU", 22),
+    ("SIGURG", 23),
     ("SIGXCPU", 24),
     ("SIGXFSZ", 25),
     ("SIGVTALRM", 26),
     ("SIGPROF", 27),
+    ("SIGWINCH", 28),
     ("SIGIO", 29),
     ("SIGPWR", 30),
     ("SIGSYS", 31),
+    ("SIGRTMIN", REALTIME.0),
+    ("SIGRTMAX", REALTIME.1),
+    ("SIGIOT", 6),
+    ("SIGCLD", 17),
+    ("SIGPOLL", 29),
 ];
 
-fn parse_signal(text: &str) -> Option<i32> {
-    let named = |name: &str| SIGNALS.iter().find(|(known, _)| *known == name).map(|(_, number)| *number);
-    named(text).or_else(|| named(&format!("SIG{text}"))).or_else(|| text.parse().ok().filter(|n| (1..=64).contains(n)))
+/// The first and the last real-time signal, as glibc, systemd and Docker count them.
+const REALTIME: (i32, i32) = (34, 64);
+
+/// The number of a signal that is written as `SIGTERM`, `TERM`, `15`, `SIGRTMIN+3` or `SIGRTMAX-1`.
+pub fn parse_signal(text: &str) -> Option<i32> {
+    let (name, (first, last)) = (text.strip_prefix("SIG").unwrap_or(text), REALTIME);
+    let offset = |prefix| Some(i32::from(name.strip_prefix(prefix)?.parse::<u8>().ok()?)).filter(|n| *n <= last - first);
+    let named = SIGNALS.iter().find(|(known, _)| known.strip_prefix("SIG") == Some(name)).map(|(_, number)| *number);
+    named
+        .or_else(|| offset("RTMIN+").map(|n| first + n))
+        .or_else(|| offset("RTMAX-").map(|n| last - n))
+        .or_else(|| text.parse().ok().filter(|n| (1..=last).contains(n)))
 }
 
 /// Returns `SIGTERM`, or `signal 40` if the signal has no name here.

@@ -277,7 +277,14 @@ impl Command {
             let is_of_framework = matches!(spec.workload, Workload::Framework { .. });
             spec.image.as_ref().is_some_and(|image| is_of_framework || !image.options.is_default())
         };
+        // Earlier masters and agents reject this parameter.
+        let has_init = |container: Option<&Container>| {
+            container.is_some_and(|container| container.options.parameters.iter().any(|parameter| parameter.key == "init"))
+        };
+        let app_has_init = |app: &App| has_init(app.container.as_deref());
         match self {
+            Self::ChangeApps { changes, .. } if changes.iter().filter_map(|change| change.to.as_ref()).any(app_has_init) => 12,
+            Self::PutJob { job, .. } if has_init(job.container.as_deref()) => 12,
             Self::AdmitAgent { info, .. } if info.supports_container_options || info.has_bridge => 11,
             Self::AdmitAgent { info, .. } if info.permissions.as_ref().is_some_and(Permissions::concerns_containers) => 11,
             Self::ChangeApps { changes, .. } if changes.iter().filter_map(|change| change.to.as_ref()).any(app_has_options) => {
