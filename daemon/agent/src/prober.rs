@@ -10,6 +10,7 @@
 
 mod command;
 mod http;
+mod output;
 mod standalone;
 
 #[cfg(test)]
@@ -22,7 +23,7 @@ pub(crate) use standalone::{facts, ledger, spec};
 use crate::clock::{now, sleep_until};
 use crate::metrics;
 use command::Command;
-use drover_core::health::{Endpoint, Health, PortRef, Probe, ProbeResult};
+use drover_core::health::{Endpoint, Health, PortRef, Probe, ProbeReport, ProbeResult};
 use drover_core::ids::TaskId;
 use drover_core::node::{ProbeRequest, ProbeSchedule};
 use drover_core::permissions::Permissions;
@@ -72,7 +73,7 @@ struct CommandContext {
 struct FinishedProbe {
     task: TaskId,
     check: usize,
-    result: ProbeResult,
+    report: ProbeReport,
 }
 
 /// A running probe. Sends its result when it is dropped, so that the schedule always gets one.
@@ -151,9 +152,9 @@ impl Prober {
         }
     }
 
-    fn record(&mut self, FinishedProbe { task, check, result }: FinishedProbe, now: Now) {
-        metrics::PROBES.inc([label(&result)]);
-        self.schedule.record(&task, check, result, now);
+    fn record(&mut self, FinishedProbe { task, check, report }: FinishedProbe, now: Now) {
+        metrics::PROBES.inc([label(&report.result)]);
+        self.schedule.record(&task, check, report, now);
     }
 
     /// Starts a command in the background. For a network probe it returns the future that runs it. Results of both
@@ -168,21 +169,22 @@ impl Prober {
                 let (systemd, task) = (self.systemd.clone()?, self.command_contexts.get(&request.task)?);
                 match Command::new(&request, line, &task.spec, &task.slice, &self.facts) {
                     Ok(command) => drop(tokio::spawn(async move { running.finish(command.run(systemd).await) })),
-                    Err(reason) => running.finish(ProbeResult::Failed(reason)),
+                    Err(reason) => running.finish(ProbeResult::Failed(reason).into()),
                 }
                 return None;
             }
         };
         let (http, address) = (self.http.clone(), self.socket_address(endpoint));
         Some(async move {
-            running.finish(match message {
+            let result = match message {
                 Some(message) => http.get(&message, address, request.body_bytes, deadline).await,
                 None => match tokio::time::timeout_at(deadline, http::connect(address)).await {
                     Ok(Ok(_)) => ProbeResult::Connected,
                     Ok(Err(result)) => result,
                     Err(_) => ProbeResult::TimedOut,
                 },
-            });
+            };
+            running.finish(ProbeReport { address: Some(address), ..result.into() });
         })
     }
 
@@ -198,13 +200,13 @@ impl Prober {
 
 impl RunningProbe {
     fn new(request: &ProbeRequest, results: mpsc::UnboundedSender<FinishedProbe>) -> Self {
-        let finished = FinishedProbe { task: request.task.clone(), check: request.check, result: ProbeResult::NotRun };
+        let finished = FinishedProbe { task: request.task.clone(), check: request.check, report: ProbeResult::NotRun.into() };
         Self { finished: Some(finished), results }
     }
 
-    fn finish(&mut self, result: ProbeResult) {
+    fn finish(&mut self, report: ProbeReport) {
         if let Some(finished) = &mut self.finished {
-            finished.result = result;
+            finished.report = report;
         }
     }
 }

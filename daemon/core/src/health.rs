@@ -18,11 +18,13 @@
 //!
 //! The agent runs the checks and derives the health. The masters replace instances that failed ([`crate::scaling`]).
 
+mod report;
 mod state;
 
 #[cfg(test)]
 mod tests;
 
+pub use report::{ProbeReport, replace_output};
 pub use state::CheckState;
 
 use crate::time::{Millis, Timestamp};

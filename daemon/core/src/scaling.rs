@@ -482,7 +482,9 @@ fn is_killed_at_deadline(state: &ClusterState, task: &Task, now: Timestamp) -> b
 /// The same message as Marathon's, because some tools look for it in `lastTaskFailure`.
 fn failed_check(task: &Task) -> String {
     let cause = task.health.failure().and_then(|check| check.last_failure_cause.as_deref()).unwrap_or("unknown");
-    format!("Task was killed since health check failed. Reason: {cause}")
+    // Logs and the responses of Mesos' API repeat this message to everybody.
+    let without_output = crate::health::replace_output(cause, "");
+    format!("Task was killed since health check failed. Reason: {}", without_output.as_deref().unwrap_or(cause))
 }
 
 /// Whether an action is complete.

@@ -10,6 +10,7 @@ use drover_core::task::Usage;
 use drover_core::unit::{ActiveState, FIELD_TASK, ListedUnit, ObservedUnit, PropertyValue, StartError, UnitPatch, UnitPlan};
 use serde::Serialize;
 use std::num::NonZeroUsize;
+use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
@@ -272,7 +273,7 @@ impl Systemd {
         runtime::write_environment(&plan.environment)
             .map_err(|source| Error::Environment { path: plan.environment.path.clone(), source })?;
         let mut signals = self.shared.subscribe_to_unit(&plan.name);
-        let job = match self.make_transient(call, &plan.name, &plan.properties).await {
+        let job = match self.make_transient(call, &plan.name, &plan.properties, None).await {
             Ok(job) => job,
             Err(Error::Rejected { name, .. }) if name == "org.freedesktop.systemd1.UnitExists" => {
                 return Ok(StartResult::Exists);
@@ -297,10 +298,23 @@ impl Systemd {
     /// # Errors
     /// As for every call. Unless systemd rejected the call, the unit may have run.
     pub async fn run(&self, unit: &str, properties: &[(String, PropertyValue)]) -> Result<RunResult, Error> {
+        self.run_with_output(unit, properties, None).await
+    }
+
+    /// Like [`Self::run`]. With `output`, the unit's standard output and standard error go there.
+    ///
+    /// # Errors
+    /// As for [`Self::run`].
+    pub async fn run_with_output(
+        &self,
+        unit: &str,
+        properties: &[(String, PropertyValue)],
+        output: Option<BorrowedFd<'_>>,
+    ) -> Result<RunResult, Error> {
         let call = "StartTransientUnit to run";
         // Subscribe before the call, because the reply and the signals can arrive in any order.
         let mut signals = self.shared.subscribe_to_unit(unit);
-        let job = match self.make_transient(call, unit, properties).await {
+        let job = match self.make_transient(call, unit, properties, output).await {
             Err(Error::Rejected { name, .. }) if name == "org.freedesktop.systemd1.UnitExists" => return Ok(RunResult::Exists),
             job => job?,
         };
@@ -318,9 +332,13 @@ impl Systemd {
         call: &'static str,
         unit: &str,
         properties: &[(String, PropertyValue)],
+        output: Option<BorrowedFd<'_>>,
     ) -> Result<OwnedObjectPath, Error> {
-        let properties: Vec<(&str, Variant<'_>)> =
+        let mut properties: Vec<(&str, Variant<'_>)> =
             properties.iter().map(|(name, value)| (name.as_str(), to_variant(value))).collect();
+        for name in ["StandardOutputFileDescriptor", "StandardErrorFileDescriptor"] {
+            properties.extend(output.map(|output| (name, Variant::Fd(output.into()))));
+        }
         let auxiliary_units: Vec<(&str, Vec<(&str, Variant<'_>)>)> = Vec::new();
         self.queue_job(call, &(unit, "fail", properties, auxiliary_units)).await
     }

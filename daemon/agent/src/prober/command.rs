@@ -2,7 +2,8 @@
 //!
 //! systemd stops the command at its timeout and unloads the unit, even if the agent has stopped meanwhile.
 
-use drover_core::health::ProbeResult;
+use super::output::Output;
+use drover_core::health::{ProbeReport, ProbeResult};
 use drover_core::node::ProbeRequest;
 use drover_core::task::{Program, TaskSpec};
 use drover_core::time::{Millis, Timestamp};
@@ -14,11 +15,15 @@ use drover_pki::client::error_chain;
 use drover_systemd::{Error, RunResult, Systemd};
 use nix::sys::signal::Signal;
 use std::collections::BTreeMap;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
-use tracing::debug;
+use tracing::{debug, info};
 
 /// Time that systemd may need in addition to the command's.
 const OVERHEAD: Duration = Duration::from_secs(2);
+
+/// The part of that in which a command in a container is killed, in microseconds.
+const KILL_TIMEOUT_US: u64 = 700_000;
 
 /// Task properties that a oneshot unit cannot have or that concern the task's exit. `LogExtraFields=` is excluded
 /// because systemd keeps its files after the unit is gone (`drover_systemd::LogFieldFiles`). The links to volumes exist
@@ -35,8 +40,7 @@ const EXCLUDED_PROPERTIES: &[&str] = &[
     "WatchdogUSec",
 ];
 
-/// Highest syslog level that is logged. It includes the command's standard error and excludes systemd's messages about
-/// each start.
+/// Highest syslog level that is logged. It excludes systemd's messages about each start.
 const SYSLOG_LEVEL: i32 = 3;
 
 #[derive(Debug)]
@@ -67,7 +71,8 @@ impl Command {
         let text = |text: &str| V::Text(text.to_owned());
         let spec = TaskSpec { program: Program::Shell(line.to_owned()), ..spec.clone() };
         // Without numbers of units, because `Slice` is replaced below.
-        let planned = plan(&request.task, &spec, facts, &UnitsPerSlice::new())
+        // Without cat, because the output of a command is a pipe already.
+        let planned = plan(&request.task, &spec, &NodeFacts { cat: None, ..facts.clone() }, &UnitsPerSlice::new())
             .map_err(|errors| errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))?;
         let task_unit = unit_name(&request.task);
         let own = [
@@ -81,7 +86,6 @@ impl Command {
             ("KillMode", text("control-group")),
             ("KillSignal", V::I32(Signal::SIGKILL as i32)),
             ("StandardOutput", text("null")),
-            ("SyslogLevel", V::I32(SYSLOG_LEVEL)),
             ("LogLevelMax", V::I32(SYSLOG_LEVEL)),
         ];
         let mut properties: BTreeMap<String, V> = planned.properties.into_iter().collect();
@@ -92,17 +96,31 @@ impl Command {
             let words =
                 [images.droverd.as_str(), "image", "--runtime", &facts.runtime, "check", "--", &container, &check, line];
             let argv = words.map(|word| word.replace('$', "$$")).into();
-            properties.insert("ExecStart".to_owned(), V::Exec { path: images.droverd.clone(), argv });
+            let own = [
+                ("ExecStart", V::Exec { path: images.droverd.clone(), argv }),
+                // At the timeout, droverd kills the command in such a way that no zombie stays in the container.
+                ("KillMode", text("mixed")),
+                ("KillSignal", V::I32(Signal::SIGTERM as i32)),
+                ("TimeoutStopUSec", V::U64(KILL_TIMEOUT_US)),
+            ];
+            properties.extend(own.map(|(name, value)| (name.to_owned(), value)));
         }
         let (unit, hint) = (check_unit_name(&request.task, request.check), missing_program_hint(&spec, facts));
         Ok(Self { unit, properties, task_unit, timeout: request.timeout, hint })
     }
 
     /// Runs the command and waits for its result.
-    pub(super) async fn run(self, systemd: Systemd) -> ProbeResult {
+    pub(super) async fn run(self, systemd: Systemd) -> ProbeReport {
+        let (output, pipe) = match Output::new() {
+            Ok(ends) => ends,
+            Err(error) => {
+                debug!(unit = self.unit, %error, "a check's command was not run");
+                return ProbeResult::NotRun.into();
+            }
+        };
         let limit = self.timeout.to_duration() + OVERHEAD;
         let running = async {
-            self.run_to_end(&systemd).await.unwrap_or_else(|error| match error.start_error() {
+            self.run_to_end(&systemd, pipe.as_fd()).await.unwrap_or_else(|error| match error.start_error() {
                 Some(StartError::BadUnit(why) | StartError::Missing(why)) => ProbeResult::Failed(why),
                 Some(StartError::Resources(_)) | None => {
                     debug!(unit = self.unit, "a check's command was not run: {}", error_chain(&error));
@@ -111,16 +129,21 @@ impl Command {
             })
         };
         // If the command cannot be killed, the next probe finds its unit.
-        tokio::time::timeout(limit, running).await.unwrap_or(ProbeResult::NotRun)
+        let (result, output) = output.of(tokio::time::timeout(limit, running)).await;
+        let result = result.unwrap_or(ProbeResult::NotRun);
+        if result != ProbeResult::Exited(0) && !output.is_empty() {
+            info!(unit = self.unit, "a check's command failed with the output {output:?}");
+        }
+        ProbeReport { result, address: None, output }
     }
 
-    async fn run_to_end(&self, systemd: &Systemd) -> Result<ProbeResult, Error> {
+    async fn run_to_end(&self, systemd: &Systemd, output: BorrowedFd<'_>) -> Result<ProbeResult, Error> {
         let mut properties: Vec<_> = self.properties.iter().map(|(name, value)| (name.clone(), value.clone())).collect();
         if self.properties.contains_key("DynamicUser") {
             // systemd names a dynamic user after its unit. Two units with the same user name share the user.
             properties.push(("User".to_owned(), PropertyValue::Text(systemd.user_of(&self.task_unit).await?)));
         }
-        Ok(match systemd.run(&self.unit, &properties).await? {
+        Ok(match systemd.run_with_output(&self.unit, &properties, Some(output)).await? {
             RunResult::Succeeded => ProbeResult::Exited(0),
             RunResult::Failed(unit) if unit.result == "exit-code" && unit.exec_main_status == EXIT_NOT_FOUND => {
                 ProbeResult::Failed(format!("the command exited with status {EXIT_NOT_FOUND}; {}", self.hint))

@@ -2,7 +2,7 @@
 //! All share one TLS configuration.
 
 use bytes::Bytes;
-use drover_core::health::{HttpRequest, ProbeResult, Response};
+use drover_core::health::{BODY_BYTES_MAX, HttpRequest, ProbeResult, Response};
 use drover_pki::client::error_chain;
 use http_body_util::{BodyExt, Empty};
 use hyper::client::conn::http1;
@@ -15,9 +15,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -35,6 +36,9 @@ const HEADERS_MAX: usize = 100;
 
 /// Buffer for the first read. If it takes the whole response, the server sees an orderly close.
 const FIRST_READ_BYTES: usize = 4 << 10;
+
+/// How long a probe waits for the body of an error, which servers often send after the head.
+const ERROR_BODY_TIMEOUT: Duration = Duration::from_millis(250);
 
 const USER_AGENT_VALUE: &str = concat!("drover/", env!("CARGO_PKG_VERSION"));
 
@@ -123,8 +127,7 @@ async fn exchange(
     partial: &mut PartialResponse,
 ) -> Result<(), ProbeResult> {
     if body_bytes == 0 {
-        partial.status = fetch_status(stream, &target, address, interim).await?;
-        return Ok(());
+        return fetch_status(stream, &target, address, interim, partial).await;
     }
     let message = Request::get(target)
         .header(HOST, address.to_string())
@@ -140,14 +143,15 @@ async fn exchange(
     fetch_body(stream, message, body_bytes, partial).await.map_err(|error| failed(&error))
 }
 
-/// Sends a request and returns the status code, which is all that most checks need. Does not use hyper, whose
+/// Sends a request and reads the status code, which is all that most checks need, and the body of an error. Does not use hyper, whose
 /// connection costs as much CPU time as the kernel's, because a node may run thousands of checks a second.
 async fn fetch_status(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     target: &Uri,
     address: SocketAddr,
     interim: &AtomicU16,
-) -> Result<u16, ProbeResult> {
+    partial: &mut PartialResponse,
+) -> Result<(), ProbeResult> {
     let message = format!(
         "GET {target} HTTP/1.1\r\nhost: {address}\r\nuser-agent: {USER_AGENT_VALUE}\r\naccept: */*\r\nconnection: close\r\n\r\n"
     );
@@ -159,7 +163,12 @@ async fn fetch_status(
     loop {
         while let Some((status, bytes)) = read_head(&head).map_err(|error| failed(&error))? {
             if status >= 200 || status == 101 {
-                return Ok(status);
+                partial.status = status;
+                if status >= 400 {
+                    let body = head.split_off(bytes);
+                    partial.body = read_error_body(stream, &head, body).await;
+                }
+                return Ok(());
             }
             interim.store(status, Ordering::Relaxed);
             head.drain(..bytes);
@@ -171,6 +180,29 @@ async fn fetch_status(
             return Err(ProbeResult::Failed("the connection was closed before a response had arrived".to_owned()));
         }
     }
+}
+
+/// Returns the start of a body, as far as it arrives soon. `received` is the part that came with the head.
+async fn read_error_body(mut stream: impl AsyncRead + Unpin, head: &[u8], mut received: Vec<u8>) -> Vec<u8> {
+    let read = async {
+        received.reserve(BODY_BYTES_MAX);
+        // The request asks the server to close the connection.
+        while received.len() < BODY_BYTES_MAX && matches!(stream.read_buf(&mut received).await, Ok(1..)) {}
+    };
+    // The status is the result, with or without a body.
+    let _ = timeout(ERROR_BODY_TIMEOUT, read).await;
+    received.truncate(BODY_BYTES_MAX);
+    let head = String::from_utf8_lossy(head).to_ascii_lowercase();
+    if !head.lines().any(|line| line.starts_with("transfer-encoding:") && line.contains("chunked")) {
+        return received;
+    }
+    let (mut body, mut rest) = (Vec::new(), received.as_slice());
+    while let Ok(httparse::Status::Complete((start, size @ 1..))) = httparse::parse_chunk_size(rest) {
+        let size = usize::try_from(size).unwrap_or(usize::MAX).min(rest.len() - start);
+        body.extend_from_slice(&rest[start..start + size]);
+        rest = rest.get(start + size + "\r\n".len()..).unwrap_or_default();
+    }
+    body
 }
 
 /// Returns the status code and length of the response head at the start of `bytes`, or `None` if it is incomplete.

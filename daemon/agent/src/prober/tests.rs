@@ -77,6 +77,21 @@ async fn a_response_is_only_read_as_far_as_needed() {
 }
 
 #[tokio::test]
+async fn a_failed_check_names_its_address_and_the_response() {
+    for rest in [
+        "Content-Length: 7\r\n\r\nno disk",
+        "Transfer-Encoding: chunked\r\n\r\n3\r\nno \r\n4\r\ndisk\r\n0\r\n\r\n",
+        "\r\nno disk",
+    ] {
+        let (address, _) = serve(format!("HTTP/1.1 503 Unavailable\r\n{rest}")).await;
+        let mut prober = Prober::new(facts(), watch::channel(Ipv4Addr::LOCALHOST.into()).1);
+        prober.update(&ledger(1, &Probe::Http { request: http(address, false), ignores_1xx: false }), &BTreeMap::new());
+        let expect = format!("http://{address}/health?full=1: it answered with the status code 503; output: \"no disk\"");
+        assert_eq!(prober.next().await.1.checks[0].last_failure_cause, Some(expect), "{rest}");
+    }
+}
+
+#[tokio::test]
 async fn a_request_to_a_slow_server_times_out() {
     let (address, served) = serve("HTTP/1.1 200 O").await;
     assert_eq!(get(address, 9, 200).await, ProbeResult::TimedOut);
@@ -144,5 +159,5 @@ async fn only_changes_of_health_are_reported() {
 async fn without_systemd_a_command_probe_has_no_result() {
     let mut prober = Prober::new(facts(), watch::channel(Ipv4Addr::LOCALHOST.into()).1);
     prober.start(request(Probe::Command("true".into()), 1000));
-    assert_eq!(prober.results.1.recv().await.unwrap().result, ProbeResult::NotRun);
+    assert_eq!(prober.results.1.recv().await.unwrap().report.result, ProbeResult::NotRun);
 }

@@ -6,7 +6,7 @@
 //! [`ProbeRequest`], whatever its result. It passes the changes to [`super::AgentState`] as [`super::Input::Health`].
 
 use crate::health::{
-    BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckState, Checks, Health, Probe, ProbeOutcome, ProbeResult, Response, cut,
+    BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckState, Checks, Health, Probe, ProbeOutcome, ProbeReport, ProbeResult, Response, cut,
 };
 use crate::ids::TaskId;
 use crate::task::{TaskState, Workload};
@@ -164,11 +164,11 @@ impl ProbeSchedule {
     }
 
     /// Records the result of a probe.
-    pub fn record(&mut self, task: &TaskId, check: usize, result: ProbeResult, now: Now) {
+    pub fn record(&mut self, task: &TaskId, check: usize, report: impl Into<ProbeReport>, now: Now) {
         let key = (task.clone(), check);
         let Some(started_at) = self.network.finish(&key).or_else(|| self.commands.finish(&key)) else { return };
         let Some(mut checked) = self.tasks.remove(task) else { return };
-        checked.record(check, result, now.monotonic.saturating_sub(started_at), now);
+        checked.record(check, report.into(), now.monotonic.saturating_sub(started_at), now);
         self.schedule(task, check, &checked);
         if !checked.has_pending_report && !checked.health().has_same_verdicts(&checked.reported) {
             checked.has_pending_report = true;
@@ -291,17 +291,25 @@ impl CheckedTask {
         Some(ProbeRequest { task: task.clone(), check, probe, timeout, body_bytes })
     }
 
-    fn record(&mut self, check: usize, result: ProbeResult, took: Duration, now: Now) {
+    fn record(&mut self, check: usize, report: ProbeReport, took: Duration, now: Now) {
         let Some(state) = self.states.get_mut(check) else { return };
-        let (timeout, evaluated) = match (self.checks.health.get(check), &self.checks.readiness) {
-            (Some(check), _) => (check.timeout, check.evaluate(&result)),
-            (None, Some(check)) => (check.timeout, check.evaluate(&result)),
+        let (timeout, request, evaluated) = match (self.checks.health.get(check), &self.checks.readiness) {
+            (Some(check), _) => {
+                let request = if let Probe::Http { request, .. } = &check.probe { Some(request) } else { None };
+                (check.timeout, request, check.evaluate(&report.result))
+            }
+            (None, Some(check)) => (check.timeout, Some(&check.request), check.evaluate(&report.result)),
             (None, None) => return,
         };
-        let is_stalled = result == ProbeResult::TimedOut && took > timeout.to_duration() + STALLED;
-        state.record(if is_stalled { ProbeOutcome::Ignored } else { evaluated }, now);
+        let is_stalled = report.result == ProbeResult::TimedOut && took > timeout.to_duration() + STALLED;
+        let outcome = match evaluated {
+            _ if is_stalled => ProbeOutcome::Ignored,
+            ProbeOutcome::Failed(why) => ProbeOutcome::Failed(report.cause(request, &why)),
+            other => other,
+        };
+        state.record(outcome, now);
         let preserves = self.checks.readiness.as_ref().is_some_and(|check| check.preserves_response);
-        if let ProbeResult::Response(response) = result
+        if let ProbeResult::Response(response) = report.result
             && preserves
             && check == self.checks.health.len()
         {

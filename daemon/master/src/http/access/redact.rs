@@ -1,6 +1,7 @@
-//! Hides the values of environment variables from callers that may not read them. Works on the JSON of every response, so that no
+//! Hides the values of environment variables, and the output of failed checks, from callers that may not read them. Works on the JSON of every response, so that no
 //! handler has to do it.
 
+use drover_core::health::replace_output;
 use serde_json::Value;
 
 /// Replaces a value.
@@ -41,6 +42,11 @@ pub(in crate::http) fn hide_environments(value: &mut Value) {
                 }
             }
         }
+        Value::String(text) => {
+            if let Some(hidden) = replace_output(text, "; output: (hidden)") {
+                *text = hidden;
+            }
+        }
         _ => {}
     }
 }
@@ -56,6 +62,7 @@ mod tests {
             "apps": [{ "id": "/a", "env": { "PASSWORD": "s3cret", "K": { "secret": "s3cret" } }, "labels": { "env": "prod" } }],
             "container": { "docker": { "parameters": [{ "key": "env", "value": "PASSWORD=s3cret=" }, { "key": "e", "value": "A=s3cret" }] } },
             "changes": [{ "path": "/container/docker/parameters", "after": [{ "key": "env", "value": "A=s3cret" }] }],
+            "summary": "1 instance fails (status 1; output: \"s3cret\")",
             "appDefinition": { "env": { "PASSWORD": "s3cret" } },
             "jobs": [{ "environmentVariables": [{ "name": "PASSWORD", "value": "s3cret" }, "s3cret"] }],
             "fields": [{ "path": "/env/KEY", "before": "s3cret" }, { "path": "/environmentVariables/KEY", "after": "s3cret" }],

@@ -1,0 +1,70 @@
+//! The output of a command probe. It goes through a pipe, so that a command that passes leaves nothing in the journal.
+
+use drover_core::health::BODY_BYTES_MAX;
+use nix::sys::stat::{Mode, fchmod};
+use std::convert::Infallible;
+use std::io::{self, PipeWriter};
+use tokio::io::AsyncReadExt;
+use tokio::net::unix::pipe::Receiver;
+
+/// Size of one read: all that a pipe holds by default.
+const READ_BYTES: usize = 64 << 10;
+
+/// The reading end of the pipe, and the last [`BODY_BYTES_MAX`] bytes from it.
+pub(super) struct Output {
+    pipe: Receiver,
+    last: Vec<u8>,
+}
+
+impl Output {
+    /// Returns the end for the command, too.
+    pub(super) fn new() -> io::Result<(Self, PipeWriter)> {
+        let (reader, writer) = io::pipe()?;
+        // The command has another user, and may open `/dev/stderr`.
+        fchmod(&writer, Mode::from_bits_truncate(0o622))?;
+        Ok((Self { pipe: Receiver::from_owned_fd(reader.into())?, last: Vec::new() }, writer))
+    }
+
+    /// Reads while `command` runs, and returns its result with the end of the output.
+    pub(super) async fn of<T>(mut self, command: impl Future<Output = T>) -> (T, String) {
+        let result = tokio::select! {
+            result = command => result,
+            never = self.read() => match never {},
+        };
+        // The pipe may stay open in systemd, so this does not wait for its end.
+        let mut rest = vec![0; READ_BYTES];
+        let length = nix::unistd::read(&self.pipe, &mut rest).unwrap_or_default();
+        self.last.extend_from_slice(&rest[..length]);
+        self.shorten();
+        (result, String::from_utf8_lossy(&self.last).into_owned())
+    }
+
+    async fn read(&mut self) -> Infallible {
+        loop {
+            self.last.reserve(READ_BYTES);
+            if !matches!(self.pipe.read_buf(&mut self.last).await, Ok(1..)) {
+                return std::future::pending().await;
+            }
+            self.shorten();
+        }
+    }
+
+    fn shorten(&mut self) {
+        self.last.drain(..self.last.len().saturating_sub(BODY_BYTES_MAX));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_end_of_a_long_output_is_kept() {
+        let (output, pipe) = Output::new().unwrap();
+        let mut command = tokio::process::Command::new("sh");
+        command.args(["-c", "seq 100000; echo last >/dev/stderr"]).stdout(pipe.try_clone().unwrap()).stderr(pipe);
+        let (status, text) = output.of(command.status()).await;
+        assert!(status.unwrap().success() && text.ends_with("\n100000\nlast\n"), "{text}");
+        assert_eq!(text.len(), BODY_BYTES_MAX);
+    }
+}
