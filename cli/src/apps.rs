@@ -14,7 +14,7 @@ use crate::screen::{Format, Listing, StatusDot, Table};
 use crate::text;
 use crate::wait::{self, Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
-use drover_api::drover::{AppDetail, AppItem, ApplyRequest, Apps, changed_fields};
+use drover_api::drover::{AppDetail, AppItem, AppState, ApplyRequest, Apps, changed_fields};
 use hyper::Method;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -260,7 +260,8 @@ pub(crate) async fn show(context: &CommandContext, id: &str) -> Result<bool, Fai
         value["owner"] = json!(owner);
     }
     screen.object(&value, id, || {
-        let page = page(&app, owner, screen.out, &screen.zone, screen.now());
+        let is_failing = detail.as_ref().is_some_and(|detail| detail.app.state == AppState::Failing);
+        let page = page(&app, owner, is_failing, screen.out, &screen.zone, screen.now());
         page + &detail.as_ref().map(|detail| warnings_and_rollout(detail, screen.out, screen.now())).unwrap_or_default()
     })?;
     Ok(is_active(&app))

@@ -59,6 +59,9 @@ pub(crate) fn paint(style: Style, change: ChangeKind, word: &str) -> String {
 
 /// `env.CACHE "off"→"on"`.
 pub(crate) fn field_line(change: &FieldChange, arrow: &str) -> String {
+    if !change.parts.is_empty() {
+        return change.parts.iter().map(|part| field_line(part, arrow)).collect::<Vec<_>>().join("  ");
+    }
     let shown = |value: &Option<Value>| value.as_ref().map_or_else(|| "(unset)".to_owned(), Value::to_string);
     let path = change.path.trim_start_matches('/').replace('/', ".").replace("~1", "/").replace("~0", "~");
     format!("{path} {}{arrow}{}", shown(&change.before), shown(&change.after))
@@ -78,7 +81,18 @@ mod tests {
 
     #[test]
     fn a_field_is_shown_with_dots() {
-        let change = FieldChange { path: "/labels/a~1b~0".into(), before: None, after: Some(json!("x")) };
+        let change = FieldChange { path: "/labels/a~1b~0".into(), before: None, after: Some(json!("x")), parts: Vec::new() };
         assert_eq!(field_line(&change, "→"), "labels.a/b~ (unset)→\"x\"");
+    }
+
+    #[test]
+    fn of_a_list_only_the_changed_values_are_shown() {
+        let line = |before, after| field_line(&changed_fields(&before, &after)[0].clone().shortened(), "→");
+        let ports =
+            |port: u16| json!({"container": {"portMappings": [{"hostPort": 0}, {"name": "x".repeat(200), "hostPort": port}]}});
+        assert_eq!(line(ports(5432), ports(5433)), "container.portMappings.1.hostPort 5432→5433");
+        let checks = |line: &str| json!({"healthChecks": [{"command": {"value": line}}]});
+        assert_eq!(line(checks("a"), checks("b")), "healthChecks.0.command.value \"a\"→\"b\"");
+        assert_eq!(line(json!({"args": ["a"]}), json!({"args": ["b"]})), "args [\"a\"]→[\"b\"]");
     }
 }

@@ -3,11 +3,14 @@
 use crate::client::own_code;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
-use crate::names::short_task;
+use crate::names::{self, short_task};
 use crate::screen::{Color, Format, Style};
+use crate::stream::SseEvent;
 use crate::text;
-use drover_api::drover::{Event, EventType};
+use drover_api::drover::{Event, EventType, Time};
+use drover_api::members::near;
 use jiff::tz::TimeZone;
+use std::collections::VecDeque;
 use std::time::Duration;
 
 /// Delay before a lost stream is opened again.
@@ -19,10 +22,12 @@ const REOPEN_TRIES_MAX: u32 = 60;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Types: app, deployment, task, job, run, framework, node; or a complete one, such as task-changed.
+Types: app, deployment, task, health, job, run, owner, framework, node, cordon, master, version; or a complete one, such as task-changed.
 
 Examples:
   drover events                       the events that the master still has
+  drover events --app web -n 20       the last 20 about one app
+  drover events --since -1h -f        those of the last hour, and new ones
   drover events -f --type task,node   new events only")]
 pub(crate) struct EventsArgs {
     /// Continue with new events
@@ -32,8 +37,34 @@ pub(crate) struct EventsArgs {
     #[arg(long, value_name = "INDEX")]
     after: Option<u64>,
     /// Only these types
-    #[arg(long = "type", value_name = "TYPE[,TYPE…]", value_delimiter = ',')]
+    #[arg(long = "type", value_name = "TYPE[,TYPE…]", value_delimiter = ',', value_parser = parse_type)]
     types: Vec<String>,
+    /// Only the last N of the old events
+    #[arg(short = 'n', long, value_name = "N")]
+    lines: Option<usize>,
+    /// Start at this time: -10min, yesterday, 10:30, 2026-11-22 10:30:00
+    #[arg(short = 'S', long, value_name = "TIME", allow_hyphen_values = true)]
+    since: Option<String>,
+    /// Only events about this app, its instances and its deployments
+    #[arg(long)]
+    app: Option<String>,
+}
+
+/// How `deployment-failed` is shown. A deployment only fails by being replaced, rolled back or cancelled.
+const CANCELLED: &str = "deployment-cancelled";
+
+/// Selects events, and prints them.
+struct EventPrinter<'a> {
+    context: &'a CommandContext,
+    args: &'a EventsArgs,
+    since: Option<Time>,
+    app: Option<String>,
+    /// The failure for an app that does not exist, until an event shows that it did.
+    unknown: Option<Failure>,
+    /// With `-n`, the last lines while old events are read.
+    last: Option<VecDeque<String>>,
+    /// Id of the last event that was read.
+    after: Option<String>,
 }
 
 /// `drover events`.
@@ -50,54 +81,78 @@ pub(crate) async fn run(context: &CommandContext, args: EventsArgs) -> Result<Ex
 }
 
 async fn follow(context: &CommandContext, args: &EventsArgs) -> Result<Exit, Failure> {
-    let path = if args.follow { "/drover/v1/events" } else { "/drover/v1/events?follow=0" };
-    // Without `-f` start at the oldest event, with it at the next one.
-    let mut after = args.after.or(if args.follow { None } else { Some(0) }).map(|index| index.to_string());
-    let mut stream = context.client.open_events(path, after.as_deref()).await?;
-    loop {
-        match read(context, args, &mut stream, &mut after).await {
-            Ok(()) if !args.follow => return Ok(Exit::Ok),
-            Ok(()) => context.screen.notice("-- the master closed the stream; continuing --"),
-            Err(failure) if args.follow && failure.is_transient() => {
-                context.screen.notice(&format!("-- {}; continuing --", failure.error))
-            }
+    let since = args.since.as_ref().map(|text| text::parse_instant(text, &context.screen.now_zoned())).transpose();
+    let since = since.map_err(|why| Failure::new(Exit::Usage, why))?.map(|at| Time(at.as_microsecond()));
+    let (app, unknown) = match &args.app {
+        None => (None, None),
+        Some(name) => match names::app(context, name).await {
+            Ok(id) => (Some(id), None),
+            Err(failure) if failure.exit == Exit::NotFound => (Some(format!("/{}", name.trim_matches('/'))), Some(failure)),
             Err(failure) => return Err(failure),
-        }
-        let mut tries = 0;
-        stream = loop {
-            tokio::time::sleep(REOPEN_DELAY).await;
-            match context.client.open_events(path, after.as_deref()).await {
-                Err(failure) if failure.is_transient() && tries < REOPEN_TRIES_MAX => tries += 1,
-                other => break other?,
-            }
-        };
+        },
+    };
+    let after = args.after.map(|index| index.to_string());
+    let mut printer = EventPrinter { context, args, since, app, unknown, last: None, after };
+    if !args.follow || args.lines.is_some() || since.is_some() {
+        printer.print_old().await?;
+    }
+    match printer.unknown.take() {
+        Some(failure) => Err(failure),
+        None if args.follow => printer.print_new().await,
+        None => Ok(Exit::Ok),
     }
 }
 
-async fn read(
-    context: &CommandContext,
-    args: &EventsArgs,
-    stream: &mut crate::client::EventStream,
-    after: &mut Option<String>,
-) -> Result<(), Failure> {
-    let screen = &context.screen;
-    loop {
-        let next = match args.follow {
-            true => stream.next().await?,
-            false => tokio::time::timeout(IDLE_TIMEOUT, stream.next()).await.unwrap_or(Ok(None))?,
-        };
-        let Some(raw) = next else { return Ok(()) };
+impl EventPrinter<'_> {
+    /// Prints the events that the master has.
+    async fn print_old(&mut self) -> Result<(), Failure> {
+        let after = self.after.get_or_insert_with(|| "0".to_owned());
+        let mut stream = self.context.client.open_events("/drover/v1/events?follow=0", Some(after)).await?;
+        self.last = self.args.lines.map(|_| VecDeque::new());
+        while let Some(raw) = tokio::time::timeout(IDLE_TIMEOUT, stream.next()).await.unwrap_or(Ok(None))? {
+            self.print(raw)?;
+        }
+        self.last.take().into_iter().flatten().try_for_each(|line| self.context.screen.print(&line))
+    }
+
+    /// Prints events until an error occurs that does not pass.
+    async fn print_new(&mut self) -> Result<Exit, Failure> {
+        let (path, CommandContext { client, screen }) = ("/drover/v1/events", self.context);
+        let mut stream = client.open_events(path, self.after.as_deref()).await?;
+        loop {
+            match stream.next().await {
+                Ok(Some(raw)) => {
+                    self.print(raw)?;
+                    continue;
+                }
+                Ok(None) => screen.notice("-- the master closed the stream; continuing --"),
+                Err(failure) if failure.is_transient() => screen.notice(&format!("-- {}; continuing --", failure.error)),
+                Err(failure) => return Err(failure),
+            }
+            let mut tries = 0;
+            stream = loop {
+                tokio::time::sleep(REOPEN_DELAY).await;
+                match client.open_events(path, self.after.as_deref()).await {
+                    Err(failure) if failure.is_transient() && tries < REOPEN_TRIES_MAX => tries += 1,
+                    other => break other?,
+                }
+            };
+        }
+    }
+
+    fn print(&mut self, raw: SseEvent) -> Result<(), Failure> {
+        let screen = &self.context.screen;
         if raw.name == "resync" {
             let index = |id: &Option<String>| id.as_ref().and_then(|id| id.parse::<u64>().ok());
-            let note = match (index(after), index(&raw.id)) {
+            let note = match (index(&self.after), index(&raw.id)) {
                 (Some(after), Some(newest)) if after > newest => {
                     format!("-- this cluster has no event {after} yet; showing all events --")
                 }
                 _ => "-- older events are not available any more --".to_owned(),
             };
             screen.notice(&screen.err.paint(Color::Yellow, &note));
-            *after = raw.id.or(after.take());
-            continue;
+            self.after = raw.id.or(self.after.take());
+            return Ok(());
         }
         let event: Event = serde_json::from_str(&raw.data).map_err(|error| {
             Failure::new(Exit::Failed, "an event is invalid")
@@ -105,19 +160,46 @@ async fn read(
                 .caused_by(&error)
                 .code(own_code::INVALID_RESPONSE)
         })?;
-        if is_wanted(&args.types, event.kind, &raw.name) {
-            match screen.format {
-                Format::Json | Format::Jsonl | Format::Name => screen.print(&format!("{}\n", raw.data))?,
-                Format::Table | Format::Wide | Format::Dot => {
-                    screen.print(&render(&event, &raw.name, screen.out, &screen.zone))?
+        let is_of_app = self.app.as_ref().is_none_or(|app| is_about(&event, app));
+        self.unknown.take_if(|_| is_of_app);
+        if is_of_app && self.since.is_none_or(|since| event.at >= since) && is_wanted(&self.args.types, event.kind, &raw.name) {
+            let line = match screen.format {
+                Format::Json | Format::Jsonl | Format::Name => format!("{}\n", raw.data),
+                Format::Table | Format::Wide | Format::Dot => render(&event, &raw.name, screen.out, &screen.zone),
+            };
+            match (&mut self.last, self.args.lines) {
+                (Some(last), Some(count)) => {
+                    last.push_back(line);
+                    last.drain(..last.len().saturating_sub(count));
                 }
+                _ => screen.print(&line)?,
             }
         }
         // Set after the event is printed, so that a new connection continues behind it.
         if raw.id.is_some() {
-            *after = raw.id;
+            self.after = raw.id;
         }
+        Ok(())
     }
+}
+
+/// The event of a deployment of several apps lists them in its message.
+fn is_about(event: &Event, app: &str) -> bool {
+    event.app.as_deref() == Some(app) || (event.deployment.is_some() && event.message.split([',', ' ']).any(|word| word == app))
+}
+
+/// Accepts what selects at least one type.
+fn parse_type(text: &str) -> Result<String, String> {
+    let wanted = if text == CANCELLED { EventType::DeploymentFailed.label() } else { text }.to_owned();
+    if EventType::ALL.into_iter().any(|kind| is_wanted(std::slice::from_ref(&wanted), kind, "")) {
+        return Ok(wanted);
+    }
+    let types = EventType::ALL.map(EventType::label);
+    let subjects = types.into_iter().filter_map(|name| name.split('-').next());
+    Err(match near(text, subjects.chain(types).filter(|name| name.contains('-') == text.contains('-'))) {
+        Some(near) => format!("no event has this type; did you mean '{near}'?"),
+        None => format!("no event has this type; the types are {}", types.join(", ")),
+    })
 }
 
 /// Whether an event is selected by its type, such as `task-changed`, or by the first part of it, `task`.
@@ -129,7 +211,11 @@ fn is_wanted(types: &[String], kind: EventType, name: &str) -> bool {
 
 /// `Nov 22 10:51:07 task /shop/web shop_web.0b1c2d3e n07 failed: exit 1  (88123)`.
 fn render(event: &Event, name: &str, style: Style, zone: &TimeZone) -> String {
-    let type_name = if event.kind == EventType::Unknown { name } else { event.kind.label() };
+    let type_name = match event.kind {
+        EventType::Unknown => name,
+        EventType::DeploymentFailed => CANCELLED,
+        kind => kind.label(),
+    };
     let mut parts = vec![text::journal(event.at, zone), style.paint(Color::Bold, type_name)];
     let subject = [&event.app, &event.run, &event.job, &event.framework].into_iter().flatten().next();
     parts.extend(subject.cloned());
@@ -138,8 +224,9 @@ fn render(event: &Event, name: &str, style: Style, zone: &TimeZone) -> String {
     parts.extend(task.filter(|task| event.run.as_ref() != Some(task)));
     parts.extend(event.node.clone());
     parts.extend(event.deployment.as_ref().map(|id| format!("deployment {}", id.chars().take(8).collect::<String>())));
-    if let Some(state) = &event.state {
+    if let Some(state) = event.state.as_ref().filter(|_| type_name != CANCELLED) {
         let color = match state.as_str() {
+            "finished" if event.app.is_some() => Color::Yellow,
             "running" | "up" | "finished" => Color::Green,
             "failed" | "error" | "lost" | "unreachable" | "gone" | "gone-by-operator" => Color::Red,
             _ => Color::Yellow,
@@ -186,5 +273,16 @@ mod tests {
         assert!(wanted(&["node", "task-changed"], EventType::TaskChanged));
         assert!(!wanted(&["task-ended", "deployment"], EventType::TaskChanged));
         assert!(wanted(&["quota"], EventType::Unknown));
+    }
+
+    #[test]
+    fn a_type_that_selects_nothing_is_rejected() {
+        for (text, hint) in
+            [("taks", "'task'?"), ("run-failed", "'run-changed'?"), ("nonsense", "app-changed, "), ("", "app-changed, ")]
+        {
+            let error = parse_type(text).unwrap_err();
+            assert!(error.contains(hint), "{text}: {error}");
+        }
+        assert_eq!(["nodes", CANCELLED].map(|text| parse_type(text).unwrap()), ["nodes", "deployment-failed"]);
     }
 }

@@ -10,16 +10,19 @@ use crate::schedule::{self, ScheduleArgs};
 use crate::screen::{Color, Format, Listing, StatusDot};
 use crate::termination::{exit_of, has_details};
 use crate::warning::warn;
-use crate::{graph, text, wait, why};
+use crate::{graph, logs, text, wait, why};
 use clap::ValueEnum;
-use drover_api::drover::{Job, JobDetail, Jobs, Run, RunStarted, RunState, TaskState, Why};
+use drover_api::drover::{Job, JobDetail, JobState, Jobs, Run, RunStarted, RunState, TaskState, Why};
 use hyper::Method;
 use serde_json::{Value, json};
 use std::time::Duration;
-use view::{duration, has_failed, outcome, page, run_dot, runs_table, table};
+use view::{duration, has_failed, is_blocked, outcome, page, run_dot, runs_table, table};
 
 /// Interval between two reads of a run without events.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Log lines shown of a run that has failed.
+const LOG_LINES: u64 = 10;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum JobsCommand {
@@ -183,9 +186,9 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// Whether a job is enabled and its last complete run did not fail.
+/// Whether a job is enabled, its last complete run did not fail, and no failure of another job keeps it from running.
 pub(crate) fn is_active(job: &Job) -> bool {
-    !job.disabled && !job.last.as_ref().is_some_and(has_failed)
+    !job.disabled && job.state != JobState::Failed && !job.last.as_ref().is_some_and(has_failed) && !is_blocked(job)
 }
 
 /// Whether a run is running or has succeeded.
@@ -246,6 +249,12 @@ async fn start(
         return Ok(Exit::Ok);
     }
     let run = wait_for_run(context, &started.run, events, timeout).await?;
+    let shows_log = has_failed(&run) && !screen.is_for_programs();
+    if shows_log {
+        for line in logs::newest(context, "run", &run.id, LOG_LINES, screen.err).await {
+            screen.notice(&format!("  {}", line.trim_end()));
+        }
+    }
     let value = json!({"apiVersion": "drover/v1", "run": run});
     screen.object(&value, &run.id, || {
         let node = run.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
@@ -255,6 +264,9 @@ async fn start(
         let why = why.map(|why| format!(": {why}")).unwrap_or_default();
         format!("{} {}  {}{took}{node}{why}\n", screen.out.dot(run_dot(&run)), run.id, outcome(&run))
     })?;
+    if shows_log {
+        screen.notice(&format!("try: drover logs {}", run.id));
+    }
     Ok(run.result.map_or(Exit::Failed, |state| exit_of(state, run.exit)))
 }
 

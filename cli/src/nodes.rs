@@ -151,6 +151,14 @@ async fn remove(context: &CommandContext, text: &str, force: bool, yes: bool) ->
     let all: Nodes = context.client.read("/drover/v1/nodes").await?;
     let node = exact_node(&all.nodes, text, |node| node.state != NodeState::Up)?;
     let tasks = text::count(u64::from(node.tasks), "task");
+    // Masters of the first release do not have this route.
+    let preview =
+        context.client.read::<DrainPreview>(&format!("/drover/v1/nodes/{}/drain", crate::client::encode(&node.id))).await;
+    if let Some(DrainPreview { data_of, .. }) = preview.ok().filter(|preview| !preview.data_of.is_empty()) {
+        let warning =
+            format!("{} has the data of {}; new instances start on other nodes, without it", node.name, data_of.join(", "));
+        crate::warning::warn(&context.screen, &[warning]);
+    }
     context.confirm(&format!("This removes node {} ({}, {tasks}) permanently", node.name, label(node)), yes)?;
     let path = format!("/drover/v1/nodes/{}/remove", crate::client::encode(&node.id));
     context.client.send(Method::POST, &path, Some(&json!({ "force": force }))).await?;

@@ -19,7 +19,8 @@ Examples:
   drover status /shop/web    one app, its instances and its last log lines
 
 Exit codes of `status NAME`: 0 active, 3 not active, 4 not found. Active are an app with all its instances up, an enabled job whose last
-run did not fail, a run that is running or has succeeded, a running task, a node that is up, and a connected framework.")]
+run did not fail and that no failed job before it blocks, a run that is running or has succeeded, a running task, a node that is up, and a
+connected framework.")]
 pub(crate) struct StatusArgs {
     /// Apps, jobs, tasks, nodes or frameworks
     names: Vec<String>,

@@ -6,7 +6,7 @@ use crate::exit::{Exit, Failure};
 use crate::names::{self, short_task};
 use crate::screen::{Format, KeyValueList, Listing, StatusDot, Style, Table};
 use crate::{text, top};
-use drover_api::drover::{Task, TaskState, Tasks};
+use drover_api::drover::{Task, TaskHealth, TaskState, Tasks};
 use hyper::Method;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -117,6 +117,7 @@ async fn list(
 
 fn status_dot(task: &Task) -> StatusDot {
     match task.state {
+        TaskState::Running if matches!(task.health, Some(TaskHealth::Failing | TaskHealth::Failed)) => StatusDot::Bad,
         TaskState::Running => StatusDot::Good,
         TaskState::Staging | TaskState::Starting | TaskState::Killing => StatusDot::Busy,
         TaskState::Finished | TaskState::Killed => StatusDot::Off,
@@ -195,6 +196,8 @@ fn page(task: &Task, style: Style, zone: &TimeZone, now: Timestamp) -> String {
     list.line("Ending", task.ending.clone().unwrap_or_default());
     list.line("Reason", if task.reason == "normal" { String::new() } else { task.reason.clone() });
     list.line("Message", task.message.clone());
+    let cause = task.health_cause.as_ref().map(|cause| format!(": {cause}")).unwrap_or_default();
+    list.line("Checks", task.health.map(|health| format!("{}{cause}", health.label())).unwrap_or_default());
     list.line("Status", task.status_text.clone());
     out.push_str(&list.render());
     out

@@ -5,6 +5,7 @@
 mod access;
 mod copying;
 mod draining;
+mod events;
 mod exits;
 mod files;
 mod founding;

@@ -36,7 +36,7 @@ pub(super) fn table(apps: &[Value], states: &BTreeMap<String, AppItem>, wide: bo
             format!("{}/{}", app["tasksRunning"].as_u64().unwrap_or(0), app["instances"].as_u64().unwrap_or(0)),
             text::number(number("cpus")),
             megabytes(number("mem")),
-            service_ports(app),
+            ports(app, false),
             deployments.join(","),
             changed,
         ];
@@ -82,8 +82,19 @@ fn state_dot(state: AppState) -> StatusDot {
 }
 
 /// The output of `apps show`.
-pub(super) fn page(app: &Value, owner: Option<&str>, style: Style, zone: &TimeZone, now: Timestamp) -> String {
-    let (dot, word) = health(app);
+pub(super) fn page(
+    app: &Value,
+    owner: Option<&str>,
+    is_failing: bool,
+    style: Style,
+    zone: &TimeZone,
+    now: Timestamp,
+) -> String {
+    let (dot, word) = match health(app) {
+        // Between two exits, the instances of a failing app run.
+        (StatusDot::Good | StatusDot::Busy, _) if is_failing => (StatusDot::Bad, "failing"),
+        other => other,
+    };
     let text_of = |key: &str| app[key].as_str().unwrap_or_default();
     let number = |key: &str| app.get(key).and_then(Value::as_f64).unwrap_or(0.0);
     let running = app["tasksRunning"].as_u64().unwrap_or(0);
@@ -102,7 +113,8 @@ pub(super) fn page(app: &Value, owner: Option<&str>, style: Style, zone: &TimeZo
         each.push_str(&format!(", disk {}", megabytes(number("disk"))));
     }
     list.line("Each", each);
-    list.line("Ports", service_ports(app));
+    list.line("Ports", ports(app, true));
+    list.line("DNS name", dns_name(app).unwrap_or_default());
     let pairs = |key: &str| {
         let map = app[key].as_object().into_iter().flatten();
         map.map(|(name, value)| format!("{name}={}", value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
@@ -153,10 +165,19 @@ pub(super) fn page(app: &Value, owner: Option<&str>, style: Style, zone: &TimeZo
     out
 }
 
-/// The warnings of an app, and the progress of its deployment.
+/// Instances whose failed checks are shown at most.
+const CAUSES_MAX: usize = 3;
+
+/// The warnings of an app, the progress of its deployment, and the failed checks that neither of them names.
 pub(super) fn warnings_and_rollout(detail: &AppDetail, style: Style, now: Timestamp) -> String {
     let rollout = detail.rollout.as_ref().map(|rollout| rollout_page(rollout, style, now)).unwrap_or_default();
-    warning::render(&detail.warnings, style, now) + &rollout
+    let shown = warning::render(&detail.warnings, style, now) + &rollout;
+    let causes = detail.tasks.iter().filter_map(|task| Some((task, task.health_cause.as_ref()?)));
+    let lines = causes.filter(|(_, cause)| !shown.contains(*cause)).take(CAUSES_MAX).map(|(task, cause)| {
+        format!("  {} on {} fails a check: {}\n", short_task(&task.id), task.node, text::hanging(cause, 4))
+    });
+    let lines: String = lines.collect();
+    shown + &lines
 }
 
 /// Which new instance replaces which old one, and what that waits for.
@@ -225,12 +246,22 @@ fn command(app: &Value) -> String {
     args.collect::<Vec<_>>().join(" ")
 }
 
-fn service_ports(app: &Value) -> String {
-    let of = |list: &Value, member: &str| -> Vec<String> {
-        list.as_array().into_iter().flatten().filter_map(|port| port[member].as_u64()).map(|port| port.to_string()).collect()
-    };
-    let ports = [of(&app["portDefinitions"], "port"), of(&app["container"]["portMappings"], "servicePort")].concat();
-    ports.join(",")
+/// The ports that clients use: a fixed host port, or else the service port. `with_both` adds the service port to a fixed one.
+fn ports(app: &Value, with_both: bool) -> String {
+    let defined = app["portDefinitions"].as_array().into_iter().flatten().filter_map(|port| port["port"].as_u64());
+    let mapped = app["container"]["portMappings"].as_array().into_iter().flatten().filter_map(|port| {
+        match (port["hostPort"].as_u64().filter(|port| *port != 0), port["servicePort"].as_u64()) {
+            (Some(host), Some(service)) if with_both && host != service => Some(format!("{host} (service port {service})")),
+            (host, service) => host.or(service).map(|port| port.to_string()),
+        }
+    });
+    defined.map(|port| port.to_string()).chain(mapped).collect::<Vec<_>>().join(",")
+}
+
+/// Only an app with a port has a name. Each agent has its own setting for the domain, which the masters do not have.
+fn dns_name(app: &Value) -> Option<String> {
+    let labels: Vec<&str> = app["id"].as_str()?.trim_start_matches('/').rsplit('/').collect();
+    (!ports(app, false).is_empty()).then(|| format!("{}.drover.internal (with the default [dns] domain)", labels.join(".")))
 }
 
 /// Marathon counts memory and disk in MiB.
@@ -305,13 +336,14 @@ mod tests {
             }),
         );
         assert_eq!(
-            page(&shown, Some("nixos"), PLAIN, &TimeZone::UTC, now()),
+            page(&shown, Some("nixos"), false, PLAIN, &TimeZone::UTC, now()),
             "\
 × /shop/web  waiting  1/2 instances
          Owner: nixos
        Command: run
           Each: cpu 0.5, mem 512M
          Ports: 10000
+      DNS name: web.shop.drover.internal (with the default [dns] domain)
            Env: CACHE=on
    Constraints: rack UNIQUE
         Health: HTTP /health every 10s
@@ -322,5 +354,13 @@ mod tests {
 ● shop_web.0b1c2d3e  n1    running  1h     –       31000  current
 "
         );
+    }
+
+    #[test]
+    fn a_fixed_host_port_is_shown_before_the_service_port() {
+        let mappings = json!([{"hostPort": 5432, "servicePort": 10001}, {"hostPort": 0, "servicePort": 10002}]);
+        let app = json!({"id": "/db", "container": {"portMappings": mappings}});
+        assert_eq!([false, true].map(|both| ports(&app, both)), ["5432,10002", "5432 (service port 10001),10002"]);
+        assert_eq!(dns_name(&json!({"id": "/worker"})), None);
     }
 }

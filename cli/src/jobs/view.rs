@@ -37,7 +37,7 @@ pub(super) fn table(jobs: &[&Job], wide: bool, style: Style, zone: &TimeZone, no
             next,
             left.map(|at| text::span_short(at.millis() - now.as_millisecond())).unwrap_or_default(),
             of_newest(&|run| text::relative(run.started_at.unwrap_or(run.queued_at), now)),
-            of_newest(&outcome),
+            if is_blocked(job) { "blocked".to_owned() } else { of_newest(&outcome) },
             of_newest(&|run| duration(run, now)),
             job.contact.clone(),
         ];
@@ -88,6 +88,7 @@ pub(super) fn page(detail: &JobDetail, definition: &Value, style: Style, zone: &
     let newest = job.live.last().or(job.last.as_ref());
     let state = match (job.disabled, newest) {
         (true, _) if job.live.is_empty() => "disabled".to_owned(),
+        _ if is_blocked(job) => format!("blocked: {} has failed", job.blocked_by.as_deref().unwrap_or("a job before it")),
         (_, None) => "has not run yet".to_owned(),
         (_, Some(run)) => outcome(run),
     };
@@ -141,6 +142,11 @@ pub(crate) fn outcome(run: &Run) -> String {
     }
 }
 
+/// Whether the failure of a parent, or of a job before that, keeps a job from running.
+pub(super) fn is_blocked(job: &Job) -> bool {
+    job.state == JobState::Waiting && job.live.is_empty()
+}
+
 pub(super) fn has_failed(run: &Run) -> bool {
     run.state == RunState::Done
         && !matches!(run.result, Some(TaskState::Finished | TaskState::Killed | TaskState::Dropped) | None)
@@ -161,7 +167,7 @@ pub(super) fn status_dot(job: &Job) -> StatusDot {
     match () {
         () if job.state == JobState::Waiting => StatusDot::Warning,
         () if !job.live.is_empty() => StatusDot::Busy,
-        () if job.last.as_ref().is_some_and(has_failed) => StatusDot::Bad,
+        () if job.state == JobState::Failed || job.last.as_ref().is_some_and(has_failed) => StatusDot::Bad,
         () if job.disabled => StatusDot::Off,
         () => StatusDot::Good,
     }

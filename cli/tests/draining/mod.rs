@@ -60,3 +60,12 @@ fn cordon_and_resume_change_all_nodes_or_none() {
     run(&server, &["nodes", "resume", "n1", "n2"]).expect(4, &["there is no node \"n2\""]);
     assert_eq!(server.asked_of("POST /drover/v1/nodes/a1/resume").len(), 1);
 }
+
+#[test]
+fn the_removal_of_a_node_names_the_apps_with_data_there() {
+    let server = Server::start();
+    server.on(NODES, [nodes(None, 0)]);
+    let preview = json!({"apiVersion": "drover/v1", "node": "n1", "apps": [], "dataOf": ["/db", "/redis"]});
+    server.on("GET /drover/v1/nodes/a1/drain", [ok(preview)]);
+    run(&server, &["nodes", "remove", "n1"]).expect(2, &["n1 has the data of /db, /redis", "--yes"]);
+}

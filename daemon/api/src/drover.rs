@@ -121,7 +121,10 @@ pub use services::{
     Edge, EdgeList, ServiceItem, ServiceLine, ServiceList, ServiceMark, TargetFilter, TargetGroup, state_word, targets,
 };
 pub use session::{LinkRequest, LinkToken, LinkUse, SessionLink, SignIn, SignedIn};
-pub use task::{ExitStatus, Stopped, Task, TaskDetail, TaskHealth, TaskProcess, TaskState, TaskUnit, Tasks, health_cause};
+pub use task::{
+    ExitStatus, Stopped, Task, TaskDetail, TaskHealth, TaskProcess, TaskState, TaskUnit, Tasks, health_cause,
+    termination_message,
+};
 pub use timeline::{Slot, Timeline};
 pub use usage::{Amounts, Pressure, UsageHistory, UsageSeries, Use};
 pub use warning::{Severity, Warning};

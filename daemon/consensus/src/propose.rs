@@ -53,7 +53,7 @@ pub enum ProposeError {
     },
     /// The outcome is unknown, and the command may still be applied later. Either no majority acknowledged the entry in time,
     /// or this master stopped or lost the leadership in the meantime.
-    #[error("the outcome is unknown: no majority of the masters acknowledged the change in time")]
+    #[error("the outcome is unknown: the change was not committed in time; the leader is overloaded, or has lost its majority")]
     Unavailable,
     /// The queue is full. The command was not proposed.
     #[error("this master has too much to do")]

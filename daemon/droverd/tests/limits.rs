@@ -101,6 +101,47 @@ async fn an_invalid_apply_is_counted_first_and_gets_a_short_response() {
 }
 
 #[tokio::test]
+async fn far_past_a_limit_the_error_names_it_and_is_short() {
+    let master = Master::start("").await;
+    for (member, value, message) in [
+        ("instances", json!(1_000_000), "[master.limits] instances"),
+        ("taskKillGracePeriodSeconds", json!(1e12), "[master.limits] kill_grace"),
+        (
+            "unit",
+            json!({ "LoadCredential": (0..1000).map(|n| format!("a{n}:/a ")).collect::<String>() }),
+            "at most 64 credentials",
+        ),
+        ("unit", json!({ "Nice": "1".repeat(10_000) }), "Nice"),
+    ] {
+        let refused = master.send("POST /v2/apps", json!({ "id": "/a", "cmd": "x", member: value })).await;
+        assert!(refused.status == 422 && refused.body.len() < 1000 && refused.text().contains(message), "{}", refused.text());
+    }
+}
+
+#[tokio::test]
+async fn a_filter_that_can_match_nothing_is_rejected() {
+    let master = Master::start("").await;
+    for (query, message) in [
+        ("events?event_type=task-chnaged", "did you mean 'task-changed'?"),
+        ("events?event_type=nonsense", "must be one of app-changed"),
+        ("events?newest=all", "/query/newest"),
+        ("tasks?app=/Not%20An%20App", "/query/app"),
+        ("tasks?job=/shop/etl", "/query/job"),
+    ] {
+        let refused = master.ask(&format!("GET /drover/v1/{query}&follow=0"), &[], b"").await;
+        assert!(refused.status == 422 && refused.text().contains(message), "{query}: {refused:?}");
+    }
+    assert_eq!(master.ask("GET /drover/v1/tasks?app=/removed", &[], b"").await.status, 200);
+    let (mut stream, mut start) = (master.connect().await, [0; 12]);
+    stream
+        .write_all(&request("GET /v2/events?event_type=pod_created_event", &["Accept: text/event-stream"], b""))
+        .await
+        .unwrap();
+    stream.read_exact(&mut start).await.unwrap();
+    assert_eq!(&start, b"HTTP/1.1 200");
+}
+
+#[tokio::test]
 async fn a_body_may_start_with_a_byte_order_mark() {
     let master = Master::start("").await;
     let marked = format!("\u{feff}{}", app("/a", 0));

@@ -257,6 +257,9 @@ pub struct JobCounts {
     /// The next eight runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub upcoming: Vec<NextRun>,
+    /// The same, but each job only once.
+    #[serde(rename = "nextOfEach", default, skip_serializing_if = "Vec::is_empty")]
+    pub next_of_each: Vec<NextRun>,
 }
 
 /// A future run.
@@ -269,6 +272,9 @@ pub struct NextRun {
     /// The schedule in words.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub meaning: Option<String>,
+    /// The time zone of the times in `meaning`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
     /// The parents of a dependent job.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<String>,

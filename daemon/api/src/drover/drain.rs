@@ -84,6 +84,9 @@ pub struct DrainPreview {
     /// What a drain that is in progress waits for, such as `a run of backup to finish`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,
+    /// Apps that have written paths of the node, whether an instance runs there now or not. At most 200.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub data_of: Vec<String>,
 }
 
 /// The instances of an app on a node that is to be drained.

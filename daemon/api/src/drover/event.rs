@@ -1,6 +1,7 @@
 //! Events of the cluster, as `/events` sends them.
 
-use super::{ApiVersion, NodeState, Run, RunState, TaskHealth, TaskState, Time, health_cause};
+use super::task::has_quit;
+use super::{ApiVersion, NodeState, Run, RunState, TaskHealth, TaskState, Time, health_cause, termination_message};
 use drover_core::event::EventKind;
 use drover_core::ids::FrameworkId;
 use drover_core::task;
@@ -81,6 +82,29 @@ pub enum EventType {
 }
 
 impl EventType {
+    /// All types that this release sends.
+    pub const ALL: [Self; 19] = [
+        Self::AppChanged,
+        Self::AppRemoved,
+        Self::DeploymentStarted,
+        Self::DeploymentStepSucceeded,
+        Self::DeploymentSucceeded,
+        Self::DeploymentFailed,
+        Self::TaskChanged,
+        Self::HealthChanged,
+        Self::NodeChanged,
+        Self::CordonChanged,
+        Self::JobChanged,
+        Self::JobRemoved,
+        Self::OwnerChanged,
+        Self::FrameworkSubscribed,
+        Self::FrameworkDisconnected,
+        Self::FrameworkRemoved,
+        Self::RunChanged,
+        Self::MasterRemoved,
+        Self::VersionRaised,
+    ];
+
     /// Text in JSON, in the output of commands, and in the `event:` line of the SSE stream.
     pub fn label(self) -> &'static str {
         match self {
@@ -144,13 +168,18 @@ impl Event {
                 view.message = if view.app.is_some() { step } else { format!("{step}: {}", view.message) };
             }
             EventKind::DeploymentSucceeded(deployment) => view.set_deployment(EventType::DeploymentSucceeded, deployment),
-            EventKind::DeploymentFailed(deployment) => view.set_deployment(EventType::DeploymentFailed, deployment),
+            EventKind::DeploymentFailed(deployment) => {
+                view.set_deployment(EventType::DeploymentFailed, deployment);
+                // A deployment never fails by itself. The type has the name of Marathon's event.
+                view.state = Some("cancelled".to_owned());
+            }
             EventKind::TaskChanged(task) => {
                 view.set_task(EventType::TaskChanged, task);
-                view.state = Some(TaskState::from(task.visible_state()).label().to_owned());
+                let state = if has_quit(task) { TaskState::Failed } else { task.visible_state().into() };
+                view.state = Some(state.label().to_owned());
                 view.message = match &task.kill {
                     Some(kill) if task.message.is_empty() => format!("told to end: {}", kill.why),
-                    _ => task.message.clone(),
+                    _ => termination_message(task),
                 };
             }
             EventKind::HealthChanged { task, before: _ } => {
@@ -285,7 +314,8 @@ mod tests {
         for state in [TaskState::Running, TaskState::GoneByOperator, TaskState::Unknown] {
             assert_eq!(serde_json::to_value(state).unwrap(), json!(state.label()));
         }
-        for kind in [EventType::AppChanged, EventType::DeploymentStepSucceeded, EventType::FrameworkSubscribed] {
+        assert_eq!(EventType::ALL.len(), EventType::Unknown as usize);
+        for kind in EventType::ALL {
             assert_eq!(serde_json::to_value(kind).unwrap(), json!(kind.label()));
         }
         assert_eq!(serde_json::from_value::<EventType>(json!("quota-changed")).unwrap(), EventType::Unknown);

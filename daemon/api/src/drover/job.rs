@@ -29,6 +29,9 @@ pub struct Job {
     /// What the job waits for: `waits for etl-load`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The job whose failure keeps this one from running: a parent, or a job before that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blocked_by: Option<String>,
     /// Time since when the job has failed or has been waiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,

@@ -75,7 +75,13 @@ pub struct FieldChange {
     /// New value, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Value>,
+    /// For a list of objects in which few values change: these changes, `/container/portMappings/0/hostPort`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub parts: Vec<FieldChange>,
 }
+
+/// A list with more changed values is only compared as a whole.
+const PARTS_MAX: usize = 8;
 
 /// Members that the server adds to a definition. They are not part of the configuration.
 const SERVER_MEMBERS: [&str; 20] = [
@@ -103,11 +109,26 @@ const SERVER_MEMBERS: [&str; 20] = [
 
 /// Compares two definitions of an app or job, as the API returns them; `before` is null if there was none.
 pub fn changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
-    let (mut before, mut after) = (fields(before), fields(after));
+    let with_parts = |change: FieldChange| FieldChange { parts: parts(&change).unwrap_or_default(), ..change };
+    compare(fields(before), fields(after)).into_iter().map(with_parts).collect()
+}
+
+/// The changes within a list of objects that exists before and after.
+fn parts(change: &FieldChange) -> Option<Vec<FieldChange>> {
+    let values = |list: &Option<Value>| {
+        let items = list.as_ref()?.as_array().filter(|items| items.iter().all(Value::is_object))?;
+        let mut values = BTreeMap::new();
+        items.iter().enumerate().for_each(|(index, item)| add(format!("{}/{index}", change.path), item, &mut values));
+        Some(values)
+    };
+    Some(compare(values(&change.before)?, values(&change.after)?)).filter(|parts| parts.len() <= PARTS_MAX)
+}
+
+fn compare(mut before: BTreeMap<String, Value>, mut after: BTreeMap<String, Value>) -> Vec<FieldChange> {
     let paths: BTreeSet<String> = before.keys().chain(after.keys()).cloned().collect();
     let change = |path: String| {
         let (before, after) = (before.remove(&path), after.remove(&path));
-        (before != after).then_some(FieldChange { path, before, after })
+        (before != after).then_some(FieldChange { path, before, after, parts: Vec::new() })
     };
     paths.into_iter().filter_map(change).collect()
 }
@@ -176,7 +197,12 @@ impl FieldChange {
             let (start, end) = (if skipped > 0 { "…" } else { "" }, if skipped + TEXT_MAX < length { "…" } else { "" });
             Some(Value::String(format!("{start}{part}{end}")))
         };
-        Self { path: self.path, before: shorten(self.before, &before), after: shorten(self.after, &after) }
+        Self {
+            path: self.path,
+            before: shorten(self.before, &before),
+            after: shorten(self.after, &after),
+            parts: self.parts.into_iter().map(Self::shortened).collect(),
+        }
     }
 }
 
@@ -207,12 +233,13 @@ mod tests {
     #[test]
     fn a_long_value_is_shortened_to_its_first_difference() {
         let long = |end: &str| Some(Value::String(format!("{}{end}", "x".repeat(1000))));
-        let change = FieldChange { path: "/cmd".into(), before: long("old"), after: long(&"new".repeat(200)) };
+        let change =
+            FieldChange { path: "/cmd".into(), before: long("old"), after: long(&"new".repeat(200)), parts: Vec::new() };
         let short = change.shortened();
         assert_eq!(short.before, Some(json!(format!("…{}old", "x".repeat(CONTEXT)))));
         let after = short.after.as_ref().and_then(Value::as_str).unwrap();
         assert!(after.starts_with(&format!("…{}new", "x".repeat(CONTEXT))) && after.ends_with('…'), "{after}");
-        let small = FieldChange { path: "/mem".into(), before: Some(json!(512)), after: Some(json!(768)) };
+        let small = FieldChange { path: "/mem".into(), before: Some(json!(512)), after: Some(json!(768)), parts: Vec::new() };
         assert_eq!(small.clone().shortened(), small);
     }
 }

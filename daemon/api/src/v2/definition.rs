@@ -301,7 +301,10 @@ impl AppMembers {
             program: read_program(at, errors),
             user: given("user").and_then(|user| user.text(errors)).map(str::to_owned),
             container: at.get("container").map(|value| container::read(&value, errors)),
-            instances: at.get("instances").and_then(|value| value.whole(errors, 0..=INSTANCES_MAX)),
+            instances: at
+                .get("instances")
+                .filter(|value| is_configurable(value, INSTANCES_MAX.into(), "instances", errors))
+                .and_then(|value| value.whole(errors, 0..=INSTANCES_MAX)),
             cpus_milli: at.get("cpus").and_then(|value| read_cpus(&value, errors)),
             mem_bytes: mebibytes("mem", errors).map(|bytes| if bytes == 0 { MEM_BYTES_WITHOUT_LIMIT } else { bytes }),
             disk_bytes: mebibytes("disk", errors),
@@ -313,7 +316,10 @@ impl AppMembers {
             backoff_initial: seconds("backoffSeconds", errors),
             backoff_factor_milli: at.get("backoffFactor").and_then(|value| value.scaled(errors, 1000.0, 1.0..=1000.0)),
             backoff_max: seconds("maxLaunchDelaySeconds", errors),
-            kill_grace: seconds("taskKillGracePeriodSeconds", errors),
+            kill_grace: at
+                .get("taskKillGracePeriodSeconds")
+                .filter(|value| is_configurable(value, SECONDS_MAX, "kill_grace", errors))
+                .and_then(|_| seconds("taskKillGracePeriodSeconds", errors)),
             settling: seconds("settlingSeconds", errors),
             health: at.get("healthChecks").and_then(|value| checks::health_checks(&value, errors)),
             readiness: at.get("readinessChecks").and_then(|value| checks::readiness_checks(&value, errors)),
@@ -493,6 +499,15 @@ fn read_argument(at: &JsonField<'_>, errors: &mut ValidationErrors, is_program: 
         at.error(errors, format!("must have at most {ARGUMENT_BYTES_MAX} bytes: the limit of the kernel"));
     }
     Some(text.to_owned())
+}
+
+/// Rejects a number above `max`, which no configuration allows. The error names the key of the limit that applies, which is usually far lower.
+fn is_configurable(value: &JsonField<'_>, max: f64, key: &str, errors: &mut ValidationErrors) -> bool {
+    let is_above = value.value.as_f64().is_some_and(|number| number > max);
+    if is_above {
+        value.error(errors, format!("must be at most [master.limits] {key}, and never more than {max}"));
+    }
+    !is_above
 }
 
 fn read_cpus(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u64> {

@@ -24,7 +24,7 @@ pub(super) fn item_path(path: &str, index: usize) -> String {
 #[derive(Debug, Clone)]
 pub(super) struct JsonField<'a> {
     pub(super) path: String,
-    value: &'a Value,
+    pub(super) value: &'a Value,
     asked: &'a Asked,
 }
 

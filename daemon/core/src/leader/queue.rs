@@ -73,7 +73,9 @@ impl LaunchQueue {
     /// Why the quotas do not allow a launch to use unreserved resources.
     pub fn quota_reason(&self, state: &ClusterState, key: &LaunchKey) -> Option<QuotaReason> {
         self.get(key).filter(|entry| entry.fits_nowhere && !self.quotas.is_empty())?;
-        self.quotas.reason(&role_of(state, key)?, &scalars_of(state, key)?, &self.capacities.unreserved())
+        // No quota would help a task that is larger than every agent.
+        let is_possible = |wanted: &_| state.agents.values().any(|agent| agent.info.resources.total().contains(wanted));
+        self.quotas.reason(&role_of(state, key)?, &scalars_of(state, key).filter(is_possible)?, &self.capacities.unreserved())
     }
 
     /// For each agent, every reason why one more task does not fit there. An agent without reasons can take the task; the

@@ -57,11 +57,16 @@ pub fn credentials(properties: &BTreeMap<String, String>) -> Vec<(String, String
 
 pub(super) type Values = Vec<(String, PropertyValue)>;
 
+/// How much of an invalid value an error repeats.
+const QUOTED_BYTES_MAX: usize = 120;
+
 /// Looks up a property and parses its value.
 pub(super) fn look_up(name: &str, text: &str) -> Result<(&'static Known, Values), PropertyError> {
     let error = |why: String| PropertyError { property: name.to_owned(), why };
     let Some(entry) = known(name) else { return Err(error(rejection_reason(name))) };
-    let values = entry.kind.parse(entry.name, text.trim()).map_err(|why| error(format!("{why}; {text:?} is not")))?;
+    let start = &text[..text.floor_char_boundary(QUOTED_BYTES_MAX)];
+    let more = if start.len() < text.len() { "…" } else { "" };
+    let values = entry.kind.parse(entry.name, text.trim()).map_err(|why| error(format!("{why}; {start:?}{more} is not")))?;
     Ok((entry, values))
 }
 

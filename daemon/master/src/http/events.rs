@@ -9,11 +9,15 @@ use super::api::Api;
 use super::dialect::Dialect;
 use super::encoded_events::{EncodedEvent, EncodedEvents, EventPosition};
 use super::frame_sender::{FrameSender, UnreadFrame};
+use super::problem::ProblemResponse;
+use super::request::decode_pairs;
 use crate::clock;
 use crate::metrics;
-use drover_api::{drover, v2};
+use drover_api::drover::{EventType, ValidationError};
+use drover_api::{drover, members, v2};
 use drover_consensus::{EntryEvents, EventSubscriber, Gap};
 use drover_core::event::Event;
+use drover_core::health::cut;
 use drover_pki::batch::batched;
 use drover_pki::client::Body;
 use hyper::body::Incoming;
@@ -44,19 +48,26 @@ pub(super) fn serve_if_requested(api: &Arc<Api>, request: &Request<Incoming>, ca
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
         return Some(response);
     }
+    let query = request.uri().query().unwrap_or_default();
+    // Clients of Marathon also ask for types that drover never sends.
+    if dialect == Dialect::Drover
+        && let Err(problem) = check_query(query)
+    {
+        return Some(problem.into());
+    }
     let Ok(permit) = Arc::clone(&api.event_streams).try_acquire_owned() else {
         let message = format!("this master serves {} event streams already", api.config.limits.event_subscribers);
         return Some(dialect.limit_reached("event_subscribers", &message));
     };
     let events = api.consensus.events();
-    let query = request.uri().query().unwrap_or_default();
     let number = |name: &str| query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('=')?.parse::<u64>().ok());
     let follower = match (request.headers().get("last-event-id").map(|id| id.as_bytes().trim_ascii()), number("newest")) {
         (None | Some(b""), None) => events.subscribe(),
         (None | Some(b""), Some(count)) => events.subscribe_with_last(usize::try_from(count).unwrap_or(usize::MAX)),
         (Some(last), _) => events.subscribe_after(parse_index(last)),
     };
-    let event_types = query.split('&').filter_map(|pair| pair.strip_prefix("event_type=")).map(str::to_owned).collect();
+    let event_types =
+        decode_pairs(query).into_iter().filter(|(name, _)| name == "event_type").map(|(_, value)| value).collect();
     let is_followed = dialect != Dialect::Drover || !query.split('&').any(|pair| pair == "follow=0");
     let interval = Duration::from_millis(number("interval").unwrap_or(0).min(INTERVAL_MAX));
     let (client, frames) = FrameSender::new(api.config.limits);
@@ -73,6 +84,24 @@ pub(super) fn serve_if_requested(api: &Arc<Api>, request: &Request<Incoming>, ca
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
     Some(response)
+}
+
+/// Rejects values with which a stream would lack events without an error.
+fn check_query(query: &str) -> Result<(), ProblemResponse> {
+    let types = || EventType::ALL.into_iter().map(EventType::label).chain(["resync"]);
+    let error = |(name, value): (String, String)| {
+        let message = match name.as_str() {
+            "event_type" if !types().any(|known| known == value) => match members::near(cut(&value, 64), types()) {
+                Some(near) => format!("is unknown; did you mean '{near}'?"),
+                None => format!("must be one of {}", types().collect::<Vec<_>>().join(", ")),
+            },
+            "newest" | "interval" if value.parse::<u64>().is_err() => "must be a whole number from 0".to_owned(),
+            _ => return None,
+        };
+        Some(ValidationError { path: format!("/query/{name}"), message })
+    };
+    let errors: Vec<_> = decode_pairs(query).into_iter().filter_map(error).take(EventType::ALL.len()).collect();
+    if errors.is_empty() { Ok(()) } else { Err(ProblemResponse::invalid(errors)) }
 }
 
 /// The log index in `Last-Event-ID`. An invalid id becomes an index that no log reaches, so the client gets a `resync`.

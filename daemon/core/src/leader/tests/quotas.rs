@@ -90,6 +90,17 @@ fn a_role_at_its_limit_waits_without_blocking_others() {
 }
 
 #[test]
+fn a_task_that_is_larger_than_every_agent_does_not_wait_for_a_quota() {
+    for (role, quota) in [("other", guarantee(1000, 1)), ("eng", limit(1000))] {
+        let mut sim = Sim::new(&["a1", "b1"]);
+        sim.set_quota(role, quota);
+        sim.put_in_role("/huge", "eng", 1, 100_000);
+        sim.settle();
+        assert_eq!((sim.count("/huge"), sim.quota_reason("/huge")), (0, None), "{role}");
+    }
+}
+
+#[test]
 fn a_run_starts_when_another_run_no_longer_uses_the_quota() {
     let mut sim = Sim::new(&["a1"]);
     sim.set_quota("jobs", limit(200));

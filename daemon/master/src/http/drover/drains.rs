@@ -10,6 +10,7 @@ use crate::http::response::json;
 use bytes::Bytes;
 use drover_api::drover::{ApiVersion, DrainPreview, DrainRequest, DrainedApp, ValidationError};
 use drover_core::agent::{Agent, Cordon, Drain};
+use drover_core::data_nodes::with_data;
 use drover_core::ids::{AgentId, AppId};
 use drover_core::leader::drains::{for_drain, waits_for};
 use drover_core::leader::placement_preview;
@@ -145,6 +146,10 @@ pub(super) fn preview(
     for app in apps.iter_mut().filter(|app| app.immovable > 0).take(REASONS_MAX) {
         app.because = Some(why_immovable(&drained, &app.app));
     }
+    let writers = state.apps.values().map(|record| &record.app).filter(|app| !WrittenPaths::of_app(app).is_empty());
+    let has_instance = |app: &AppId| state.tasks_of_app(app).any(|task| task.agent == agent.id);
+    let data_of =
+        writers.filter(|app| has_instance(&app.id) || with_data(state, app).iter().any(|node| node.info.id == agent.id));
     Ok(DrainPreview {
         api_version: ApiVersion,
         node: agent.host.clone(),
@@ -157,6 +162,7 @@ pub(super) fn preview(
             .then(|| waits_for(state, &agent.id, now))
             .flatten()
             .map(|wait| wait.to_string()),
+        data_of: data_of.take(APPS_MAX).map(|app| app.id.to_string()).collect(),
     })
 }
 

@@ -3,7 +3,7 @@
 //! the free resources at the leader's last decision.
 
 use super::images;
-use super::views::{ClosestMatch, DATA_WAY_OUT, count, routing_errors};
+use super::views::{ClosestMatch, DATA_WAY_OUT, JobStates, count, last_termination, routing_errors};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::problem::ProblemResponse;
@@ -21,8 +21,11 @@ use drover_core::scaling;
 use drover_core::settling;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
 use drover_core::task::{Task, Workload};
-use drover_core::time::Timestamp;
+use drover_core::time::{Millis, Timestamp};
 use std::collections::BTreeMap;
+
+/// An older failure does not explain why an instance is starting.
+const RECENT: Millis = Millis::from_secs(60);
 
 pub(super) async fn app(api: &Api, path: &str) -> Result<Why, ProblemResponse> {
     let missing = || ProblemResponse::not_found(format!("app {path}")).remedy("drover apps list");
@@ -47,12 +50,15 @@ pub(super) async fn app(api: &Api, path: &str) -> Result<Why, ProblemResponse> {
         } else if let Some(unhealthy) = unhealthy(state, app) {
             unhealthy
         } else if scaling::is_fully_up(state, &id, now) {
-            format!("all {} instances run", app.instances)
+            match app.instances {
+                0 => "it is scaled to 0 instances".to_owned(),
+                1 => "its instance runs".to_owned(),
+                n => format!("all {n} instances run"),
+            }
         } else {
-            let started =
-                || if app.instances == 1 { "its instance is being started" } else { "the others are being started or ended" };
+            let is_recent = record.failures.count > 0 && now.since(record.failures.last_at) < RECENT;
             let reason = staging(state.tasks_of_app(&id), &mut staging_task).or_else(|| stopping_or_unreachable(state, app));
-            reason.or_else(|| last_failure(record)).unwrap_or_else(|| started().to_owned())
+            reason.or_else(|| last_failure(record).filter(|_| is_recent)).unwrap_or_else(|| in_progress(state, app, up))
         };
         Some(Why {
             api_version: ApiVersion,
@@ -91,8 +97,17 @@ fn stopping_or_unreachable(state: &ClusterState, app: &App) -> Option<String> {
 }
 
 fn last_failure(record: &AppRecord) -> Option<String> {
-    let failure = record.last_failure.as_ref()?;
-    Some(format!("the last failure: {} on {}: {}", failure.task, failure.host, failure.message))
+    Some(format!("the last failure: {}", last_termination(record)?))
+}
+
+/// What happens to an app without a problem, of which `up` instances are up.
+fn in_progress(state: &ClusterState, app: &App, up: u32) -> String {
+    let stopping = count(state.tasks_of_app(&app.id).filter(|task| task.kill.is_some()));
+    let (number, what) = match app.instances.saturating_sub(up) {
+        0 => (stopping.max(1), "stopped"),
+        missing => (missing, "started"),
+    };
+    if number == 1 { format!("1 instance is being {what}") } else { format!("{number} instances are being {what}") }
 }
 
 /// What a staging task waits for on its node. `None` if none of these tasks waits. Sets `named` to that task.
@@ -115,8 +130,11 @@ pub(super) async fn job(api: &Api, name: &str) -> Result<Why, ProblemResponse> {
         let find = |run: &&Run| ExplainedLaunch::find(state, &queue, LaunchKey::Run(run.id.clone()), now);
         let launches: Vec<ExplainedLaunch<'_>> = live.iter().filter_map(find).collect();
         let requirements = requirements(&job.resources, 0, &job.constraints);
-        let summary =
-            launches.first().map_or_else(|| job_summary(state, entry, &live, &mut staging_task), ExplainedLaunch::explanation);
+        let summary = launches
+            .first()
+            .map_or_else(|| job_summary(state, entry, &live, now, &mut staging_task), ExplainedLaunch::explanation);
+        let has_failed = live.is_empty() && entry.record.errors_since_success > 0;
+        let summary = if has_failed { format!("its last run failed; {summary}") } else { summary };
         Some(Why {
             api_version: ApiVersion,
             subject: Subject { kind: SubjectKind::Job, name: id.to_string() },
@@ -132,7 +150,7 @@ pub(super) async fn job(api: &Api, name: &str) -> Result<Why, ProblemResponse> {
 }
 
 /// What a job without queued launches does or waits for. `live`: its runs that have not finished. `named`: as for [`staging`].
-fn job_summary(state: &ClusterState, entry: &JobEntry, live: &[&Run], named: &mut Option<TaskId>) -> String {
+fn job_summary(state: &ClusterState, entry: &JobEntry, live: &[&Run], now: Timestamp, named: &mut Option<TaskId>) -> String {
     // A disabled job can still be run on request.
     if !live.is_empty() {
         let tasks = live.iter().filter_map(|run| state.tasks.get(&run_spec::task_id(run)));
@@ -145,7 +163,8 @@ fn job_summary(state: &ClusterState, entry: &JobEntry, live: &[&Run], named: &mu
         "its schedule has no more slots".to_owned()
     } else {
         let parents = entry.record.parents_awaited().map(JobName::as_str);
-        format!("waits for the success of {}", parents.collect::<Vec<_>>().join(", "))
+        let failed = JobStates::new(state, now).failed_ancestor(&entry.job.name).map(|job| format!("; {job} has failed"));
+        format!("waits for the success of {}{}", parents.collect::<Vec<_>>().join(", "), failed.unwrap_or_default())
     }
 }
 
@@ -253,6 +272,8 @@ impl<'a> ExplainedLaunch<'a> {
             Some(until) => Some(format!("back-off after failures: the next attempt is made at {until}")),
             None if self.entry.is_blocked => Some("another run of the job is not over yet".to_owned()),
             None if self.state.agents.is_empty() => Some("no node has joined the cluster".to_owned()),
+            // No quota helps if the constraints exclude every node.
+            None if ClosestMatch::new(self.state, &self.no_match_reasons).is_some_and(|closest| closest.is_excluded()) => None,
             None => self.quota_reason.as_ref().map(ToString::to_string),
         }
     }
@@ -329,7 +350,7 @@ fn to_node_reason(reason: &NoMatchReason) -> NodeReason {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{NOW, cluster};
+    use super::super::tests::{NOW, cluster, fail};
     use super::*;
     use drover_core::runs::manual_run;
 
@@ -339,12 +360,20 @@ mod tests {
         state.jobs.get_mut("a").unwrap().job.disabled = true;
         let summary = |state: &ClusterState| {
             let live: Vec<&Run> = state.runs.values().collect();
-            job_summary(state, &state.jobs["a"], &live, &mut None)
+            job_summary(state, &state.jobs["a"], &live, NOW, &mut None)
         };
         assert_eq!(summary(&state), "the job is disabled");
         let run = manual_run(&state, &JobName::parse("a").unwrap(), Vec::new(), NOW).unwrap();
         assert_eq!(state.apply(&run).result, Ok(()));
         assert_eq!(summary(&state), "a run is in progress");
+    }
+
+    #[test]
+    fn the_end_of_a_chain_names_the_job_that_failed() {
+        let mut state = cluster(&[("dump", ""), ("upload", "dump"), ("check", "upload")]);
+        fail(&mut state, "dump");
+        let summary = job_summary(&state, &state.jobs["check"], &[], NOW, &mut None);
+        assert_eq!(summary, "waits for the success of upload; dump has failed");
     }
 
     #[test]

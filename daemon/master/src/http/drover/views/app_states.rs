@@ -229,6 +229,16 @@ pub(super) fn last_failure(record: &AppRecord) -> Option<&TaskFailure> {
     record.last_failure.as_ref().filter(|failure| failure.version >= record.app.last_config_change_at)
 }
 
+/// The last failure with its task and node. Of an exit with status 0, the state only has the count.
+pub(in crate::http::drover) fn last_termination(record: &AppRecord) -> Option<String> {
+    match last_failure(record) {
+        Some(last) => Some(format!("{} on {}: {}", last.task, last.host, last.message)),
+        None => {
+            (record.failures.count > 0).then(|| "an instance exited without an error, but an app must keep running".to_owned())
+        }
+    }
+}
+
 /// The message of the last failure, up to the first semicolon.
 fn in_short(record: &AppRecord) -> String {
     let message = last_failure(record).map_or("", |failure| failure.message.split(';').next().unwrap_or_default());

@@ -26,6 +26,8 @@ pub(in crate::http::drover) struct ClosestMatch<'a> {
 struct MissingResource {
     /// `memory`.
     resource: &'static str,
+    /// The word between an amount and the resource: `2 GiB of memory`, but `2 CPUs`.
+    of: &'static str,
     wanted: String,
     free: String,
 }
@@ -58,6 +60,11 @@ impl<'a> ClosestMatch<'a> {
         Some(Self { node, reason, is_only_reason: own.len() == 1, second: own.get(1), has_data })
     }
 
+    /// Whether the constraints exclude even this node.
+    pub(in crate::http::drover) fn is_excluded(&self) -> bool {
+        excludes(self.reason)
+    }
+
     /// What the launch waits for: `memory`, `a node`, `its quota`.
     pub(in crate::http::drover) fn awaited(&self) -> &'static str {
         match self.reason {
@@ -71,7 +78,7 @@ impl<'a> ClosestMatch<'a> {
     /// `needs 16 GiB, n04 has 11.2 GiB`.
     pub(in crate::http::drover) fn summary(&self) -> String {
         match self.missing_resource() {
-            Some(MissingResource { resource, wanted, free }) if resource == "CPUs" || resource == "GPUs" => {
+            Some(MissingResource { resource, of: "", wanted, free }) => {
                 format!("needs {wanted} {resource}, {} has {free}", self.node)
             }
             Some(MissingResource { wanted, free, .. }) => format!("needs {wanted}, {} has {free}", self.node),
@@ -90,11 +97,11 @@ impl<'a> ClosestMatch<'a> {
                 format!("On {node}, {reason} ({held}).")
             }
             _ if self.has_data && !matches!(reason, NoMatchReason::Quota { .. }) => format!("Its data is on {node}: {reason}."),
-            Some(MissingResource { resource, wanted, free }) if !self.is_only_reason => {
-                format!("It needs {wanted} of {resource} on one node, and more. {} has {free}.", self.node)
+            Some(MissingResource { resource, of, wanted, free }) if !self.is_only_reason => {
+                format!("It needs {wanted} {of}{resource} on one node, and more. {} has {free}.", self.node)
             }
-            Some(MissingResource { resource, wanted, free }) => {
-                format!("It needs {wanted} of {resource} on one node. The most that is free is {free}, on {}.", self.node)
+            Some(MissingResource { resource, of, wanted, free }) => {
+                format!("It needs {wanted} {of}{resource} on one node. The most that is free is {free}, on {}.", self.node)
             }
             None if matches!(self.reason, NoMatchReason::Quota { .. }) => words::sentence(&self.reason.to_string()),
             None if excludes(reason) => format!("No node satisfies its constraints. For example {node}: {reason}."),
@@ -121,8 +128,8 @@ impl<'a> ClosestMatch<'a> {
     pub(in crate::http::drover) fn next_step(&self) -> String {
         match self.missing_resource() {
             _ if let Some(way_out) = self.way_out() => way_out,
-            Some(MissingResource { resource, wanted, free }) if self.is_only_reason => {
-                format!("Starts when {wanted} of {resource} are free on one node. With {free} it would start now.")
+            Some(MissingResource { resource, of, wanted, free }) if self.is_only_reason => {
+                format!("Starts when {wanted} {of}{resource} are free on one node. With {free} it would start now.")
             }
             _ if matches!(self.reason, NoMatchReason::Quota { .. }) => "Starts as soon as the quotas allow it.".to_owned(),
             _ => "Starts as soon as a node takes it.".to_owned(),
@@ -137,7 +144,8 @@ impl<'a> ClosestMatch<'a> {
             NoMatchReason::Gpus { wanted, free } => ("GPUs", wanted.to_string(), free.to_string()),
             _ => return None,
         };
-        Some(MissingResource { resource, wanted, free })
+        let of = if matches!(resource, "CPUs" | "GPUs") { "" } else { "of " };
+        Some(MissingResource { resource, of, wanted, free })
     }
 }
 

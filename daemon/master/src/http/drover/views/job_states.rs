@@ -14,8 +14,8 @@ const START_TIMEOUT: Millis = Millis::from_secs(2);
 /// The states of all jobs at one time. Computing them reads all jobs, so do it once for several.
 pub(in crate::http::drover) struct JobStates<'a> {
     live: BTreeMap<&'a JobName, Vec<&'a Run>>,
-    /// Jobs that wait for a failed parent, or for the dependents of one, with the time of the failure.
-    held_up: BTreeMap<&'a JobName, Timestamp>,
+    /// Jobs that wait for a failed parent, or for the dependents of one, with the time of the failure and the job that failed.
+    held_up: BTreeMap<&'a JobName, (Timestamp, &'a JobName)>,
     now: Timestamp,
 }
 
@@ -49,11 +49,16 @@ impl<'a> JobStates<'a> {
                     let awaited = entry.record.parents_awaited().filter_map(|parent| state.jobs.get(parent));
                     let blocking = awaited.filter(|parent| self.is_held_up_by(entry, parent));
                     let names: Vec<&str> = blocking.map(|parent| parent.job.name.as_str()).collect();
-                    (Some(format!("waits for {}", names.join(", "))), self.held_up.get(name).copied())
+                    (Some(format!("waits for {}", names.join(", "))), self.held_up.get(name).map(|(since, _)| *since))
                 }
             },
             _ => (None, None),
         }
+    }
+
+    /// The job whose failure keeps this one from running.
+    pub(in crate::http::drover) fn failed_ancestor(&self, job: &JobName) -> Option<&'a JobName> {
+        self.held_up.get(job).map(|(_, failed)| *failed)
     }
 
     /// Whether a job waits for `parent` because that has failed, or waits for a failed parent itself.
@@ -81,16 +86,16 @@ fn state_of(entry: &JobEntry, live: &[&Run], is_held_up: bool, now: Timestamp) -
     }
 }
 
-fn held_up(state: &ClusterState) -> BTreeMap<&JobName, Timestamp> {
-    let failed = state.jobs.iter().filter_map(|(name, entry)| Some(Reverse((holds_up(entry)?, name))));
+fn held_up(state: &ClusterState) -> BTreeMap<&JobName, (Timestamp, &JobName)> {
+    let failed = state.jobs.iter().filter_map(|(name, entry)| Some(Reverse((holds_up(entry)?, name, name))));
     // The oldest failure first, because a job has waited since then.
-    let mut open: BinaryHeap<Reverse<(Timestamp, &JobName)>> = failed.collect();
+    let mut open: BinaryHeap<Reverse<(Timestamp, &JobName, &JobName)>> = failed.collect();
     let mut held_up = BTreeMap::new();
-    while let Some(Reverse((since, parent))) = open.pop() {
+    while let Some(Reverse((since, parent, failed))) = open.pop() {
         for child in state.children_of(parent) {
             if state.jobs.get(child).is_some_and(|entry| awaits(entry, parent)) && !held_up.contains_key(child) {
-                held_up.insert(child, since);
-                open.push(Reverse((since, child)));
+                held_up.insert(child, (since, failed));
+                open.push(Reverse((since, child, failed)));
             }
         }
     }
@@ -164,7 +169,7 @@ mod tests {
         ]);
         state.jobs.get_mut("off").unwrap().job.disabled = true;
         let held = |state: &ClusterState| -> Vec<(String, Timestamp)> {
-            held_up(state).into_iter().map(|(name, since)| (name.to_string(), since)).collect()
+            held_up(state).into_iter().map(|(name, (since, _))| (name.to_string(), since)).collect()
         };
         assert_eq!(held(&state), []);
         let since = fail(&mut state, "load");

@@ -96,6 +96,7 @@ fn to_api(state: &ClusterState, entry: &JobEntry, states: &JobStates<'_>) -> Job
         name: job.name.to_string(),
         state: states.of(entry),
         reason,
+        blocked_by: states.failed_ancestor(&job.name).map(ToString::to_string),
         since: since.map(Into::into),
         schedule,
         zone,

@@ -24,6 +24,7 @@ mod warnings;
 #[cfg(test)]
 mod tests;
 
+pub(super) use app_states::last_termination;
 pub(super) use apps::{app, apps};
 pub(super) use closest_match::{ClosestMatch, DATA_WAY_OUT};
 pub(super) use frameworks::{frameworks, offers};

@@ -7,7 +7,6 @@ use super::warnings::{self, Warnings};
 use super::{JobStates, count, grants, masters, nodes};
 use crate::clock;
 use crate::http::api::Api;
-use crate::http::drover::schedule::in_words;
 use drover_api::drover::{
     AgentCounts, AppCounts, AppProgress, AppState, Capacity, Cell, CordonState, InstanceCounts, JobCounts, JobState, Leader,
     Master, MostFree, NextRun, Room, Status,
@@ -74,6 +73,7 @@ pub(super) fn summary(
     };
     warnings::add_jobs(&all_jobs, waiting_dependents, now, &mut warnings);
     warnings::add_nodes(state, now, &mut warnings);
+    warnings::add_loopback_nodes(state, &mut warnings);
     warnings::add_cordoned_nodes(state, now, &mut warnings);
     warnings::add_runs(state, queue, now, &mut warnings);
     grants::add_warnings(state, &mut warnings);
@@ -179,7 +179,7 @@ fn job_counts(state: &ClusterState, jobs: &[(&JobEntry, JobState)]) -> JobCounts
     }
     let mut listed: Vec<&(&JobEntry, JobState)> = if total as usize <= CELLS_MAX { jobs.iter().collect() } else { Vec::new() };
     listed.sort_by_key(|(_, state)| *state);
-    let upcoming = upcoming(state);
+    let (upcoming, next_of_each) = (upcoming(state, u32::MAX), upcoming(state, 1));
     JobCounts {
         total,
         failing: count(jobs.iter().filter(|(entry, _)| entry.record.errors_since_success > 0)),
@@ -187,11 +187,12 @@ fn job_counts(state: &ClusterState, jobs: &[(&JobEntry, JobState)]) -> JobCounts
         cells: cells(total, listed.iter().map(|(entry, state)| (entry.job.name.as_str(), state.label()))),
         states,
         upcoming,
+        next_of_each,
     }
 }
 
-/// The next scheduled runs, each with the jobs that run after it.
-fn upcoming(state: &ClusterState) -> Vec<NextRun> {
+/// The next scheduled runs, at most `per_job` of one job, each with the jobs that run after it.
+fn upcoming(state: &ClusterState, per_job: u32) -> Vec<NextRun> {
     let scheduled = state.jobs.values().filter(|entry| !entry.job.disabled);
     // A slot, its job, and the number of earlier slots of the job in the list.
     let mut due: BinaryHeap<Reverse<(Timestamp, &JobName, u32)>> =
@@ -199,13 +200,13 @@ fn upcoming(state: &ClusterState) -> Vec<NextRun> {
     let mut upcoming = Vec::new();
     while let Some(Reverse((at, name, before))) = due.pop().filter(|_| upcoming.len() < UPCOMING_MAX) {
         let JobEntry { job, record } = &state.jobs[name];
-        let meaning = Some(in_words(&job.trigger));
-        upcoming.push(NextRun { job: name.to_string(), at: at.into(), meaning, after: Vec::new() });
+        let Trigger::Schedule(schedule) = &job.trigger else { continue };
+        let (meaning, zone) = (Some(schedule.in_words()), Some(schedule.zone_in_words()));
+        upcoming.push(NextRun { job: name.to_string(), at: at.into(), meaning, zone, after: Vec::new() });
         if before == 0 {
             upcoming.extend(dependents(state, name, at));
         }
-        if let Trigger::Schedule(schedule) = &job.trigger
-            && record.remaining.is_none_or(|left| before + 1 < left)
+        if before + 1 < record.remaining.unwrap_or(u32::MAX).min(per_job)
             && let Some(next) = schedule.slot_after(at)
         {
             due.push(Reverse((next, name, before + 1)));
@@ -224,6 +225,7 @@ fn dependents(state: &ClusterState, parent: &JobName, at: Timestamp) -> impl Ite
         job: job.name.to_string(),
         at: at.into(),
         meaning: None,
+        zone: None,
         after: record.parent_successes.keys().map(ToString::to_string).collect(),
     })
 }

@@ -5,9 +5,9 @@ use crate::agents::UsageOfNodes;
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::problem::ProblemResponse;
-use drover_api::drover::{Amounts, ApiVersion, Task, TaskHealth, TaskState, Tasks, Use, health_cause};
+use drover_api::drover::{Amounts, ApiVersion, Task, TaskHealth, TaskState, Tasks, Use, ValidationError, health_cause};
 use drover_core::health::Verdict;
-use drover_core::ids::{AgentId, AppId};
+use drover_core::ids::{AgentId, AppId, JobName};
 use drover_core::settling::Settling;
 use drover_core::state::ClusterState;
 use drover_core::task::{self, Workload};
@@ -20,6 +20,7 @@ const FAILING: &str = "failing";
 
 pub(crate) fn tasks(api: &Api, parameters: &[(String, String)]) -> Result<Tasks, ProblemResponse> {
     let query = ListQuery::read::<&task::Task>(parameters)?;
+    let parameters = &with_app_ids(parameters)?;
     let (now, usage) = (clock::now(), api.agents.usage());
     let has_filter = parameters.iter().any(|(name, _)| ["app", "job", "framework", "node"].contains(&name.as_str()));
     Ok(api.read(|state| {
@@ -44,6 +45,23 @@ pub(crate) fn task(api: &Api, id: &str) -> Result<(AgentId, Task), ProblemRespon
     found.ok_or_else(|| ProblemResponse::not_found(format!("task {id}")).remedy("drover tasks list"))
 }
 
+/// Completes each `app` to an id, `web` to `/web`. Rejects names that no app or job can have; one that was removed just has no tasks.
+fn with_app_ids(parameters: &[(String, String)]) -> Result<Vec<(String, String)>, ProblemResponse> {
+    let (mut read, mut errors) = (Vec::new(), Vec::new());
+    for (name, value) in parameters {
+        let value = match name.as_str() {
+            "app" => AppId::parse(value).map(|id| id.to_string()).map_err(|error| error.to_string()),
+            "job" => JobName::parse(value).map(|job| job.to_string()).map_err(|error| error.to_string()),
+            _ => Ok(value.clone()),
+        };
+        match value {
+            Ok(value) => read.push((name.clone(), value)),
+            Err(message) => errors.push(ValidationError { path: format!("/query/{name}"), message }),
+        }
+    }
+    if errors.is_empty() { Ok(read) } else { Err(ProblemResponse::invalid(errors)) }
+}
+
 /// The tasks that match the parameters `app`, `job`, `framework` and `node`. Each can be repeated, or left out.
 fn requested<'a>(state: &'a ClusterState, parameters: &[(String, String)]) -> Vec<&'a task::Task> {
     let values = |key: &str| -> Vec<&str> {
@@ -57,7 +75,10 @@ fn requested<'a>(state: &'a ClusterState, parameters: &[(String, String)]) -> Ve
             Workload::Framework { framework, .. } => (None, None, Some(framework.as_str())),
         };
         let has = |wanted: &[&str], is: Option<&str>| wanted.is_empty() || is.is_some_and(|is| wanted.contains(&is));
-        has(&apps, app) && has(&jobs, job) && has(&frameworks, framework) && has(&nodes, Some(&task.host))
+        has(&apps, app)
+            && has(&jobs, job)
+            && has(&frameworks, framework)
+            && (has(&nodes, Some(&task.host)) || nodes.contains(&task.agent.as_str()))
     };
     match apps.as_slice() {
         // The common case, because the page of an app reloads its tasks often.

@@ -481,6 +481,8 @@ fn an_app_waits_for_the_node_that_it_may_run_on_and_names_the_way_out() {
     let warning = of_db(&mut cluster);
     let expected = "/db waits for the node with its data\nIts data is on n1: the node is cordoned.\n`drover nodes resume n1`";
     assert!(warning.starts_with(expected), "{warning}");
+    let data_of = |node| drains::preview(&cluster.state, node, &[], cluster.now.time).unwrap().data_of;
+    assert_eq!((data_of("n1"), data_of("n2")), (vec!["/db".to_owned()], vec![]), "also without an instance");
 
     let mut cluster = with_n1_to_drain();
     let unique = Constraint { field: "hostname".into(), operator: Operator::Unique, value: None };
@@ -491,6 +493,23 @@ fn an_app_waits_for_the_node_that_it_may_run_on_and_names_the_way_out() {
          one is up (constraint hostname UNIQUE: an instance with hostname n1 exists).\n\
          Lower upgradeStrategy.minimumHealthCapacity, so that an old instance stops first.\ndrover why /db\n"
     );
+}
+
+#[test]
+fn a_loopback_address_is_a_problem_if_there_are_other_nodes() {
+    for (hosts, address, count) in [
+        (&["n1"][..], "127.0.0.1", 0),
+        (&["n1", "n2"], "127.0.1.1", 1),
+        (&["n1", "n2"], "::1", 1),
+        (&["n1", "n2"], "10.0.0.1", 0),
+    ] {
+        let mut cluster = Cluster::new(hosts);
+        let mut info = cluster.state.agents.values().next().unwrap().info.as_ref().clone();
+        info.address = address.parse().ok();
+        cluster.apply(Command::AdmitAgent { info: Box::new(info), at: cluster.now.time });
+        let messages: Vec<String> = cluster.warnings().into_iter().map(|warning| warning.message).collect();
+        assert_eq!(messages, vec![format!("node n1 publishes the loopback address {address}"); count]);
+    }
 }
 
 #[test]
@@ -571,6 +590,7 @@ fn failed_jobs_lead_to_warnings() {
         let after = if run.after.is_empty() { String::new() } else { format!(" after {}", run.after.join(", ")) };
         format!("{} {}{after}", &run.at.to_string()[11..13], run.job)
     };
+    assert_eq!(status.jobs.next_of_each.iter().map(run).collect::<Vec<_>>(), ["12 free", "12 load", "12 report after load"]);
     assert_eq!(
         status.jobs.upcoming.iter().map(run).collect::<Vec<_>>(),
         ["12 free", "12 load", "12 report after load", "13 free", "13 load", "14 free", "14 load", "15 free"]

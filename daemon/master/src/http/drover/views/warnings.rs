@@ -1,7 +1,7 @@
 //! Warnings for operators: the problem (`message`), a few more words about it (`detail`), its cause (`because`), what happens
 //! next (`next`), and a command that helps (`remedy`).
 
-use super::app_states::{AppRow, AppStates, last_failure};
+use super::app_states::{AppRow, AppStates, last_termination};
 use super::closest_match::{ClosestMatch, DATA_WAY_OUT};
 use super::words::{self, sentence};
 use drover_api::drover::{AppState, JobState, Master, NotServed, Severity, Subject, SubjectKind, Warning, health_cause};
@@ -148,6 +148,22 @@ pub(super) fn add_nodes(state: &ClusterState, now: Timestamp, warnings: &mut War
     let up: BTreeSet<&str> =
         state.agents.values().filter(|agent| agent.is_up()).map(|agent| agent.info.host.as_str()).collect();
     warnings.add(not_up, |agent| node_warning(state, agent, up.contains(agent.info.host.as_str()), now));
+}
+
+/// Nodes whose tasks the other nodes cannot reach.
+pub(super) fn add_loopback_nodes(state: &ClusterState, warnings: &mut Warnings) {
+    let is_affected =
+        |agent: &&Agent| state.agents.len() > 1 && agent.info.address.is_some_and(|address| address.is_loopback());
+    warnings.add(state.agents.values().filter(is_affected).collect(), |agent| {
+        let host = &agent.info.host;
+        let message = format!("node {host} publishes the loopback address {}", agent.info.address?);
+        Some(Warning {
+            because: Some("Names and edges lead to this address, at which other nodes do not reach its tasks.".to_owned()),
+            next: Some("Set [agent] address in its drover.toml to an address that they reach.".to_owned()),
+            remedy: Some(format!("systemctl restart droverd-agent   # on {host}, after that")),
+            ..warning(SubjectKind::Node, host, Severity::Error, message)
+        })
+    });
 }
 
 /// `is_duplicate`: another agent with the same host name is up.
@@ -344,7 +360,7 @@ fn failing_app(states: &AppStates<'_>, row: &AppRow<'_>) -> Warning {
     let because = if fails_checks {
         worst.and_then(|task| Some(format!("{} on {}: {}.", task.id, task.host, health_cause(task)?)))
     } else {
-        last_failure(record).map(|last| format!("{} on {}: {}.", last.task, last.host, last.message))
+        last_termination(record).as_deref().map(sentence)
     };
     let mut next = match states.next_attempt(row) {
         Some(wait) => format!("Tried again in {}.", words::span(wait)),

@@ -1,0 +1,41 @@
+//! Events that are selected by app, time and number.
+
+use crate::support::{Answer, End, Server};
+use crate::{SSE, V1, V2, app, ok, run, shown};
+use serde_json::json;
+
+#[test]
+fn events_are_selected_by_app_time_and_number() {
+    let server = Server::start();
+    let events = [
+        json!({"index": 1, "at": V1, "type": "app-changed", "app": "/web"}),
+        json!({"index": 2, "at": V2, "type": "deployment-failed", "deployment": "d1", "message": "/db, /web"}),
+        json!({"index": 3, "at": V2, "type": "deployment-started", "deployment": "d2", "message": "/db, /web2"}),
+        json!({"index": 4, "at": V2, "type": "app-removed", "app": "/old"}),
+    ];
+    let frames = events.map(|mut event| {
+        event["apiVersion"] = "drover/v1".into();
+        format!("id: {}\nevent: {}\ndata: {event}\n\n", event["index"], event["type"].as_str().unwrap())
+    });
+    server.on("GET /drover/v1/events?follow=0", [Answer::stream(SSE, &[&frames.concat()], End::Orderly)]);
+    server.on("GET /v2/apps/web", [shown(app("/web", 1, V1, &[]))]);
+    server.on("GET /v2/apps", [ok(json!({"apps": [app("/web", 1, V1, &[])]}))]);
+    for (options, expect) in [
+        (&["--app", "web"][..], "(1)(2)"),
+        (&["--app", "web", "-n", "1"], "(2)"),
+        (&["--app", "/old"], "(4)"),
+        (&["--since", "2026-11-22 10:30:00"], "(2)(3)(4)"),
+        (&["-n", "0"], ""),
+    ] {
+        let outcome = run(&server, &[&["events"], options].concat());
+        let indexes: String = outcome.expect(0, &[]).out.lines().filter_map(|line| line.rsplit(' ').next()).collect();
+        assert_eq!(indexes, expect, "{options:?}");
+    }
+    assert!(run(&server, &["events", "--type", "deployment-cancelled"]).out.contains(" deployment-cancelled deployment d1"));
+    run(&server, &["events", "--app", "wbe"]).expect(4, &["did you mean /web?"]);
+    run(&server, &["events", "--type", "taks"]).expect(2, &["did you mean 'task'?"]);
+
+    server.on("GET /drover/v1/events", [Answer::problem(403, json!({"error": "enough", "code": "D1005"}))]);
+    assert_eq!(run(&server, &["events", "-f", "-n", "2"]).out.lines().count(), 2);
+    assert_eq!(server.asked().last().unwrap().last_event_id.as_deref(), Some("4"), "new events follow without a gap");
+}
