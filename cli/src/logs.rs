@@ -185,7 +185,7 @@ struct Progress {
     /// Nodes whose logs could not be read, with the reason.
     missing: BTreeMap<String, String>,
     /// First parts of lines that journald has split, by node, task and process.
-    partial_lines: BTreeMap<(String, String, Option<u32>), String>,
+    partial_lines: BTreeMap<(String, String, Option<u32>), Vec<u8>>,
     /// The tasks of the stream that have terminated.
     terminated: BTreeSet<String>,
     /// The exit code of the first process that failed, or 0.
@@ -194,6 +194,8 @@ struct Progress {
     losses: u32,
     /// Output that is not written yet.
     out: String,
+    /// The same with `--raw`.
+    raw: Vec<u8>,
 }
 
 impl LogTail<'_> {
@@ -221,7 +223,7 @@ impl LogTail<'_> {
             stream = self.reopen(since, lines, &mut progress).await?;
         }
         for line in std::mem::take(&mut progress.partial_lines).into_values() {
-            self.context.screen.print_raw(&format!("{line}\n"))?;
+            self.context.screen.write(&[&line[..], b"\n"].concat())?;
         }
         if let Some(failure) = self.unknown.clone() {
             if progress.first.is_none() {
@@ -364,8 +366,8 @@ impl LogTail<'_> {
 
     fn flush(&self, progress: &mut Progress) -> Result<(), Failure> {
         match std::mem::take(&mut progress.out) {
+            _ if self.args.raw => self.context.screen.write(&std::mem::take(&mut progress.raw)),
             nothing if nothing.is_empty() => Ok(()),
-            out if self.args.raw => self.context.screen.print_raw(&out),
             out => self.context.screen.print(&out),
         }
     }
@@ -391,20 +393,21 @@ impl Progress {
 
     /// Adds the message of an entry, and joins lines that journald has split.
     fn join(&mut self, entry: LogEntry) {
+        let bytes = entry.bytes.as_deref().unwrap_or(entry.message.as_bytes());
         let is_complete = self.partial_lines.is_empty() && !entry.continues;
         if is_complete {
-            self.out.push_str(&entry.message);
-            self.out.push('\n');
+            self.raw.extend_from_slice(bytes);
+            self.raw.push(b'\n');
             return;
         }
         let key = (entry.node, entry.task, entry.pid);
         let mut line = self.partial_lines.remove(&key).unwrap_or_default();
-        line.push_str(&entry.message);
+        line.extend_from_slice(bytes);
         if entry.continues && line.len() < JOINED_BYTES_MAX {
             self.partial_lines.insert(key, line);
         } else {
-            self.out.push_str(&line);
-            self.out.push('\n');
+            self.raw.extend(line);
+            self.raw.push(b'\n');
         }
     }
 }
@@ -460,6 +463,7 @@ mod tests {
             priority: 6,
             pid: Some(4711),
             message: message.into(),
+            bytes: None,
             continues: false,
             cursor: None,
         }
@@ -495,8 +499,8 @@ mod tests {
         ] {
             progress.join(line);
         }
-        assert_eq!(progress.out, "row\nrow\naaabbb\nrow\n");
-        assert_eq!(progress.partial_lines.into_values().collect::<Vec<_>>(), ["xxx"]);
+        assert_eq!(progress.raw, b"row\nrow\naaabbb\nrow\n");
+        assert_eq!(progress.partial_lines.into_values().collect::<Vec<_>>(), [b"xxx"]);
     }
 
     #[test]

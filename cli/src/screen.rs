@@ -362,7 +362,8 @@ impl Screen {
         if self.out.terminal { self.print_raw(&self.out.encode(&String::from_utf8_lossy(bytes))) } else { self.write(bytes) }
     }
 
-    fn write(&self, bytes: &[u8]) -> Result<(), Failure> {
+    /// Writes to standard output, unchanged.
+    pub(crate) fn write(&self, bytes: &[u8]) -> Result<(), Failure> {
         let mut out = std::io::stdout().lock();
         out.write_all(bytes).and_then(|()| out.flush()).map_err(|error| Failure::output_failed(&error))
     }

@@ -211,6 +211,7 @@ pub fn to_line(entry: Entry, node: &str) -> LogLine {
         priority: entry.priority,
         pid: entry.pid,
         message: entry.message,
+        bytes: entry.bytes,
         continues: entry.continues,
         cursor: Some(entry.cursor).filter(|cursor| !cursor.is_empty()),
         note: None,

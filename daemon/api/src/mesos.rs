@@ -11,7 +11,7 @@
 pub mod convert;
 mod decode;
 pub mod executor;
-mod json;
+pub(crate) mod json;
 pub mod messages;
 pub mod operator;
 mod record;

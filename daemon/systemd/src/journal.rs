@@ -117,6 +117,8 @@ pub struct Entry {
     pub pid: Option<u32>,
     /// Text of the entry.
     pub message: String,
+    /// The text as it was written, if that is not UTF-8.
+    pub bytes: Option<Vec<u8>>,
     /// journald split a long line here; the next entry of the same process continues it.
     pub continues: bool,
     /// Whether a program wrote it to its standard output or standard error.
@@ -341,7 +343,10 @@ impl Fields {
             has_changed
         };
         match name {
-            "MESSAGE" => self.entry.message = text(value),
+            "MESSAGE" => {
+                self.entry.message = text(value);
+                self.entry.bytes = (self.entry.message.as_bytes() != value).then(|| value.to_vec());
+            }
             FIELD_TASK => {
                 let value = text(value);
                 self.is_forged |= !self.entry.task.is_empty() && self.entry.task != value;

@@ -75,6 +75,14 @@ with subtest("the newest lines are selected from all nodes together"):
     assert drover("logs numbers rows --raw --lines 3")[0].splitlines()[-1] == "a" * 120000, "its three pieces"
     assert drover("logs numbers --raw --lines 3")[0].splitlines()[-2:] == ["7999", "8000"]
 
+with subtest("the raw output has the bytes, also of a character that journald has split"):
+    run("bytes", "printf 'caf\\351\\n\\377\\376\\n'; head -c 49151 /dev/zero | tr '\\0' a; printf '\\342\\202\\254\\n'")
+    written = b"caf\xe9\n\xff\xfe\n" + b"a" * 49151 + "\u20ac\n".encode()
+    for master in masters:
+        out = here.succeed(f"drover --addr {master.name}:7070 logs bytes --raw | od -An -v -tx1")
+        assert bytes.fromhex(out) == written, out[:80] + out[-80:]
+    assert "caf\ufffd" in [json.loads(line).get("message") for line in drover("logs bytes -o jsonl")[0].splitlines()]
+
 with subtest("the output of a program with an account of the node is included"):
     for agent in agents:
         agent.succeed("id rower || useradd --uid 4711 rower")

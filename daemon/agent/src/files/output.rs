@@ -68,7 +68,7 @@ impl Output {
             return false;
         }
         self.entries += 1;
-        self.bytes.extend(entry.message.as_bytes());
+        self.bytes.extend(entry.bytes.as_deref().unwrap_or(entry.message.as_bytes()));
         self.bytes.extend((!entry.continues).then_some(b'\n'));
         self.times_us = Some((self.times_us.map_or(entry.at_us, |(first, _)| first), entry.at_us));
         true
@@ -91,6 +91,13 @@ impl Output {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_file_has_the_bytes_that_were_written() {
+        let mut output = Output::default();
+        output.add(&Entry { message: "caf\u{fffd}".into(), bytes: Some(b"caf\xe9".into()), ..Entry::default() });
+        assert_eq!(output.bytes, b"caf\xe9\n");
+    }
 
     #[test]
     fn a_long_output_ends_with_a_note() {

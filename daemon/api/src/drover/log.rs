@@ -86,6 +86,9 @@ pub struct LogEntry {
     pub pid: Option<u32>,
     /// Text of the entry.
     pub message: String,
+    /// What the program wrote, if that is not UTF-8, so that `message` has replacement characters. In JSON it is base64.
+    #[serde(default, with = "crate::mesos::json::OptionalBase64", skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<Vec<u8>>,
     /// journald split a long line here; the next entry of this process continues it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub continues: bool,
@@ -106,6 +109,7 @@ impl From<crate::agent::LogLine> for LogEntry {
             priority: line.priority,
             pid: line.pid,
             message: line.message,
+            bytes: line.bytes,
             continues: line.continues,
             cursor: line.cursor,
         }

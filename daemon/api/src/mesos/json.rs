@@ -191,17 +191,17 @@ impl Base64 {
 }
 
 /// [`Base64`] for an optional field.
-pub(super) struct OptionalBase64;
+pub(crate) struct OptionalBase64;
 
 impl OptionalBase64 {
-    pub(super) fn serialize<S: Serializer>(bytes: &Option<Vec<u8>>, serializer: S) -> Result<S::Ok, S::Error> {
+    pub(crate) fn serialize<S: Serializer>(bytes: &Option<Vec<u8>>, serializer: S) -> Result<S::Ok, S::Error> {
         match bytes {
             Some(bytes) => Base64::serialize(bytes, serializer),
             None => serializer.serialize_none(),
         }
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<u8>>, D::Error> {
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Vec<u8>>, D::Error> {
         Base64::deserialize(deserializer).map(Some)
     }
 }

@@ -60,6 +60,7 @@ pub(super) fn journal(bytes: &[u8]) {
         let Some(entry) = fuzzing::journal_entry(at_us, fields) else { continue };
         if let Some((_, written)) = fields.iter().find(|(name, _)| *name == "MESSAGE") {
             assert_eq!(entry.message, String::from_utf8_lossy(written));
+            assert_eq!(entry.bytes.as_deref().unwrap_or(entry.message.as_bytes()), *written);
         }
         let line = drover_agent::to_line(entry, "n1");
         assert!(line.priority <= 7, "priority {}", line.priority);
