@@ -39,6 +39,7 @@ mod bridge;
 mod clock;
 mod config;
 mod driver;
+mod executable;
 mod executor_listener;
 mod executors;
 mod facts;
@@ -69,6 +70,7 @@ pub use api_listener::API_SOCKET;
 pub use bridge::{BridgeConfig, BridgeSettings, CONNECTIONS, NodeBridge, of_stopped_containers};
 pub use config::{AgentConfig, ApiListen, Limits, MetricsListen, ResourceOverrides};
 pub use drover_core::sandbox::Manager;
+pub use executable::Execution;
 pub use executor_listener::EXECUTOR_SOCKET;
 pub use images::{DIGEST_FILE, IMAGES_FILE, ImagesConfig, NodeImages, PROGRESS_FILE};
 pub use logs::{to_line, to_query};
@@ -131,6 +133,7 @@ pub async fn run(
     let executor_api = executor_socket.as_ref().and_then(|socket| socket.local_addr().ok());
     let is_edge = discovery.as_ref().is_some_and(|discovery| discovery.applied.is_some());
     let other_metrics = discovery.as_ref().map_or(&[][..], |discovery| discovery.metrics);
+    let nodes = discovery.as_ref().map(|discovery| discovery.services.subscribe());
     // Available immediately: a node without a connection to the masters uses the services it knew last.
     let (service_copy, services) = discovery.map(|discovery| services::open(discovery, &config.data_dir.join("agent"))).unzip();
     let Some(systemd) = find_systemd(config.manager, &shutdown).await else { return Ok(()) };
@@ -150,6 +153,7 @@ pub async fn run(
         enforces: cgroup::enforced_controllers(facts::manager_cgroup(config.manager).as_deref()),
         permissions: config.permissions.clone(),
         nix_store,
+        cat: programs::find("cat", None).ok().map(|path| path.to_string_lossy().into_owned()),
         images: None,
         api: api.map(|address| address.to_string()),
         executor_api: executor_api.map(|address| address.to_string()),
@@ -161,7 +165,7 @@ pub async fn run(
     let helpers_guard = stop_helpers.clone().drop_guard();
     let learned = LearnedMasters::open(&config.data_dir.join("agent"));
     let masters = config.masters.iter().chain(&credentials.identity.peers).cloned().collect();
-    let address = address::follow(config.address, masters, learned.subscribe(), stop_helpers.clone()).await;
+    let address = address::follow(config.address, masters, learned.subscribe(), nodes, stop_helpers.clone()).await;
     let info = AgentInfo {
         id,
         host: config.name.clone(),

@@ -3,13 +3,13 @@
 
 use crate::images::Images;
 use crate::store::Store;
-use crate::{metrics, task_credentials};
+use crate::{executable, metrics, task_credentials};
 use drover_core::ids::TaskId;
 use drover_core::node::{CallError, Completion, Effect, STARTS_MAX, StartOutcome};
 use drover_core::reservation::VolumeKey;
 use drover_core::resources::Scalars;
 use drover_core::sandbox::Manager;
-use drover_core::task::{Usage, Workload};
+use drover_core::task::{TaskSpec, Usage, Workload};
 use drover_core::unit::{
     FetchPlan, Ledger, ListedUnit, ObservedUnit, PullPlan, UnitPlan, is_unit_of_a_task, limits, sandbox_directory,
     volume_directory,
@@ -138,8 +138,8 @@ impl Operations {
                 if !plan.unenforced.is_empty() {
                     debug!(task_id = %task, "the kernel here does not enforce its limits on {}", plan.unenforced.join(", "));
                 }
-                let image = ledger.tasks.get(&task).and_then(|known| known.spec.image.as_ref());
-                self.start(task, *plan, image.map(|image| image.source.reference.clone()));
+                let spec = ledger.tasks.get(&task).map(|known| TaskSpec::clone(&known.spec));
+                self.start(task, *plan, spec);
             }
             Effect::Stop { task, unit, reason, kill_after } => {
                 match &task {
@@ -169,16 +169,20 @@ impl Operations {
         self.systemd.clone().expect("no call to systemd is decided before it is connected")
     }
 
-    fn start(&self, task: TaskId, mut plan: UnitPlan, image: Option<String>) {
-        let (systemd, image) = (self.systemd(), self.images.clone().zip(image));
+    fn start(&self, task: TaskId, mut plan: UnitPlan, spec: Option<TaskSpec>) {
+        let (systemd, images) = (self.systemd(), self.images.clone());
         self.run(self.starts.clone(), async move {
             let _guard = metrics::STARTING.inc_until_dropped([]);
             let started = Instant::now();
             let unit = plan.name.clone();
-            if let Some((images, reference)) = image {
-                images.add_stop_signal(&reference, &mut plan).await;
+            if let Some((images, image)) = images.zip(spec.as_ref().and_then(|spec| spec.image.as_ref())) {
+                images.add_stop_signal(&image.source.reference, &mut plan).await;
             }
-            let outcome = match task_credentials::check(&plan.properties).await {
+            let program = match spec.filter(|spec| spec.image.is_none()) {
+                Some(spec) => executable::check(spec).await,
+                None => Ok(()),
+            };
+            let outcome = match task_credentials::check(&plan.properties).await.and(program) {
                 Ok(()) => start_unit(&systemd, &task, &plan).await,
                 Err(error) => StartOutcome::Rejected(error),
             };

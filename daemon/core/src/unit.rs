@@ -24,6 +24,7 @@ mod ledger;
 mod missing_program;
 mod name;
 mod observed;
+mod output;
 mod plan;
 mod predecessors;
 mod reconcile;

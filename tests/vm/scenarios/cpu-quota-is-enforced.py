@@ -64,7 +64,7 @@ with subtest("the API returns its unit and its processes, with their arguments o
     created = ask("POST", "/drover/v1/access", {"name": "reader", "role": "viewer"})
     header = f"Authorization: Bearer {created['token']}"
     seen = json.loads(n1.succeed(f"curl --silent --fail --header '{header}' '{API}/drover/v1/tasks/{task['id']}'"))
-    assert [process["command"] for process in seen["processes"]] == ["/bin/sh"], seen
+    assert [process["command"] for process in seen["processes"] if not process["command"].endswith("/cat")] == ["/bin/sh"], seen
     ask("DELETE", "/drover/v1/access/reader")
 
 with subtest("without a quota, the same app uses the idle CPU time, and has its weight"):

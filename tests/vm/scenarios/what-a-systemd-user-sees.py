@@ -105,6 +105,41 @@ with subtest("a program has the environment of a login shell"):
     eventually("its output is that of a shell", lambda: job_journal("shell") == found)
     ask("DELETE", "/v1/scheduler/job/shell")
 
+with subtest("a program and its check can open /dev/stdout and /dev/stderr, and its last words follow its stop signal"):
+    script = [
+        "echo a > /dev/stderr && echo b | tee /dev/stdout && echo c >> /proc/self/fd/2 && echo $$",
+        "trap 'sleep 0.2; echo last > /dev/stdout; exit' PWR",
+        "while :; do sleep 0.1 & wait; done",
+    ]
+    check = {"protocol": "COMMAND", "command": {"value": "echo > /dev/stderr"}, "delaySeconds": 0, "intervalSeconds": 1}
+    deploy(sleeper("/opens", 1, constraints=here, cmd=None, args=["sh", "-c", "; ".join(script)], unit={"KillSignal": "SIGPWR"}, healthChecks=[check]))
+    [task] = wait_running("/opens", 1)
+    printed = ["a", "b", "b", "c", node.get_unit_property(task["unit"], "MainPID")]
+    eventually("its lines are in order", lambda: app_journal("/opens") == printed)
+    node.succeed("systemctl restart droverd-agent.service")
+    ask("DELETE", "/v2/apps//opens")
+    of_unit = f"journalctl --no-pager --output=cat --unit '{task['unit']}' _TRANSPORT=stdout"
+    eventually("its unit has its last line", lambda: node.succeed(of_unit).split()[-1] == "last")
+    eventually("it has stopped", lambda: task["unit"] not in task_units(node))
+
+with subtest("a program that exists and cannot be executed is reported with the reason"):
+    write_file(node, "/opt/broken/crlf", "#!/bin/sh\r\necho a\r\n")
+    write_file(node, "/opt/broken/ruby", "#!/usr/bin/no-ruby\n")
+    node.succeed("sed s/ld-linux/ld-other/ /bin/sh > /opt/broken/foreign", "chmod -R 755 /opt/broken")
+    reasons = {
+        "/crlf": ({"cmd": "/opt/broken/crlf 2>&1"}, "the first line of /opt/broken/crlf ends with CRLF"),
+        "/ruby": ({"cmd": None, "args": ["/opt/broken/ruby"]}, "needs the interpreter /usr/bin/no-ruby, which is not on the node"),
+        "/foreign": ({"cmd": "exec /opt/broken/foreign"}, "needs the loader"),
+        "/absent": ({"cmd": None, "args": ["/opt/broken/absent"]}, "its program is missing or not executable"),
+    }
+    for app, (more, _) in reasons.items():
+        deploy(sleeper(app, 1, constraints=here, backoffSeconds=60, **more))
+    for app, (_, reason) in reasons.items():
+        message = eventually(f"{app} has failed", lambda: ask("GET", f"/v2/apps{app}")["app"].get("lastTaskFailure"))["message"]
+        assert reason in message, message
+        ask("DELETE", f"/v2/apps/{app}?force=true")
+    node.succeed("rm -r /opt/broken")
+
 with subtest("a program that a task or its check does not find is reported with the remedy of the node's distribution"):
     remedy = "services.drover.agent.path" if node.execute("test -e /etc/NIXOS")[0] == 0 else "install it on the node"
     check = {"protocol": "COMMAND", "command": {"value": "no-such-program"}, "delaySeconds": 0, "intervalSeconds": 1, "gracePeriodSeconds": 0}

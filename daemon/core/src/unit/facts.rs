@@ -31,6 +31,8 @@ pub struct NodeFacts {
     pub permissions: Permissions,
     /// Path of `nix-store`, if store paths can be fetched on this node.
     pub nix_store: Option<String>,
+    /// Path of cat(1), which copies the output of tasks from a pipe. `None`: they write to the journal's socket.
+    pub cat: Option<String>,
     /// `None`: this node does not run images.
     pub images: Option<ImageFacts>,
     /// Address (`host:port`) at which tasks reach the API of the masters, without TLS.
@@ -71,6 +73,7 @@ impl NodeFacts {
             enforces: BTreeSet::new(),
             permissions: Permissions::default(),
             nix_store: None,
+            cat: None,
             images: None,
             api: None,
             executor_api: None,

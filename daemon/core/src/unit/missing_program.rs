@@ -2,14 +2,12 @@
 //! the remedy is a part of the message that it reports.
 
 use super::facts::NodeFacts;
+use super::output::EXIT_EXEC;
 use super::status::DerivedStatus;
 use crate::task::{Exit, Program, Reason, TaskSpec, TaskState};
 
 /// Exit status of a shell, and of env(1), that has not found a program.
 pub const EXIT_NOT_FOUND: i32 = 127;
-
-/// Exit status of systemd if it could not execute a unit's program.
-const EXIT_EXEC: i32 = 203;
 
 /// Explains [`EXIT_NOT_FOUND`] for a task or one of its checks.
 pub fn missing_program_hint(spec: &TaskSpec, facts: &NodeFacts) -> &'static str {

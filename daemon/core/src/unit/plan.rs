@@ -5,6 +5,7 @@ use super::environment::{Environment, EnvironmentFile};
 use super::exec_start::exec;
 use super::facts::NodeFacts;
 use super::name::{part_of_slice, sandbox_directory, slice_of, unit_name, volume_directory};
+use super::output::with_pipe;
 use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_TASK};
 use crate::ids::TaskId;
 use crate::permissions::is_within;
@@ -94,7 +95,7 @@ pub fn plan(
         Some((image, images)) => run_image(&mut properties, task, spec, image, images, facts),
         None => {
             let (argv, environment) = command(task, spec, facts);
-            properties.insert("ExecStart", exec(argv));
+            properties.insert("ExecStart", exec(with_pipe(argv, spec, facts)));
             properties.insert("EnvironmentFiles", PropertyValue::Files(vec![environment.path.clone()]));
             environment
         }

@@ -9,8 +9,9 @@
 
 use super::container::EXIT_NOT_STARTED;
 use super::observed::{ActiveState, JournalResult, ObservedUnit};
+use super::output::{EXIT_EXEC, can_have_pipe};
 use crate::sandbox::{self, signal_name};
-use crate::task::{Exit, Reason, TaskSpec, TaskState, TaskStatus};
+use crate::task::{Exit, Program, Reason, TaskSpec, TaskState, TaskStatus};
 use crate::time::{Millis, Timestamp};
 
 /// A task's status, derived from its unit.
@@ -230,6 +231,9 @@ fn killed_after_timeout(unit: &ObservedUnit, spec: &TaskSpec, why: &str) -> Deri
 fn after_failure(unit: &ObservedUnit, spec: &TaskSpec) -> DerivedStatus {
     let (code, signal) = (unit.exec_main_status, signal_name(unit.exec_main_status));
     let failed = |reason, message: String| DerivedStatus::new(TaskState::Failed, reason, message);
+    // With a pipe, the unit is active as soon as systemd has executed the shell that creates it.
+    let was_executed =
+        unit.was_active && !(code == EXIT_EXEC && matches!(spec.program, Program::Argv(_)) && can_have_pipe(spec));
     match unit.result.as_str() {
         // The unit is active before the program in the image is executed.
         "exit-code" if !unit.was_active && spec.image.is_some() && code == i32::from(EXIT_NOT_STARTED) => {
@@ -237,10 +241,7 @@ fn after_failure(unit: &ObservedUnit, spec: &TaskSpec) -> DerivedStatus {
             failed(Reason::Exec, format!("its container could not be started: {why}"))
         }
         "exit-code" if !unit.was_active && code == EXIT_CREDENTIALS => failed(Reason::Exec, unreadable_credentials(spec)),
-        "exit-code"
-            if !unit.was_active
-                && let Some(words) = setup_failure(code) =>
-        {
+        "exit-code" if !was_executed && let Some(words) = setup_failure(code) => {
             failed(Reason::Exec, format!("{words} (systemd's exit status {code})"))
         }
         "exit-code" if unit.hit_tasks_max => failed(

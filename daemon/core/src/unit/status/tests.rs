@@ -189,7 +189,8 @@ fn a_missing_program_has_the_remedy_of_the_node() {
         (by_systemd, argv("/bin/web"), true, "name a store path, or a program of services.drover.agent.path"),
         (by_systemd, argv("/nix/store/a-web/bin/web"), true, "(systemd's exit status 203)"),
         (by_systemd, argv("/bin/web"), false, "(systemd's exit status 203)"),
-        ("failed/failed exit-code 1/203", argv("web"), true, "exited with status 203"),
+        ("failed/failed exit-code 1/203", argv("web"), true, "or name its store path"),
+        ("failed/failed exit-code 1/203", spec(), true, "exited with status 203"),
         ("active/exited success 1/127", spec(), true, "which its SuccessExitStatus allows"),
     ] {
         let derived = status_of(&unit(row), &spec, None).unwrap();
