@@ -228,7 +228,7 @@ in
               example = "10.0.0.7";
               description = ''
                 Address at which other machines reach the tasks of this machine. If `null`, it is the source address of the
-                agent's connections to masters on other machines, or otherwise that of the default route.
+                agent's connections to masters on other machines, or else to another node, or else that of the default route.
               '';
             };
 
@@ -352,6 +352,7 @@ in
         services.drover.settings.agent.images = {
           inherit (cfg.agent.images) enable;
           crun = lib.mkIf cfg.agent.images.enable (lib.getExe' cfg.agent.images.package "crun");
+          init = lib.mkIf cfg.agent.images.enable (lib.mkDefault (lib.getExe' pkgs.catatonit "catatonit"));
           bridge = lib.mkIf cfg.agent.images.enable (
             if cfg.agent.images.bridge.enable then lib.mapAttrs (_: lib.mkDefault) machine.bridgeSettings else { enable = false; }
           );

@@ -56,6 +56,8 @@ const COLLECT_EXISTS_DELAY: Duration = Duration::from_millis(500);
 pub struct ImagesConfig {
     /// Path of crun; `None`: it is looked for in the usual directories.
     pub crun: Option<PathBuf>,
+    /// Path of the init for containers; `None`: catatonit or tini-static in the usual directories.
+    pub init: Option<PathBuf>,
     /// The store and the registries.
     pub settings: Settings,
     /// Which unused images are removed.
@@ -70,6 +72,7 @@ impl Default for ImagesConfig {
     fn default() -> Self {
         Self {
             crun: None,
+            init: None,
             settings: Settings::default(),
             policy: Policy::default(),
             collect_interval: Duration::from_secs(600),
@@ -87,6 +90,8 @@ pub struct NodeImages {
     pub policy: Policy,
     /// Path of crun.
     pub crun: PathBuf,
+    /// Path of a statically linked init, for the parameter `init`.
+    pub init: Option<PathBuf>,
     /// Path of cat(1).
     pub cat: PathBuf,
     /// Path of rm(1).
@@ -120,10 +125,12 @@ impl NodeImages {
     /// The paths of the credentials and certificates that a pull of `reference` may read, each with its name as a credential
     /// of the unit. They may be in a directory that is hidden from that unit.
     pub fn files_of_pull(&mut self, reference: &Reference) -> Vec<(String, &mut PathBuf)> {
-        let registries = &mut self.settings.registries;
-        let mirrors = registries.get(reference.registry()).map(|registry| registry.mirrors.clone()).unwrap_or_default();
-        let used = registries.iter_mut().filter(|(host, _)| *host == reference.registry() || mirrors.contains(host));
-        let files = used.flat_map(|(_, registry)| [&mut registry.credentials_file, &mut registry.ca_file]).flatten();
+        let Settings { registries, proxy_credentials_file, .. } = &mut self.settings;
+        let own = registries.get(reference.registry()).cloned().unwrap_or_default();
+        let is_used = |host: &str| host == reference.registry() || own.mirror_hosts().any(|mirror| mirror == host);
+        let used = registries.iter_mut().filter(|(host, _)| is_used(host));
+        let files = used.flat_map(|(_, registry)| [&mut registry.credentials_file, &mut registry.ca_file]);
+        let files = files.chain([proxy_credentials_file]).flatten();
         files.enumerate().map(|(number, path)| (format!("file-{number}"), path)).collect()
     }
 }
@@ -216,10 +223,11 @@ impl Images {
         const NAME: &str = "KillSignal";
         let Ok(reference) = reference.parse() else { return };
         let Some(signal) = self.find(reference).await.and_then(|image| image.config.stop_signal) else { return };
-        let asked = [(NAME.to_owned(), signal.to_ascii_uppercase())].into();
-        let resolved = sandbox::resolve(&asked, None, Manager::System, self.0.facts.systemd).unwrap_or_default();
         if plan.properties.iter().all(|(name, _)| name != NAME) {
-            plan.properties.extend(resolved.into_iter().find(|(name, _)| name == NAME));
+            match sandbox::parse_signal(&signal.to_ascii_uppercase()) {
+                Some(number) => plan.properties.push((NAME.to_owned(), PropertyValue::I32(number))),
+                None => warn!(unit = plan.name, "ignoring the unknown stop signal {signal:.64} of its image"),
+            }
         }
     }
 
@@ -342,6 +350,10 @@ fn prepare(config: &ImagesConfig, runtime: &str) -> Result<(NodeImages, String),
         settings: config.settings.clone(),
         policy: config.policy.clone(),
         crun,
+        init: config
+            .init
+            .clone()
+            .or_else(|| ["catatonit", "tini-static"].into_iter().find_map(|name| programs::find(name, None).ok())),
         cat: programs::find("cat", None)?,
         rm: programs::find("rm", None)?,
         bridge,
@@ -367,15 +379,16 @@ mod tests {
             ..Registry::default()
         };
         let registries = [
-            ("a.example", registry("/a", &["m.example"])),
+            ("a.example", registry("/a", &["m.example/cache"])),
             ("b.example", registry("/b", &[])),
             ("m.example", registry("/m", &[])),
         ];
-        let settings =
-            Settings { registries: registries.map(|(host, one)| (host.to_owned(), one)).into(), ..Settings::default() };
+        let registries = registries.map(|(host, one)| (host.to_owned(), one)).into();
+        let settings = Settings { registries, proxy_credentials_file: Some("/p".into()), ..Settings::default() };
         let none = PathBuf::new;
-        let mut node = NodeImages { settings, policy: Policy::default(), crun: none(), cat: none(), rm: none(), bridge: None };
+        let mut node =
+            NodeImages { settings, policy: Policy::default(), crun: none(), init: None, cat: none(), rm: none(), bridge: None };
         let files = node.files_of_pull(&"a.example/web".parse().unwrap());
-        assert_eq!(format!("{files:?}"), r#"[("file-0", "/a"), ("file-1", "/m")]"#);
+        assert_eq!(format!("{files:?}"), r#"[("file-0", "/a"), ("file-1", "/m"), ("file-2", "/p")]"#);
     }
 }

@@ -2,11 +2,13 @@
 //! (`drover_agent::images`).
 
 mod bridge;
+mod check;
 mod container;
 mod files;
 mod names;
 mod oci;
 mod volumes;
+mod warnings;
 
 use anyhow::Context;
 use drover_agent::{IMAGES_FILE, NodeImages, PROGRESS_FILE};
@@ -69,7 +71,7 @@ pub(crate) fn main(Options { runtime, action }: Options) -> ExitCode {
         match action {
             Action::Pull { force, reference } => pull(node, &directory, &reference, force).map(|()| ExitCode::SUCCESS),
             Action::Run { plan } => container::run(&node, &plan),
-            Action::Check { container, number, command } => container::check(&node, &container, number, &command),
+            Action::Check { container, number, command } => check::run(&node, &container, number, &command),
             Action::Disconnect => bridge::disconnect_stopped(node.bridge.as_ref()).map(|()| ExitCode::SUCCESS),
             Action::Collect { keep, unused_since, layers_only, layers } => {
                 let removed = remove_layers(&node, &layers);
@@ -90,8 +92,9 @@ fn pull(mut node: NodeImages, credentials: &Path, reference: &Reference, force: 
     }
     node.files_of_pull(reference).into_iter().for_each(|(name, path)| *path = credentials.join(name));
     drover_pki::install_crypto_provider();
-    let mut printed_at = Instant::now();
+    let (mut printed_at, mut has_downloaded) = (Instant::now(), false);
     let print = |progress: Progress| {
+        has_downloaded = true;
         // The pull is worth more than the report of its progress.
         publish(progress).ok();
         if printed_at.elapsed() >= PROGRESS_INTERVAL {
@@ -101,8 +104,14 @@ fn pull(mut node: NodeImages, credentials: &Path, reference: &Reference, force: 
     };
     // The number of threads must not depend on that of the CPUs, because the unit limits it.
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    let pulled = runtime.block_on(drover_images::pull(&node.settings, reference, print));
-    eprintln!("{reference} is {}", pulled?.digest);
+    let pulled = runtime.block_on(drover_images::pull(&node.settings, reference, print))?;
+    if has_downloaded && pulled.files_of_nobody > 0 {
+        let (files, count) = (pulled.files_of_nobody, node.settings.id_count);
+        eprintln!(
+            "{files} files of {reference} have an owner or a group of {count} or above (`id_count`), which becomes nobody"
+        );
+    }
+    eprintln!("{reference} is {}", pulled.digest);
     Ok(())
 }
 

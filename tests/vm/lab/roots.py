@@ -138,6 +138,8 @@ def node_root(systemd: str, has_nix: bool = False, has_images: bool = False, has
     if systemd == NIXOS:
         return _nixos_root()
     packages = [*PACKAGES, *(NIX_PACKAGES if has_nix else []), *(IMAGE_PACKAGES if has_images else []), *["postgresql"] * has_postgres]
+    # The init for containers.
+    packages += ["catatonit"] * (has_images and not has_postgres)
     suite = newest.chosen() if systemd == newest.NAME else newest.Suite(release_of(systemd))
     recipe = [suite.name + suite.versions, *packages, *RECIPE]
     kind = "postgres-" * has_postgres + "nix-" * has_nix + "images-" * has_images + suite.name

@@ -54,6 +54,15 @@ node.give_disk("/srv", 16)
 AGENT_SETTINGS = AGENT_SETTINGS.replace("[tasks]\n", f"[tasks]\n{PERMISSIONS}")
 bring_up_with_images()
 
+# An image with the habits and the faults of published ones.
+MAKE_ODD_IMAGE = r"""
+cd /root && mkdir -m 700 odd && cd odd && mkdir bin data && echo kept > data/file && chown -R 197609:197121 data && chmod 777 data
+printf '#!/bin/bash\n' > bin/needs-bash && printf 'echo reached\n' > bin/bare && printf '#!/bin/sh\r\n' > bin/crlf && cp /bin/true bin/dynamic
+chmod 755 bin/* && tar -cf ../odd.tar . && cd .. && umoci raw add-layer --image oci:tools --tag odd odd.tar
+umoci config --image oci:odd --config.user web --config.env PORT=8080 --config.stopsignal SIGRTMIN+3 --config.volume /data --config.volume /new/deep
+"""
+ODD = {"image": f"{REGISTRY}/odd"}
+
 with subtest("instances on a bridge share a container port, and are reached through their host ports"):
     checks = [{"protocol": "MESOS_HTTP", "port": 80, "delaySeconds": 0, "intervalSeconds": 1}, {"protocol": "TCP", "intervalSeconds": 1}]
     deploy(server("/web", [{"containerPort": 80}], instances=2, healthChecks=checks))
@@ -167,6 +176,41 @@ with subtest("parameters mean what they mean to Docker"):
     """
     lines = output_of("/options", script, docker={"network": "BRIDGE", "parameters": given})
     assert lines == ["box", "10.9.9.9 db", "nameserver 10.9.9.53", "/etc b", "read-only", "1024", "2048", "0", "77", "started"], lines
+
+with subtest("an image with high ids and a closed root runs, and its volumes are writable in a read-only root"):
+    master.succeed(MAKE_ODD_IMAGE)
+    push("odd", "odd")
+    script = "id -un; stat -c %u:%g /data/file; cat /data/file; touch /data/new && echo written; touch /srv/new 2> /dev/null || echo read-only"
+    lines = output_of("/odd", script, docker={**ODD, "parameters": parameters(read_only="true")})
+    assert lines[0].endswith("becomes nobody") and lines[-5:] == ["web", "65534:65534", "kept", "written", "read-only"], lines
+
+with subtest("the log names what replaces the user and the port of an image"):
+    docker = {**ODD, "network": "BRIDGE", "parameters": parameters(read_only="true")}
+    user, port, written = output_of("/replaced", "touch /new/deep/a && echo written", docker=docker, user="root")
+    assert "not as the image's user web" in user and "$PORT is not the image's 8080" in port and written == "written", (user, port, written)
+
+with subtest("a program that cannot be executed is reported with the reason"):
+    fails(app("/needs-bash", ODD, args=["needs-bash"]), "needs the interpreter /bin/bash")
+    fails(app("/bare", ODD, args=["/bin/bare"]), "does not start with #!")
+    fails(app("/crlf", ODD, cmd="exec /bin/crlf"), "ends with CRLF")
+    fails(app("/dynamic", {**ODD, "parameters": parameters(init="true")}, args=["/bin/dynamic"]), "needs the loader")
+
+with subtest("neither checks that time out nor orphans below an init stay as zombies, and the stop signal passes the init"):
+    hanging = ["sleep 777 | cat", "sleep 777 & sleep 778; sleep 779", "sh -c 'while :; do sleep 777; done'; true"]
+    check = {"protocol": "COMMAND", "delaySeconds": 0, "intervalSeconds": 2, "timeoutSeconds": 1, "maxConsecutiveFailures": 0}
+    for number, line in enumerate(hanging):
+        command = {"value": f"echo >> $MESOS_SANDBOX/runs; {line}"}
+        deploy(app(f"/hangs{number}", cmd="exec sleep 9702", healthChecks=[{**check, "command": command}]))
+    orphans = "trap 'echo stopped by 37; exit' 37; (true &); (sleep 0.1 &); echo process $$; while :; do sleep 0.1; done"
+    deploy(app("/reaps", {**ODD, "parameters": parameters(init="true")}, cmd=orphans, taskKillGracePeriodSeconds=30))
+    eventually("each check has timed out twice", lambda: node.succeed("awk 'FNR == 3' /var/lib/drover/hangs*/runs | wc -l") == "3\n")
+    mains = [pid for unit, (_, pid) in unit_facts(node).items() if unit.startswith(("drover-hangs", "drover-reaps"))]
+    children = node.succeed(f"ps -o stat=,args= --ppid {','.join(map(str, mains))}").splitlines()
+    assert len(mains) == 4 and len(children) == 1 and "stopped by 37" in children[0], children
+    assert "process 2" in app_journal("/reaps"), app_journal("/reaps")
+    for name in ("/hangs0", "/hangs1", "/hangs2", "/reaps"):
+        ask("DELETE", f"/v2/apps{name}?force=true")
+    eventually("it gets the signal of its image", lambda: "stopped by 37" in app_journal("/reaps"))
 
 with subtest("a task of a framework is reached through the port that its container publishes"):
     framework = Framework(node)

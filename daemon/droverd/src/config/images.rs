@@ -26,6 +26,9 @@ pub(super) fn images(reader: &mut Reader<'_>) -> Option<ImagesConfig> {
             settings.max_bytes_per_second,
             unless_off(size, |rate| rate),
         ),
+        proxy: reader.optional("proxy", text),
+        proxy_credentials_file: reader.optional("proxy_credentials_file", path),
+        no_proxy: reader.value("no_proxy", settings.no_proxy, texts),
         registries: reader.tables("registries", |reader| Registry {
             credentials_file: reader.optional("credentials_file", path),
             mirrors: reader.value("mirrors", Vec::new(), texts),
@@ -44,9 +47,9 @@ pub(super) fn images(reader: &mut Reader<'_>) -> Option<ImagesConfig> {
         min_unused_seconds: reader.value("min_unused_seconds", policy.min_unused_seconds, seconds),
     };
     let collect_interval = reader.value("collect_interval", collect_interval, span);
-    let crun = reader.optional("crun", path);
+    let (crun, init) = (reader.optional("crun", path), reader.optional("init", path));
     let bridge = reader.table("bridge", bridge);
-    is_enabled.then_some(ImagesConfig { crun, settings, policy, collect_interval, bridge })
+    is_enabled.then_some(ImagesConfig { crun, init, settings, policy, collect_interval, bridge })
 }
 
 /// `None`: containers cannot have a bridge network.

@@ -15,9 +15,10 @@ use super::files::read_json;
 use super::names::NodeNames;
 use super::oci::{self, Bundle, MountedVolume};
 use super::volumes::OpenVolume;
-use anyhow::{Context, ensure};
-use drover_agent::{DIGEST_FILE, NodeImages};
-use drover_core::container::{HostVolume, Network};
+use super::warnings::warnings;
+use anyhow::{Context, bail, ensure};
+use drover_agent::{DIGEST_FILE, Execution, NodeImages};
+use drover_core::container::{HostVolume, ITEMS_MAX, Network};
 use drover_core::sandbox::SERVICES;
 use drover_core::unit::{ContainerPlan, EXIT_NOT_STARTED, container_directory, container_name, sandbox_directory};
 use drover_images::{Image, Store};
@@ -28,7 +29,7 @@ use nix::sys::stat::{Mode, fchmod};
 use std::fs::{self, DirBuilder};
 use std::io::{self, PipeReader};
 use std::net::Ipv4Addr;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown, lchown, symlink};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown, lchown, symlink};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -38,7 +39,7 @@ use std::process::{Command, ExitCode};
 const MOUNTS: &str = "/run/drover-container";
 
 /// crun's name of the container. Each has a directory of its own for crun's state.
-const ID: &str = "task";
+pub(super) const ID: &str = "task";
 
 /// An argument of mount(2) that is not used.
 const NONE: Option<&str> = None;
@@ -60,18 +61,6 @@ pub(super) fn run(node: &NodeImages, plan: &Path) -> anyhow::Result<ExitCode> {
     Err(Command::new(&node.cat).env_clear().current_dir("/").stdin(output).exec()).context("cannot start cat")
 }
 
-/// Runs a shell command in a container, with the user, the environment and the sandbox of its program.
-pub(super) fn check(node: &NodeImages, container: &str, number: usize, command: &str) -> anyhow::Result<ExitCode> {
-    let directory = container_directory(container);
-    let mut process = read_json::<serde_json::Value>(&directory.join("config.json"))?["process"].take();
-    process["args"] = ["/bin/sh", "-c", command].as_slice().into();
-    let path = directory.join(format!("check-{number}.json"));
-    fs::write(&path, process.to_string())?;
-    // crun mounts its own program for a moment. PID 1 would read all mounts again at each check.
-    keep_mounts_private()?;
-    Err(crun(node, &directory).args(["exec", "--process"]).arg(path).arg(ID).exec()).context("cannot start crun")
-}
-
 /// Returns the runtime directory of the new container, its first process and its output.
 fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeReader)> {
     let plan: ContainerPlan = read_json(plan)?;
@@ -81,15 +70,21 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeR
     let user = [&options.user, &plan.image.user, &image.config.user].into_iter().find_map(Option::as_deref);
     let user = image.resolve_user(user.unwrap_or_default())?;
     let bundle = Bundle::new(&plan, &options, &image.config, &user, &node.settings)?;
+    warnings(&bundle, &image).iter().for_each(|warning| eprintln!("drover: warning: {warning}"));
     let name = container_name(&plan.task);
     let sandbox = create_sandbox(&plan, bundle.owner()).context("cannot create its directory")?;
     create_layer(&node.layers().join(&name), &image).context("cannot create its layer")?;
     mount_all(&node.layers().join(&name), &sandbox, &bundle)?;
     let volumes = mount_volumes(&sandbox, &bundle)?;
+    let of_image = if options.is_read_only { mount_image_volumes(&image, &bundle)? } else { Vec::new() };
+    if options.has_init {
+        mount_init(node)?;
+    }
     write_names(node, &bundle, Ipv4Addr::LOCALHOST)?;
 
     let directory = container_directory(&name);
-    fs::write(directory.join("config.json"), bundle.config(MOUNTS, &volumes)?.to_string())?;
+    let config = bundle.config(MOUNTS, &of_image, &volumes)?;
+    fs::write(directory.join("config.json"), config.to_string())?;
     let (output, input) = io::pipe()?;
     // Any user in the container may open it again.
     fchmod(&input, Mode::from_bits_truncate(0o622))?;
@@ -101,6 +96,10 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeR
         .context("cannot start crun")?;
     ensure!(status.success(), "{}", io::read_to_string(output)?.trim());
     let pid = fs::read_to_string(directory.join("pid"))?.trim().parse()?;
+    if let Some(why) = obstacle(pid, &config["process"], &bundle) {
+        kill(node, &directory);
+        bail!("{why}");
+    }
     if let Network::Bridge(mappings) = &plan.image.options.network {
         let bridge = node.bridge.as_ref().context("the node has no bridge network");
         let address = bridge.and_then(|bridge| bridge::connect(bridge, &name, pid, mappings));
@@ -108,6 +107,13 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeR
         connected.context("cannot connect it to the bridge").inspect_err(|_| kill(node, &directory))?;
     }
     Ok((directory, pid, output))
+}
+
+/// Why the waiting first process of a container will not be able to execute the program.
+fn obstacle(pid: u32, process: &serde_json::Value, bundle: &Bundle<'_>) -> Option<String> {
+    let path = process["env"].as_array()?.iter().find_map(|variable| variable.as_str()?.strip_prefix("PATH="))?;
+    let root = PathBuf::from(format!("/proc/{pid}/root"));
+    Execution { root: &root, directory: process["cwd"].as_str(), path, arguments: &bundle.arguments() }.obstacle()
 }
 
 /// Ends a container that was not started. Otherwise it would wait for ever.
@@ -159,10 +165,10 @@ fn create_layer(layer: &Path, image: &Image) -> io::Result<()> {
     let (upper, root) = (layer.join("upper"), image.root.metadata()?);
     fs::create_dir(&upper)?;
     chown(&upper, Some(root.uid()), Some(root.gid()))?;
-    fs::set_permissions(upper, root.permissions())
+    fs::set_permissions(upper, PermissionsExt::from_mode(0o755))
 }
 
-fn keep_mounts_private() -> anyhow::Result<()> {
+pub(super) fn keep_mounts_private() -> anyhow::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS).context("cannot create a mount namespace")?;
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE).context("cannot keep its mounts from the node")
 }
@@ -200,6 +206,36 @@ fn unshift_owners(path: &Path, id_base: u32) -> io::Result<()> {
     Ok(())
 }
 
+/// Mounts the `VOLUME` directories of the task's layer below [`MOUNTS`], so that they stay writable when the root is not. Returns
+/// where each belongs in the container, and where it is.
+fn mount_image_volumes(image: &Image, bundle: &Bundle<'_>) -> anyhow::Result<Vec<(PathBuf, String)>> {
+    ensure!(image.config.volumes.len() <= ITEMS_MAX, "its image has more than {ITEMS_MAX} volumes");
+    let root = Path::new(MOUNTS).join("root");
+    let mount_one = |index, path: &str| {
+        let opened = OpenVolume::open(&root, Path::new(path.trim_start_matches('/')), true, &[])?;
+        if opened.is_new {
+            chown(opened.path(), Some(bundle.id_base()), Some(bundle.id_base()))?;
+        }
+        let source = format!("{MOUNTS}/image-volume-{index}");
+        opened.mount(Path::new(&source), true, false)?;
+        anyhow::Ok((Path::new("/").join(opened.path().read_link()?.strip_prefix(root.canonicalize()?)?), source))
+    };
+    let mut all = Vec::new();
+    for (index, path) in image.config.volumes.iter().enumerate() {
+        let mounted = mount_one(index, path).with_context(|| format!("cannot mount the volume {path:.200} of its image"))?;
+        all.extend(Some(mounted).filter(|(target, _)| target != Path::new("/")));
+    }
+    Ok(all)
+}
+
+/// Mounts the node's init below [`MOUNTS`].
+fn mount_init(node: &NodeImages) -> anyhow::Result<()> {
+    let init =
+        node.init.as_ref().context("the parameter init needs catatonit on the node: install it, and restart the agent")?;
+    let mount = || OpenVolume::open(init, Path::new(""), false, &[])?.mount(&Path::new(MOUNTS).join("init"), false, false);
+    mount().with_context(|| format!("cannot mount {} (`init` of [agent.images])", init.display()))
+}
+
 /// Mounts each volume below [`MOUNTS`].
 fn mount_volumes<'a>(sandbox: &Path, bundle: &Bundle<'a>) -> anyhow::Result<Vec<MountedVolume<'a>>> {
     let plan = bundle.plan;
@@ -235,7 +271,7 @@ fn mount_volumes<'a>(sandbox: &Path, bundle: &Bundle<'a>) -> anyhow::Result<Vec<
 
 /// crun without control groups of its own: the container stays in that of the unit. It does not get `NOTIFY_SOCKET`, which it
 /// would pass to the container.
-fn crun(node: &NodeImages, directory: &Path) -> Command {
+pub(super) fn crun(node: &NodeImages, directory: &Path) -> Command {
     let mut command = Command::new(&node.crun);
     command.env_clear().current_dir(directory).arg("--cgroup-manager=disabled").arg("--root").arg(directory.join("state"));
     command

@@ -10,10 +10,13 @@ use nix::errno::Errno;
 use nix::sched::CloneFlags;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The `PATH` of an image that has none.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// Where a container with the parameter `init` has that program.
+const INIT: &str = "/.drover-init";
 
 /// System calls that need no capability, and reach what containers share (keyrings) or large parts of the kernel.
 const DENIED_CALLS: &[&str] = &[
@@ -115,17 +118,27 @@ impl<'a> Bundle<'a> {
         self.options.hostname.clone().unwrap_or_else(default)
     }
 
-    /// Returns the content of `config.json`. The directory `mounts` has its `root`, its `sandbox` and the [`NAME_FILES`].
+    /// Returns the content of `config.json`. The directory `mounts` has its `root`, its `sandbox`, its `init` and the
+    /// [`NAME_FILES`]. `of_image` has the destination and the source of each directory that stays writable in a read-only root.
     ///
     /// # Errors
     /// There is no program.
-    pub(super) fn config(&self, mounts: &str, volumes: &[MountedVolume<'_>]) -> anyhow::Result<Value> {
+    pub(super) fn config(
+        &self,
+        mounts: &str,
+        of_image: &[(PathBuf, String)],
+        volumes: &[MountedVolume<'_>],
+    ) -> anyhow::Result<Value> {
+        // These come first, so that whatever the definition mounts covers them.
+        let of_image = of_image.iter().map(|(destination, source)| {
+            json!({ "destination": destination, "type": "bind", "source": source, "options": ["bind", "nosuid", "nodev"] })
+        });
         Ok(json!({
             "ociVersion": "1.0.2",
             "root": { "path": format!("{mounts}/root"), "readonly": self.options.is_read_only },
             "hostname": self.hostname(),
             "process": self.process()?,
-            "mounts": self.file_systems(mounts, volumes),
+            "mounts": of_image.chain(self.file_systems(mounts, volumes)).collect::<Vec<_>>(),
             "linux": self.linux(),
         }))
     }
@@ -134,6 +147,7 @@ impl<'a> Bundle<'a> {
         let Self { plan, options, image, user: User { uid, gid, additional_gids, home }, settings } = self;
         let arguments = self.arguments();
         ensure!(!arguments.is_empty(), "the image names no program, so the app or job needs a command");
+        let arguments = if options.has_init { [&[INIT, "--"], &arguments[..]].concat() } else { arguments };
         let additional_gids: Vec<_> = additional_gids.iter().filter(|gid| **gid < settings.id_count).collect();
 
         let host = self.hostname();
@@ -158,13 +172,15 @@ impl<'a> Bundle<'a> {
         }))
     }
 
-    fn arguments(&self) -> Vec<&String> {
+    /// The program and its arguments.
+    pub(super) fn arguments(&self) -> Vec<&str> {
         let own = &self.plan.image.arguments;
-        match &self.options.entrypoint {
+        let all: Vec<&String> = match &self.options.entrypoint {
             _ if self.plan.image.replaces_entrypoint => own.iter().collect(),
             Some(entrypoint) => Some(entrypoint).filter(|text| !text.is_empty()).into_iter().chain(own).collect(),
             None => self.image.entrypoint.iter().chain(if own.is_empty() { &self.image.cmd } else { own }).collect(),
-        }
+        };
+        all.into_iter().map(String::as_str).collect()
     }
 
     fn file_systems(&self, mounts: &str, volumes: &[MountedVolume<'_>]) -> Vec<Value> {
@@ -200,6 +216,9 @@ impl<'a> Bundle<'a> {
         for name in NAME_FILES {
             let options = if self.options.is_read_only { "bind,ro" } else { "bind" };
             add(&Path::new("/etc").join(name), "bind", &format!("{mounts}/{name}"), options);
+        }
+        if self.options.has_init {
+            add(Path::new(INIT), "bind", &format!("{mounts}/init"), "bind,ro");
         }
         for (path, options) in &self.options.tmpfs {
             add(Path::new(path), "tmpfs", "tmpfs", &options.join(","));

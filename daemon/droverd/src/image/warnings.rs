@@ -1,0 +1,35 @@
+//! What a container gets differently from what the author of its image expects. These lines start the log of its task.
+
+use super::oci::Bundle;
+use drover_core::container::Network;
+use drover_core::sandbox::parse_signal;
+use drover_images::Image;
+
+/// They quote no value of the task's environment, which may be secret.
+pub(super) fn warnings(bundle: &Bundle<'_>, image: &Image) -> Vec<String> {
+    let mut all = Vec::new();
+    let is_not_root = |user: &&String| image.resolve_user(user).is_ok_and(|user| user.uid != 0);
+    if let Some(user) = image.config.user.as_ref().filter(is_not_root).filter(|_| bundle.user.uid == 0) {
+        all.push(format!(
+            "it runs as root of the container, not as the image's user {user:.64}: remove `user` or `runAsUser` to get that"
+        ));
+    }
+    if let Some(signal) = image.config.stop_signal.as_ref().filter(|text| parse_signal(&text.to_ascii_uppercase()).is_none()) {
+        all.push(format!("the image's stop signal {signal:.64} is unknown, so it gets SIGTERM unless `unit` has a KillSignal"));
+    }
+    // On a bridge, the node's port and address are of no use for listening.
+    let env = &bundle.plan.env;
+    let is_of_node = [("PORT", env.get("PORT") == env.get("PORT0")), ("HOST", true)];
+    for (name, _) in is_of_node.into_iter().filter(|(name, is_of_node)| *is_of_node && !bundle.options.env.contains_key(*name))
+    {
+        let of_image = image.config.env.iter().find_map(|variable| variable.strip_prefix(name)?.strip_prefix('='));
+        if let (Network::Bridge(_), Some(of_image), Some(own)) = (&bundle.plan.image.options.network, of_image, env.get(name))
+            && of_image != own
+        {
+            all.push(format!(
+                "${name} is not the image's {of_image:.64}: if the program listens on it, set that value in `env`"
+            ));
+        }
+    }
+    all
+}
