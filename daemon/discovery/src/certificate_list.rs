@@ -51,7 +51,9 @@ pub(crate) fn list(certificates: &[Certificate]) -> String {
     for certificate in &sorted {
         let path = &certificate.path;
         let Some(names) = names.get(certificate.file.as_str()) else {
-            lines.extend((Some(certificate) != default).then(|| format!("{path} !*\n")));
+            if !certificate.names.is_empty() && Some(certificate) != default {
+                lines.push(format!("{path} !*\n"));
+            }
             continue;
         };
         let (wildcards, exact): (Vec<&str>, Vec<&str>) = names.iter().partition(|name| name.starts_with('*'));
@@ -61,6 +63,8 @@ pub(crate) fn list(certificates: &[Certificate]) -> String {
             lines.push(format!("{path} {wildcard}{}\n", excluded.take(LINE_NAMES_MAX).cloned().collect::<String>()));
         }
     }
+    // HAProxy may find names in a file that could not be parsed here.
+    lines.extend(sorted.iter().filter(|certificate| certificate.names.is_empty()).map(|unknown| format!("{}\n", unknown.path)));
     lines.concat()
 }
 
