@@ -1,7 +1,8 @@
 # nodes: masters=3 agents=3 vm=false timeout=480
 """No request through the edges is lost while an app is scaled and replaced, while the leader is lost, and while the agents of the edges
 restart. When a node is lost, only its requests in progress are lost. New instances and new apps are available immediately, and invalid
-labels do not affect other apps. Neither does a port that is in use, or a failed reload. `drover status` names an edge that is stuck."""
+labels do not affect other apps. Neither does a port that is in use, or a failed reload. `drover status` names an edge that is stuck.
+Reordered ports keep their visitors, and the requests of a deleted app finish."""
 
 from datetime import datetime
 
@@ -124,6 +125,37 @@ with subtest("a new app is available immediately, and invalid labels do not affe
     shown = masters[0].succeed("drover proxy show")
     assert "/wrong" in shown and "/web" not in shown, shown
     assert first_visits(none_lost()).keys() <= {task["id"] for task in healthy("/web", 4)}, "another app gets its requests"
+
+with subtest("a host name leads to the port of that name while old instances run"):
+    edge, http, admin = edges[0], {"port": 0, "name": "http"}, {"port": 0, "name": "admin"}
+    visit = "curl --silent --fail --max-time 60 --header 'Host: shop.example' http://127.0.0.1/"
+    # A POST takes until a file exists.
+    held = "open('/tmp/asked', 'w'); [time.sleep(0.1) for _ in iter(lambda: os.path.exists('/tmp/go'), True)]"
+    shop = f"exec python3 -c {shlex.quote(SITE.replace('time.sleep(1)', held))}"
+    where = [["hostname", "IS", edge.name]]
+    deploy(site("shop.example", "/shop", 1, cmd=shop, portDefinitions=[http, admin], constraints=where, taskKillGracePeriodSeconds=90))
+    (old,) = healthy("/shop", 1)
+    edge.wait_until_succeeds(visit, timeout=SOON)
+    labels = {"HAPROXY_1_VHOST": "shop.example", "HAPROXY_1_BALANCE": "first"}
+    change("/shop", {"portDefinitions": [admin, http], "labels": labels, "constraints": [["hostname", "IS", "nowhere"]]})
+    edge.wait_until_succeeds("grep -q 'balance first' /run/drover/edge/haproxy.cfg", timeout=SOON)
+    eventually("all edges are up to date", lambda: all(each["isCurrent"] for each in ask("GET", "/drover/v1/edges")["edges"]))
+    assert edge.succeed(visit) == old["id"]
+    service_ports = [port["port"] for port in ask("GET", "/v2/apps/shop")["app"]["portDefinitions"]]
+    assert service_ports == old["servicePorts"][::-1], (service_ports, old)
+    targets = ask("GET", "/drover/v1/discovery/prometheus?port=admin")
+    assert [each["targets"] for each in targets] == [[f"{old['host']}:{old['ports'][1]}"]], (targets, old)
+
+with subtest("the requests of a deleted app finish"):
+    files = "/proc/$(systemctl show --property=MainPID --value 'drover-shop*')/root/tmp"
+    edge.succeed(f"systemd-run --collect --unit=buyer {visit} --request POST --output /run/bought")
+    edge.wait_until_succeeds(f"test -e {files}/asked", timeout=SOON)
+    ask("DELETE", "/v2/apps/shop?force=true")
+    edge.wait_until_succeeds("curl --silent --header 'Host: shop.example' http://127.0.0.1/ | grep 'No app has'", timeout=SOON)
+    edge.succeed(f"touch {files}/go")
+    assert edge.wait_until_succeeds("grep . /run/bought", timeout=SOON).strip() == old["id"]
+    eventually("the instance stops without waiting for its grace period", lambda: not running("/shop"), timeout=60)
+    none_lost()
 
 with subtest("a port that another program holds and a failed reload stop neither new apps nor a rolling update"):
     edge = edges[0]

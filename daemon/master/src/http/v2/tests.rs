@@ -470,6 +470,15 @@ fn lists_can_be_filtered() {
 }
 
 #[test]
+fn the_text_of_tasks_has_an_old_instance_at_the_port_of_the_same_name() {
+    let mut cluster = Cluster::with(&["/a"]);
+    cluster.run("/a", "1", 31000);
+    let ports = json!({ "portDefinitions": [{ "port": 0, "name": "admin" }, { "port": 0, "name": "default" }] });
+    assert_eq!(cluster.send("PUT /v2/apps/a?force=true", ports).status, 200);
+    assert_eq!(cluster.send_raw("GET /v2/tasks", "text/plain", b"").body, json!("a\t10001\t\na\t10000\tn1:31000\t\n"));
+}
+
+#[test]
 fn tasks_are_listed_and_embedded() {
     let mut cluster = Cluster::with(&["/prod/web", "/b"]);
     let one = cluster.run("/prod/web", "1", 31001);
