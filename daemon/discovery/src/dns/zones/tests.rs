@@ -1,4 +1,3 @@
-
 use super::*;
 use drover_core::ids::AgentId;
 use drover_core::services::ServicePort;
