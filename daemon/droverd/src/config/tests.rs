@@ -35,6 +35,10 @@ fn images_are_configured_or_disabled() {
             .unwrap();
     assert_eq!((config.policy.max_unused_seconds, config.settings.limits.max_download_bytes), (7200, 1 << 30));
     assert!(config.settings.registries["r.example:5000"].insecure);
+    let proxy = "proxy = 'http://p:3128'\nno_proxy = ['m.example', '10.0.0.0/8']\nproxy_credentials_file = '/p'";
+    let settings = images(&format!("{proxy}\nregistries.'docker.io'.mirrors = ['m.example/hub']")).unwrap().settings;
+    assert_eq!((settings.proxy.as_deref(), settings.no_proxy.len()), (Some("http://p:3128"), 2));
+    assert!(errors_in("[agent.images]\nproxy = 'p:3128'")[0].starts_with("agent.images.proxy: must be a URL"));
     let errors = errors_in(
         "[agent.images]\nid_base = 1000\nbridge.subnet = '10.0.0.1/8'\nlimits.idle_timeout_seconds = '48h'\nregistries.'https://r'.insecure = true",
     );

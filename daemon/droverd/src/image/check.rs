@@ -8,15 +8,15 @@ use super::files::read_json;
 use anyhow::Context;
 use drover_agent::NodeImages;
 use drover_core::unit::container_directory;
-use nix::sys::signal::{SigSet, Signal, kill, raise};
-use nix::unistd::Pid;
+use nix::sys::signal::{SigSet, Signal, raise};
+use rustix::process::{Pid, Resource, Rlimit, kill_process, prlimit};
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, ExitCode};
 use std::time::Duration;
 
-/// Time between two searches for processes without children. A shell in a loop is one only for a moment.
-const KILL_INTERVAL: Duration = Duration::from_micros(100);
+/// Time in which a parent can reap a child, before the next one is killed.
+const KILL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Runs a shell command with the user, the environment and the sandbox of the container's program.
 pub(super) fn run(node: &NodeImages, container: &str, number: usize, command: &str) -> anyhow::Result<ExitCode> {
@@ -46,39 +46,25 @@ pub(super) fn run(node: &NodeImages, container: &str, number: usize, command: &s
 
 /// Returns when crun has exited. If a process does not reap its children, systemd kills the unit meanwhile.
 fn kill_command(crun: &mut Child) -> anyhow::Result<()> {
-    // Then a shell cannot continue with its next command. The node may lack this controller.
-    let groups = fs::read_to_string("/proc/self/cgroup")?;
-    if let Some(group) = groups.lines().find_map(|line| line.strip_prefix("0::")) {
-        fs::write(format!("/sys/fs/cgroup{group}/pids.max"), "0").ok();
-    }
     while crun.try_wait()?.is_none() {
-        let mut pending = children(crun.id().cast_signed());
-        while let Some(pid) = pending.pop() {
-            // Only a process that has stopped cannot fork between this look and its signal.
-            let (is_stopped, below) = (is_stopped(pid), children(pid));
-            let signal = match (is_stopped, below.is_empty()) {
-                (false, true) => Some(Signal::SIGSTOP),
-                (true, true) => Some(Signal::SIGKILL),
-                (true, false) => Some(Signal::SIGCONT),
-                (false, false) => None,
-            };
-            // It may have exited.
-            kill(Pid::from_raw(pid), signal).ok();
-            pending.extend(below);
+        // One at a time, the oldest first: a shell waits for its newest child, and reaps the others meanwhile.
+        let mut next = oldest_child(Pid::from_child(crun));
+        while let Some(pid) = next {
+            // A shell must not continue with its next command. Both calls fail if the process has exited.
+            prlimit(Some(pid), Resource::Nproc, Rlimit { current: Some(0), maximum: Some(0) }).ok();
+            next = oldest_child(pid);
+            if next.is_none() {
+                kill_process(pid, rustix::process::Signal::KILL).ok();
+            }
         }
         std::thread::sleep(KILL_INTERVAL);
     }
     Ok(())
 }
 
-fn is_stopped(pid: i32) -> bool {
-    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    status.contains("\nState:\tT")
-}
-
-/// The children of a process, including those that have exited and were not reaped (proc(5)).
-fn children(pid: i32) -> Vec<i32> {
-    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-    let lists: String = threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok()).collect();
-    lists.split_whitespace().filter_map(|pid| pid.parse().ok()).collect()
+/// It may have exited without being reaped (proc(5)).
+fn oldest_child(pid: Pid) -> Option<Pid> {
+    let threads = fs::read_dir(format!("/proc/{}/task", pid.as_raw_nonzero())).ok()?.flatten();
+    let mut lists = threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok());
+    lists.find_map(|list| Pid::from_raw(list.split(' ').next()?.parse().ok()?))
 }
