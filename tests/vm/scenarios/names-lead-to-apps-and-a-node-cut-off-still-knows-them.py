@@ -66,7 +66,8 @@ with subtest("no query fails while the agent restarts or is killed"):
 with subtest("a task's HOST is its host, and DROVER_NODE the name of its node"):
     here = [["hostname", "IS", node.name]]
     deploy(sleeper("/where", 1, cmd="echo $HOST $DROVER_NODE; exec sleep infinity", constraints=here))
-    [task] = wait_running("/where", 1)
+    wait_running("/where", 1)
+    [task] = ask("GET", "/v2/apps/where/tasks")["tasks"]
     eventually("it has printed them", lambda: f"{task['host']} {node.name}" in app_journal("/where"))
     assert task["host"] == address(node), task
 
