@@ -12,27 +12,31 @@ import { go, href, route } from "./lib/router.js";
 import { Find } from "./lib/find.js";
 
 /** The navigation: screen, text, and the kind of thing whose problems are counted next to it. @type {[string, string, string?][]} */
-const SCREENS = [["", "Overview"], ["apps", "Apps", "app"], ["jobs", "Jobs", "job"], ["tasks", "Tasks"], ["nodes", "Nodes", "node"], ["frameworks", "Frameworks"]];
+const SCREENS = [["", "Overview"], ["apps", "Apps", "app"], ["jobs", "Jobs", "job"], ["tasks", "Tasks"], ["nodes", "Nodes", "node"], ["frameworks", "Frameworks"], ["settings", "Settings"]];
 
 /** Screens without an entry of their own, and the entry to which they belong. @type {Record<string, string>} */
 const BELOW = { edit: "apps", new: "apps", graph: "jobs", "new-job": "jobs" };
 
 const TROUBLE = ["bad", "lost", "warn"];
 
-/** The number of things of one kind with problems, and their worst mark. @param {string} [kind] */
+/** The worst mark of the things of one kind with problems, and the number of those that have it. @param {string} [kind] */
 function trouble(kind) {
   const counts = kind && { app: status.value?.apps.states, job: status.value?.jobs.states, node: status.value?.agents.states }[kind];
   const bad = Object.entries(counts ?? {}).map(([state, n]) => ({ mark: markOf(kind ?? "", state), n })).filter(({ mark, n }) => n > 0 && TROUBLE.includes(mark));
-  return bad.length ? { mark: worst(bad.map(({ mark }) => mark)), n: bad.reduce((sum, { n }) => sum + n, 0) } : null;
+  const mark = worst(bad.map(({ mark }) => mark));
+  return bad.length ? { mark, n: bad.reduce((sum, one) => sum + (one.mark === mark ? one.n : 0), 0) } : null;
 }
 
 function Navigation() {
   const name = route.value.path[0] ?? "";
   const screen = BELOW[name] ?? name;
-  // A narrow screen has no space for the overview. The name `drover` links to it, too.
-  return html`<nav aria-label="Screens"><ul>${SCREENS.map(([name, text, kind]) => {
+  const frameworks = useLive("/drover/v1/frameworks", {}, { every: 600_000, concerns: ({ type }) => type.startsWith("framework-") });
+  // Most clusters have no frameworks. The footer always links to their screen.
+  const shown = SCREENS.filter(([name]) => name !== "frameworks" || name === screen || frameworks.data?.frameworks.length);
+  // A narrow screen has no space for the overview and the settings. The name `drover` and the footer link to them, too.
+  return html`<nav aria-label="Screens"><ul>${shown.map(([name, text, kind]) => {
     const found = trouble(kind);
-    return html`<li class=${name ? undefined : "m"}><a href=${href(name)} aria-current=${screen === name ? "page" : undefined}>${text}${found && html` <span class=${`st ${found.mark}`}><${Icon} mark=${found.mark} />${number(found.n)}<span class="vh"> with problems</span></span>`}</a></li>`;
+    return html`<li class=${name === "settings" ? "w" : name ? undefined : "m"}><a href=${href(name)} aria-current=${screen === name ? "page" : undefined}>${text}${found && html` <span class=${`st ${found.mark}`}><${Icon} mark=${found.mark} />${number(found.n)}<span class="vh"> with problems</span></span>`}</a></li>`;
   })}</ul></nav>`;
 }
 
@@ -93,6 +97,7 @@ function Foot({ help }) {
   return html`<footer class="foot">
     <span><kbd>g</kbd> <kbd>a</kbd> apps</span> <span><kbd>g</kbd> <kbd>j</kbd> jobs</span> <span><kbd>/</kbd> find</span>
     <button type="button" class="btn quiet" onClick=${help}><kbd>?</kbd> all shortcuts</button>
+    <a href=${href("settings")}>Settings</a> <a href=${href("frameworks")}>Quotas and Mesos frameworks</a>
     ${user && html`<span>${user.name}, ${user.role}${user.path ? ` of ${user.path}` : ""}</span>`}
     ${user?.via === "token" && html`<button type="button" class="btn quiet" onClick=${signOut}>Sign out</button>`}
     <fieldset class="theme"><legend class="vh">Colours</legend>
@@ -121,7 +126,7 @@ export function Shell({ children }) {
   return html`<${Sprite} />
     <a class="skip" href="#main">Skip to content</a>
     <header class="top">
-      <div class="brand"><a href=${href("")}><svg viewBox="0 0 20 20" aria-hidden="true" fill="currentColor"><circle cx="4" cy="6" r="2.5" /><circle cx="4" cy="14" r="2.5" /><circle cx="10.5" cy="10" r="2.5" /><path d="M15 2.5h2.5v15H15z" /></svg>drover</a><a href=${href("settings")} aria-current=${route.value.path[0] === "settings" ? "page" : undefined}>${name ?? "settings"}${name && html`<span class="vh">: settings</span>`}</a></div>
+      <div class="brand"><a href=${href("")}><svg viewBox="0 0 20 20" aria-hidden="true" fill="currentColor"><circle cx="4" cy="6" r="2.5" /><circle cx="4" cy="14" r="2.5" /><circle cx="10.5" cy="10" r="2.5" /><path d="M15 2.5h2.5v15H15z" /></svg>drover</a>${name && html`<a href=${href("settings")}>${name}<span class="vh">: settings</span></a>`}</div>
       <${Navigation} /><${Find} /><${Live} />
     </header>
     <${Announcer} /><${Banner} />

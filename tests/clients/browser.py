@@ -9,6 +9,7 @@ Each screen is tested in both themes, with axe, and with a width of 320 pixels. 
 import argparse
 import json
 import pathlib
+import re
 import subprocess
 import time
 import urllib.request
@@ -31,6 +32,9 @@ APPS = [
 JOBS = [
     ("iso8601", {"name": "fetch", "command": "echo fetched", "schedule": "R/2026-01-01T00:00:00Z/P1Y"}),
     ("dependency", {"name": "report", "command": "echo reported", "parents": ["fetch"]}),
+    ("iso8601", {"name": "backup", "command": "echo 'FATAL: wrong password' >&2; echo closing; exit 1", "retries": 0, "unit": {"Nice": "5"},
+                 "schedule": "30 2 * * *", "scheduleTimeZone": "Europe/Berlin", "constraints": [["hostname", "LIKE", "n.*"]]}),
+    ("dependency", {"name": "check-backup", "command": "true", "parents": ["backup"]}),
 ]
 
 
@@ -59,6 +63,8 @@ def main() -> None:
                 page.change("/made/here")
             with step("a job is started, and its log is followed"):
                 page.run_job("fetch")
+            with step("a failed job shows its error, and the job after it is blocked"):
+                page.fail_job("backup", "check-backup")
             with step("simultaneous changes of a job do not overwrite each other"):
                 page.change_job("fetch")
             with step("a new app or job does not overwrite an existing one"):
@@ -178,10 +184,15 @@ class Page:
         page.get_by_label("CPUs").first.fill("0.05")
         page.get_by_label("Memory").first.fill("32")
         page.locator("main").get_by_label("Command").first.fill("sleep infinity")
+        expect(page.locator("#text")).to_have_value(re.compile('cmd = "sleep infinity"'))
+        page.locator("#text").fill('env = { FROM = "toml" }\n' + page.locator("#text").input_value())
+        expect(page.get_by_label("Environment")).to_have_value("FROM=toml")
         page.get_by_role("button", name="Deploy", exact=True).click()
-        expect(page.get_by_role("heading", level=1)).to_have_text("Both instances are up")
+        expect(page.get_by_role("heading", level=1)).to_have_text(f"{app}: both instances are up")
         tasks = self.cluster.ask("GET", f"/drover/v1/tasks?app={app}")["tasks"]
         assert [task["state"] for task in tasks] == ["running"] * 2, tasks
+        expect(page.locator("main dl").first).to_contain_text("here.made.drover.internal")
+        expect(page.locator("#versions")).to_contain_text("by browser")
 
     def press(self, name: str) -> None:
         """Selects a button with the Tab key, and presses it with Enter."""
@@ -203,13 +214,13 @@ class Page:
         keyboard.type(app)
         expect(page.get_by_role("option", name=app)).to_be_visible()
         keyboard.press("Enter")
-        expect(page.get_by_role("heading", level=1)).to_have_text("Both instances are up")
+        expect(page.get_by_role("heading", level=1)).to_have_text(f"{app}: both instances are up")
         self.press("Scale")
         expect(page.get_by_role("dialog").get_by_label("Instances")).to_be_focused()
         keyboard.press("Control+A")
         keyboard.type("3")
         self.press("Scale")
-        expect(page.get_by_role("heading", level=1)).to_have_text("All 3 instances are up")
+        expect(page.get_by_role("heading", level=1)).to_have_text(f"{app}: all 3 instances are up")
         assert self.cluster.ask("GET", f"/v2/apps{app}")["app"]["instances"] == 3
         self.cluster.ask("PUT", f"/v2/apps{app}", {"cmd": "sleep 1000000"})
         self.cluster.wait_for("its new command is deployed", lambda: self.cluster.is_settled(app))
@@ -233,6 +244,16 @@ class Page:
             page.get_by_role("dialog").get_by_role("button", name="Run now").click()
         expect(page.locator(".log")).to_contain_text("fetched")
         assert len(self.cluster.ask("GET", f"/drover/v1/jobs/{job}")["runs"]) > before
+
+    def fail_job(self, job: str, dependent: str) -> None:
+        self.cluster.ask("POST", f"/drover/v1/jobs/{job}/run")
+        page = self.open(f"jobs/{job}")
+        expect(page.locator(".why")).to_contain_text("It printed: FATAL: wrong password")
+        expect(page.locator(".log .bad, .log .warn")).to_have_text([re.compile("FATAL: wrong password")])
+        page.get_by_label("Errors 1").check()
+        expect(page.locator(".log li:not(.end)")).to_have_text([re.compile("FATAL: wrong password")])
+        expect(page.locator("main dl").last).to_contain_text("hostname LIKE n.*")
+        expect(self.open(f"jobs/{dependent}").get_by_role("heading", level=1)).to_have_text(f"{dependent} is blocked: {job} failed")
 
     def change_job(self, job: str) -> None:
         page = self.open(f"jobs/{job}/edit")
@@ -304,12 +325,15 @@ class Page:
     def check_screens(self, pictures, framework: str) -> None:
         task = self.cluster.ask("GET", "/drover/v1/tasks?app=/shop/web")["tasks"][0]
         screens = ["", "apps", "apps/shop/web", "apps/shop/api", "apps/batch/ml", "edit/shop/web", "new", "jobs", "jobs/fetch", "jobs/fetch/edit", "new-job", "graph"]
+        screens += ["jobs/backup", "jobs?range=hour", "jobs?range=week"]
         screens += ["events", "tasks", f"tasks/{task['id']}", "nodes", f"nodes/{task['node']}", "frameworks", f"frameworks/{framework}", "settings"]
         problems = []
         for screen in screens:
             page = self.open(screen)
             # Wait until all parts of the screen are loaded.
             expect(page.locator("main [aria-busy=true]")).to_have_count(0)
+            if screen == "apps/shop/web":
+                expect(page.locator("#versions")).to_contain_text("by browser")
             if screen == "apps/batch/ml":
                 expect(page.get_by_role("row", name=task["node"])).to_contain_text("mem")
             if screen.startswith("tasks/"):
@@ -320,7 +344,7 @@ class Page:
                     problems += [f"/ui/{screen} ({theme}): {violation['help']}: {node['html'][:200]}" for node in violation["nodes"]]
                 if pictures:
                     pictures.mkdir(parents=True, exist_ok=True)
-                    name = screen.split("/")[0] + ("-one" if "/" in screen else "")
+                    name = re.sub(r"\W+", "-", screen)
                     page.screenshot(path=pictures / f"{name or 'overview'}-{theme}.png", full_page=True)
             page.set_viewport_size({"width": 320, "height": 640})
             width = page.evaluate("document.documentElement.scrollWidth")

@@ -101,7 +101,7 @@ test("a new app cannot have the name of one that is being deployed", async (test
 
 test("changes of others can be merged only when the input is valid", async (test) => {
   const app = { id: "/web", cmd: "run", instances: 1 }, typed = '{ "id": "/web", "cmd": "ru';
-  sessionStorage.setItem("drover-draft /web", JSON.stringify({ base: app, version: "2026-11-22T12:00:00Z", draft: app, typed: {}, text: typed }));
+  sessionStorage.setItem("drover-draft /web", JSON.stringify({ base: app, version: "2026-11-22T12:00:00Z", draft: app, typed: {}, text: typed, format: "JSON" }));
   serve({ "GET /v2/apps/web": () => ({ app: { ...app, instances: 2, version: "2026-11-22T13:00:00Z" } }) });
   const page = await draw(test, Editor, { path: ["web"], query: new URLSearchParams() });
   const take = await until(() => page.find("button", "Merge changes")), text = page.all("textarea").find(({ attributes }) => attributes.id === "text");

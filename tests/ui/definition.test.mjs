@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changeOf, differences, jsonText, merge } from "../../ui/lib/definition.js";
+import { changeOf, differences, jsonText, linesOf, merge } from "../../ui/lib/definition.js";
+import { FORMATS } from "../../ui/lib/formats.js";
 import { PARTS } from "../../ui/screens/editor-fields.js";
 
 test("only fields of a definition count as differences", () => {
@@ -46,10 +47,12 @@ test("a field can parse its own text and keeps everything else", () => {
     portDefinitions: [{ port: 10004, protocol: "tcp", name: "http", labels: { VIP: "x" } }, { port: 0, protocol: "udp", name: "53" }, { port: 10005, protocol: "tcp" }],
     healthChecks: [{ protocol: "HTTP", path: "/health", intervalSeconds: 5 }], upgradeStrategy: { minimumHealthCapacity: 0.75, maximumOverCapacity: 0 },
     constraints: [["zone", "GROUP_BY", "3"], ["rack", "UNIQUE"], ["disk", "LIKE", "ssd.*"]], taskKillGracePeriodSeconds: 10,
+    user: "shop", container: { docker: { image: "shop:1", forcePullImage: true }, volumes: [{ containerPath: "/data", hostPath: "/srv/a", mode: "RO" }] },
   };
   const other = {
     instances: 1, cpus: 2, mem: 64.5, cmd: "exec y", env: { C: "3" }, labels: { HAPROXY_0_VHOST: "c.example" }, dependencies: [], portDefinitions: [{ port: 7, protocol: "tcp" }],
     healthChecks: [{ protocol: "TCP" }], upgradeStrategy: { minimumHealthCapacity: 0, maximumOverCapacity: 0.125 }, constraints: [["rack", "GROUP_BY"], ["zone", "IS", "a"]], taskKillGracePeriodSeconds: 60,
+    container: { docker: { image: "shop:2" }, volumes: [{ containerPath: "/data", hostPath: "/srv/b", mode: "RW" }] },
   };
   const sorted = (/** @type {any} */ value) => ({ ...value, constraints: [...value.constraints].sort() });
   for (const one of PARTS.flatMap(([, , fields]) => fields(app))) {
@@ -71,4 +74,24 @@ test("invalid input is an error", () => {
   }
   assert.deepEqual(field("health")?.read("/up", {}), { healthChecks: [{ protocol: "HTTP", path: "/up" }] });
   assert.deepEqual(field("ports")?.read("http 8080 dns:53/udp", {}).portDefinitions, [{ port: 0, protocol: "tcp", name: "http" }, { port: 8080, protocol: "tcp" }, { port: 53, protocol: "udp", name: "dns" }]);
+});
+
+test("a definition is the same after it was written as TOML, also in a list of apps", () => {
+  const app = { id: "/a", cpus: 0.5, cmd: "echo \"$A\"\n", constraints: [["zone", "GROUP_BY"]], env: { "A.B": "1" }, healthChecks: [{ command: { value: "true" } }] };
+  assert.deepEqual(FORMATS.TOML.read(FORMATS.TOML.write({ ...app, user: null })), app);
+  assert.deepEqual(FORMATS.TOML.read('[[apps]]\nid = "/a"'), { id: "/a" });
+});
+
+test("properties, constraints and variables are lines instead of JSON", () => {
+  assert.deepEqual(linesOf({ ReadWritePaths: "/srv", Nice: "5" }), ["ReadWritePaths=/srv", "Nice=5"]);
+  assert.deepEqual(linesOf([["hostname", "EQUALS", "n1"]]), ["hostname EQUALS n1"]);
+  assert.deepEqual(linesOf([{ name: "A", value: "1" }]), ["A=1"]);
+});
+
+test("an app has an image with volumes, or writable paths", () => {
+  const app = field("image")?.read("postgres:17", {});
+  assert.deepEqual(field("volumes", app)?.read("/srv/db:/data", app).container, { docker: { image: "postgres:17" }, volumes: [{ containerPath: "/data", hostPath: "/srv/db", mode: "RW" }] });
+  assert.throws(() => field("volumes", app)?.read("/srv/db", app));
+  assert.deepEqual(field("image")?.read("", app), {});
+  assert.deepEqual(field("writes")?.read("/srv/a", { unit: { Nice: "5" } }), { unit: { Nice: "5", ReadWritePaths: "/srv/a" } });
 });

@@ -31,3 +31,10 @@ test("an axis has round times", () => {
   assert.deepEqual(times("2026-11-22T00:00", "2026-11-22T10:56"), ["00:00", "03:00", "06:00", "09:00"]);
   assert.deepEqual(times("2026-11-22T10:41", "2026-11-22T10:56"), ["10:45", "10:50", "10:55"]);
 });
+
+test("runs two minutes apart are separate marks in the range of an hour", () => {
+  const hour = { from: at("2026-11-22T10:00"), to: at("2026-11-22T11:10") };
+  const marks = ["10:35", "10:37"].map((time) => positionIn(hour, at(`2026-11-22T${time}`))).map((from) => ({ kind: /** @type {const} */ ("ran"), from, to: from }));
+  assert.deepEqual([marks[0].from, merged(marks).length], [0.5, 2]);
+  assert.equal(positionIn({ from: at("2026-11-16T00:00"), to: at("2026-11-23T00:00") }, at("2026-11-19T12:00")), 0.5);
+});

@@ -2,7 +2,7 @@
 // Functions about apps that several screens use.
 
 import { request } from "./api.js";
-import { count } from "./format.js";
+import { count, shell } from "./format.js";
 import { status } from "./live.js";
 import { href } from "./router.js";
 
@@ -17,6 +17,20 @@ export function crumbsOf(id, isGroup) {
   const parts = id.split("/").filter(Boolean);
   const to = (/** @type {number} */ at) => href(at === parts.length - 1 && !isGroup ? "app" : "group", parts.slice(0, at + 1).join("/"));
   return [["Apps", href("apps")], ...parts.map((part, at) => /** @type {[string, string]} */ ([part, to(at)]))];
+}
+
+/** The main facts of a definition: name, value and note. @param {any} app @returns {[string, string, string?][]} */
+export function factsOf({ id, cmd, args, user, container, portDefinitions, unit }) {
+  const hasPort = portDefinitions?.length || container?.portMappings?.length;
+  /** @type {[string, string, string?][]} */ const facts = [
+    ["Image", container?.docker?.image],
+    ["Command", cmd || args?.map(shell).join(" ")],
+    ["User", user],
+    ...(container?.volumes ?? []).map((/** @type {any} */ { hostPath, containerPath, mode }) => ["Volume", hostPath, `on its node, ${mode === "RW" ? "writable" : "read-only"} as ${containerPath}`]),
+    ["Writes", unit?.ReadWritePaths, "on its node"],
+    ["DNS name", hasPort && `${id.split("/").filter(Boolean).reverse().join(".")}.drover.internal`, "with the default [dns] domain"],
+  ];
+  return facts.filter(([, text]) => text);
 }
 
 /** With more apps than this, dependencies on the deleted apps are not searched. */

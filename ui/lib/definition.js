@@ -55,6 +55,14 @@ export function differences(before, after) {
 /** A value as text. @param {any} value */
 export const valueText = (value) => (typeof value === "string" ? value : JSON.stringify(value));
 
+/** A value for people: a line for each constraint, variable or property. @param {any} value @returns {string[]} */
+export function linesOf(value) {
+  if (isObject(value)) return Object.entries(value).flatMap(([name, member]) => linesOf(member).map((line) => `${name}${isObject(member) ? "." : "="}${line}`));
+  if (!Array.isArray(value)) return value === null ? [] : [String(value)];
+  const isPair = (/** @type {any} */ item) => isObject(item) && "value" in item && (item.name ?? item.key);
+  return value.map((item) => (Array.isArray(item) ? item.join(" ") : isPair(item) ? `${item.name ?? item.key}=${item.value}` : linesOf(item).join(" ")));
+}
+
 /** The longest value that is written on one line, in characters. */
 const LINE_MAX = 45;
 

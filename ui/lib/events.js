@@ -6,18 +6,32 @@ import { Icon } from "./parts.js";
 import { clock, millis, shortTask } from "./format.js";
 import { markOf } from "./marks.js";
 import { href } from "./router.js";
+import { send } from "./api.js";
+
+/** Past events, oldest first. @param {import("./api.js").Query} query @param {AbortSignal} signal @returns {Promise<any[]>} */
+export async function readEvents(query, signal) {
+  const text = await (await send("GET", "/drover/v1/events", { query: { ...query, follow: 0 }, signal })).text();
+  return text.split("\n\n").flatMap((frame) => {
+    const data = frame.split("\n").find((line) => line.startsWith("data: "));
+    return data && !frame.includes("event: resync") ? [JSON.parse(data.slice(6))] : [];
+  });
+}
 
 /** @typedef {Record<string, import("./marks.js").Mark>} Marks */
 const MARKS = /** @type {Marks} */ ({
   "app-changed": "busy", "app-removed": "off", "deployment-started": "busy", "deployment-step-succeeded": "busy",
-  "deployment-succeeded": "ok", "deployment-failed": "bad", "job-changed": "busy", "job-removed": "off", "master-removed": "warn",
+  "deployment-succeeded": "ok", "deployment-failed": "off", "job-changed": "busy", "job-removed": "off", "master-removed": "warn",
   "version-raised": "ok", "owner-changed": "ok", "framework-subscribed": "ok", "framework-disconnected": "warn", "framework-removed": "off",
 });
 const HEALTH = /** @type {Marks} */ ({ healthy: "ok", failing: "warn", failed: "bad" });
 const RUNS = /** @type {Marks} */ ({ queued: "busy", active: "busy", ending: "busy", finished: "ok", killed: "off", dropped: "off" });
 
+/** Whether an instance of an app exited without an error while it was being stopped. Otherwise that has the state `failed`. @param {any} event */
+export const isExit = ({ type, state, app }) => type === "task-changed" && state === "finished" && Boolean(app);
+
 /** @param {any} event @returns {import("./marks.js").Mark} */
-export function markOfEvent({ type, state }) {
+export function markOfEvent({ type, state, app }) {
+  if (isExit({ type, state, app })) return "off";
   if (type === "health-changed") return HEALTH[state] ?? "busy";
   if (type === "run-changed") return RUNS[state] ?? "bad";
   if (type === "task-changed" || type === "node-changed") return markOf(type.split("-")[0], state);
@@ -43,7 +57,7 @@ export function subjectOf(event) {
 
 const EVENT_TEXTS = /** @type {Record<string, string>} */ ({
   "app-changed": "changed", "app-removed": "was deleted", "deployment-started": "deployment started", "deployment-step-succeeded": "deployment",
-  "deployment-succeeded": "deployment succeeded", "deployment-failed": "deployment failed or was cancelled", "job-changed": "changed", "job-removed": "was deleted",
+  "deployment-succeeded": "deployment succeeded", "deployment-failed": "deployment was replaced or cancelled", "job-changed": "changed", "job-removed": "was deleted",
   "master-removed": "was removed as a master", "version-raised": "", "owner-changed": "",
   "framework-subscribed": "subscribed", "framework-disconnected": "was disconnected", "framework-removed": "was removed",
 });
@@ -57,7 +71,7 @@ const STATE_TEXTS = {
 
 /** The text of an event, without the name of its subject. @param {any} event */
 export function describe({ type, state, message, node, by, app }) {
-  const what = EVENT_TEXTS[type] ?? (type === "health-changed" ? `is ${{ failing: "failing its checks", failed: "unhealthy" }[/** @type {string} */ (state)] ?? state}` : STATE_TEXTS[state] ?? `is ${state}`);
+  const what = isExit({ type, state, app }) ? "exited" : EVENT_TEXTS[type] ?? (type === "health-changed" ? `is ${{ failing: "failing its checks", failed: "unhealthy" }[/** @type {string} */ (state)] ?? state}` : STATE_TEXTS[state] ?? `is ${state}`);
   const where = node && !["node-changed", "cordon-changed", "master-removed"].includes(type) ? ` on ${node}` : "";
   // Some messages repeat the event, or only contain a version.
   const more = message && state !== "finished" && type !== "cordon-changed" && message !== app && message.replace(/^(told to end: |version \S+, )/, "");

@@ -12,6 +12,9 @@ const two = (/** @type {number} */ n) => String(n).padStart(2, "0");
 /** Milliseconds since 1970. @param {When} at */
 export const millis = (at) => new Date(at).getTime();
 
+/** The browser's time zone. */
+export const zoneHere = () => Intl.DateTimeFormat().resolvedOptions().timeZone;
+
 /** `10:55`, with seconds `10:55:33`. @param {When} at @param {boolean} [seconds] */
 export function clock(at, seconds = false) {
   const date = new Date(at);

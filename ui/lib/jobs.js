@@ -3,7 +3,7 @@
 
 import { html, useState } from "./html.js";
 import { Ago, Button } from "./parts.js";
-import { clock, day, list, millis, span } from "./format.js";
+import { clock, day, list, millis, moment, span, zoneHere } from "./format.js";
 import { mayWrite } from "./parts.js";
 import { announce } from "./announce.js";
 import { now } from "./live.js";
@@ -68,9 +68,9 @@ export const Until = ({ at }) => (millis(at) - now.value < 1000 ? "now" : html`<
 /** The next runs, in order. @param {{ runs: any[] }} props */
 export const NextRuns = ({ runs }) => html`<table>
   <thead class="vh"><tr><th scope="col">At</th><th scope="col" class="m">In</th><th scope="col">Job</th><th scope="col">Schedule</th></tr></thead>
-  <tbody>${runs.map(({ job, at, after, meaning }) => html`<tr key=${`${job} ${at}`}>
-    <td class="min">${after ? "then" : clock(at)}</td><td class="min dim m">${!after && html`<${Until} at=${at} />`}</td>
-    <th scope="row"><a href=${href("job", job)}>${job}</a></th><td class="dim">${after ? `after ${list(after)}` : meaning}</td></tr>`)}</tbody>
+  <tbody>${runs.map(({ job, at, after, meaning, zone }) => html`<tr key=${`${job} ${at}`}>
+    <td class="min when">${after ? "then" : moment(at, now.value)}</td><td class="min dim m">${!after && html`<${Until} at=${at} />`}</td>
+    <th scope="row"><a href=${href("job", job)}>${job}</a></th><td class="dim">${after ? `after ${list(after)}` : `${meaning}${zone && zone !== zoneHere() ? ` (${zone})` : ""}`}</td></tr>`)}</tbody>
 </table>`;
 
 /** `3 s`, or `3 s, 2 attempts`: the duration of a run. @param {any} run */

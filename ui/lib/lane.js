@@ -33,11 +33,11 @@ export function Lane({ day, now, job, runs, upcoming }) {
   for (const slot of upcoming) add("due", millis(slot.at), millis(slot.until ?? slot.at) + usual);
   const isHeld = job.state === "waiting" && job.since && !job.live?.length;
   if (isHeld) add("held", millis(job.since), now);
-  return html`<svg class="runs" role="img" aria-label=${inWords(runs, upcoming, isHeld && job)}>${merged(marks).map(({ kind, from, to }) => {
+  return html`<svg class="runs" role="img" aria-label=${inWords(runs, upcoming, isHeld && job)}><${NowLine} day=${day} now=${now} />${merged(marks).map(({ kind, from, to }) => {
     const isOutline = kind === "held" || kind === "due";
     const width = to - from > DOT * 1.01 ? `${(100 * (to - from)).toFixed(2)}%` : "3";
     return html`<rect class=${kind} x=${`${(100 * from).toFixed(2)}%`} y=${isOutline ? 8.5 : 8} width=${width} height=${isOutline ? 15 : 16} rx="1" />`;
-  })}<${NowLine} day=${day} now=${now} /></svg>`;
+  })}</svg>`;
 }
 
 /** @param {{ day: Day, now: number }} props */

@@ -21,7 +21,14 @@ const AWAY = 60_000;
 /** Longer lines are cut, in characters. */
 const LONGEST = 8192;
 
-/** @typedef {{ id: number, at?: string, who?: string, priority?: number, text: string, kind: "line" | "end" | "gap" }} Line */
+/** @typedef {{ id: number, at?: string, who?: string, priority?: number, worded?: number, isSystemd?: boolean, text: string, kind: "line" | "end" | "gap" }} Line
+ *   worded: the priority that its words suggest */
+
+/** Most programs print their errors without a syslog priority. @param {string} text */
+export const priorityByWords = (text) => (/\b(error|fatal|panic|exception|traceback)\b/i.test(text) ? 3 : /\bwarn(ing)?\b/i.test(text) ? 4 : undefined);
+
+/** @param {Line} line */
+const priorityOf = ({ priority = 6, worded = 7 }) => Math.min(priority, worded);
 
 /** Removes colours, links and other control sequences of terminals. @param {string} text */
 export function plain(text) {
@@ -41,7 +48,33 @@ function toLine(item) {
     return { id, kind: "end", text: plain(`${task} terminated: ${[how, message].filter(Boolean).join(", ")}`) };
   }
   if (item.missing) return { id, kind: "gap", at: item.missing.at, text: plain(`${item.missing.node}: lines are missing here: ${item.missing.because}`) };
-  return { id, kind: "line", at: item.at, who: `${shortTask(item.task)} ${item.node}`, priority: item.priority, text: plain(item.message) };
+  const text = plain(item.message), isSystemd = item.pid === 1, worded = isSystemd || item.priority !== 6 ? undefined : priorityByWords(text);
+  return { id, kind: "line", at: item.at, who: `${shortTask(item.task)} ${item.node}`, priority: item.priority, worded, isSystemd, text };
+}
+
+/** The number of last lines that may contain the cause of a failure, and how many characters of it are shown. */
+const CAUSE_LINES = 10, CAUSE_MAX = 300;
+
+/** The last error that a run printed, or else its last line; empty until it is read. @param {string} [run] */
+export function useLastOutput(run) {
+  const [output, setOutput] = useState("");
+  useEffect(() => {
+    setOutput("");
+    if (!run) return;
+    const abort = new AbortController();
+    const read = async () => {
+      const response = await send("GET", address("/drover/v1/logs", { run, lines: CAUSE_LINES, programs: 1 }), { signal: abort.signal });
+      /** @type {Line[]} */ const lines = [];
+      for await (const items of objects(/** @type {any} */ (response.body))) lines.push(...items.map(toLine).filter(({ kind, text }) => kind === "line" && text.trim()));
+      // Python prints its error below the word `Traceback`.
+      const error = lines.findLast((line) => priorityOf(line) <= 3 && !line.text.startsWith("Traceback"));
+      setOutput((error ?? lines.at(-1))?.text.slice(0, CAUSE_MAX) ?? "");
+    };
+    // The log below shows the same error.
+    read().catch(() => {});
+    return () => abort.abort();
+  }, [run]);
+  return output;
 }
 
 /** The objects of a stream with one JSON object per line. @param {ReadableStream<Uint8Array>} stream */
@@ -184,14 +217,16 @@ const FILTERS = /** @type {[string, number][]} */ ([["All", 7], ["Warnings", 4],
 export function Log({ query, follows = true, one, title, label = title ?? "Log", command }) {
   const [filter, setFilter] = useState(0);
   const [size, setSize] = useState(SIZES[0]);
-  // The nodes search for the newest errors, which may be much older than the newest lines.
-  const { lines, problem } = useLog({ lines: size, priority: filter ? FILTERS[filter][1] : undefined, ...query }, follows);
+  // The nodes search for the newest errors, which may be much older than the newest lines. But they only find those with a priority.
+  const hasWords = useRef(false);
+  const { lines, problem } = useLog({ lines: size, priority: filter && !hasWords.current ? FILTERS[filter][1] : undefined, ...query }, follows);
+  if (!filter) hasWords.current = lines.some(({ worded }) => worded);
   const [search, setSearch] = useState("");
   const [seen, setSeen] = useState(/** @type {number | null} */ (null));
   const view = useRef(/** @type {any} */ (null));
   const worst = FILTERS[filter][1];
   const wanted = search.toLowerCase();
-  const shown = lines.filter((line) => line.kind !== "line" || ((line.priority ?? 6) <= worst && (!wanted || line.text.toLowerCase().includes(wanted))));
+  const shown = lines.filter((line) => line.kind !== "line" || (priorityOf(line) <= worst && (!wanted || line.text.toLowerCase().includes(wanted))));
   const last = lines.at(-1)?.id ?? 0;
   // If the user has scrolled up, the position stays, and a button shows the number of new lines.
   useLayoutEffect(() => {
@@ -207,7 +242,7 @@ export function Log({ query, follows = true, one, title, label = title ?? "Log",
     <div class="sec">
       ${title && html`<h2>${title}</h2>`}
       <fieldset class="tabs"><legend class="vh">Priority</legend>${FILTERS.map(([word, priority], index) => {
-        const n = index && !filter ? lines.filter((line) => (line.priority ?? 7) <= priority).length : 0;
+        const n = index && !filter ? lines.filter((line) => priorityOf(line) <= priority).length : 0;
         return html`<label><input type="radio" name="priority" checked=${index === filter} onChange=${() => setFilter(index)} />${word}${n > 0 && ` ${n}`}</label>`;
       })}</fieldset>
       <select aria-label="Lines" value=${size} onChange=${(/** @type {any} */ event) => setSize(Number(event.target.value))}>${SIZES.map((size) => html`<option value=${size}>newest ${number(size)}</option>`)}</select>
@@ -228,7 +263,8 @@ export function Log({ query, follows = true, one, title, label = title ?? "Log",
 
 /** @param {{ line: Line, one?: boolean }} props */
 function LogLine({ line, one }) {
-  const isBad = (line.priority ?? 7) <= 3, isWarning = line.priority === 4;
+  // systemd's messages repeat that the program has failed. The program's own lines have the cause.
+  const isBad = !line.isSystemd && priorityOf(line) <= 3, isWarning = !line.isSystemd && priorityOf(line) === 4;
   const time = line.at && html`<time dateTime=${line.at} title=${`${day(line.at)} ${clock(line.at, true)}`}>${clock(line.at, true)}</time>`;
-  return html`<li class=${line.kind !== "line" ? "end" : isBad ? "bad" : isWarning ? "warn" : undefined}>${time || html`<time />`}${!one && html`<span title=${line.who}>${line.who}</span>`}<p>${isBad ? html`<b>error</b> ` : isWarning ? html`<b>warning</b> ` : null}${line.text}</p></li>`;
+  return html`<li class=${line.kind !== "line" ? "end" : isBad ? "bad" : isWarning ? "warn" : line.isSystemd ? "own" : undefined}>${time || html`<time />`}${!one && html`<span title=${line.who}>${line.who}</span>`}<p>${line.worded ? null : isBad ? html`<b>error</b> ` : isWarning ? html`<b>warning</b> ` : null}${line.text}</p></li>`;
 }

@@ -32,7 +32,7 @@ export function following(all, newest) {
 
 /** Whether an event is a failure. @param {any} event */
 export const isFailure = ({ type, state }) =>
-  type === "deployment-failed" || ((type === "task-changed" || type === "run-changed") && FAILED.has(state) && !(type === "run-changed" && state === "dropped"))
+  ((type === "task-changed" || type === "run-changed") && FAILED.has(state) && !(type === "run-changed" && state === "dropped"))
   || (type === "node-changed" && state !== "up") || (type === "health-changed" && state === "failed");
 
 /** @param {any[]} events  oldest first @returns {Story[]} the newest first */

@@ -5,7 +5,7 @@
 /**
  * @typedef {"due" | "many" | "ran" | "busy" | "held" | "bad"} Kind  many: stopped or skipped
  * @typedef {{ kind: Kind, from: number, to: number }} Mark  as shares of the day
- * @typedef {{ from: number, to: number }} Day  midnights, in milliseconds
+ * @typedef {{ from: number, to: number }} Day  in milliseconds: two midnights, or a shorter or longer range
  */
 
 /** Worse marks are drawn over better ones. @type {Kind[]} */
@@ -15,10 +15,14 @@ const ORDER = ["due", "many", "ran", "busy", "held", "bad"];
 export const DOT = 1 / 300;
 const GAP = 1 / 900;
 
+/** @param {Day} day */
+export const isOneDay = ({ from, to }) => Math.round((to - from) / 86_400_000) === 1;
+
 /** The position of a time in a day, by local clock time, so that the hours are at the same positions on days with 23 or 25 hours. @param {Day} day @param {number} at */
 export function positionIn(day, at) {
   if (at <= day.from) return 0;
   if (at >= day.to) return 1;
+  if (!isOneDay(day)) return (at - day.from) / (day.to - day.from);
   const date = new Date(at);
   return (date.getHours() * 3600 + date.getMinutes() * 60 + date.getSeconds()) / 86_400;
 }

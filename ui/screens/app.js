@@ -1,19 +1,20 @@
 // @ts-check
 // One app: its state with the reason, its deployment, its instances, the differences between its versions, and its log.
 
-import { Fragment, html, useState } from "../lib/html.js";
+import { Fragment, html, useEffect, useState } from "../lib/html.js";
 import { Ago, Button, Command, Empty, Head, Icon, Loaded, Loading, mayWrite, Memory, More, Reasons, ErrorMessage, Section, State } from "../lib/parts.js";
 import { bytes, clock, count, cpus, day, moment, number, shortTask, span } from "../lib/format.js";
 import { differences, fieldsOf, isDefault, valueText } from "../lib/definition.js";
 import { Delete, LastChange, Restart, RollBack, Scale, Stop, endBackoff, Undo } from "./app-changes.js";
-import { now, useLive } from "../lib/live.js";
+import { events, now, useLive } from "../lib/live.js";
 import { MARKS, markOf, taskState } from "../lib/marks.js";
 import { href, withQuery } from "../lib/router.js";
+import { readEvents } from "../lib/events.js";
 import { Log } from "../lib/log.js";
 import { useStableRows, useHighlight } from "../lib/lists.js";
 import { StopTask, Ports } from "../lib/tasks.js";
 import { Why } from "../lib/why.js";
-import { crumbsOf } from "../lib/apps.js";
+import { crumbsOf, factsOf } from "../lib/apps.js";
 
 /** The number of instances and versions that are shown at first. */
 const INSTANCES_MAX = 50, VERSIONS_MAX = 8;
@@ -43,6 +44,7 @@ export default function App({ id, query }) {
       ${data.app.cells.waiting > 0 && html`<${Why} of=${`apps${id}`} command=${`drover why ${id}`} />`}
       ${data.rollout && html`<${Rollout} id=${id} data=${data} versions=${versions} undo=${open(Undo)} />`}
       <${Instances} data=${data} versions=${versions} open=${open} />
+      <${About} app=${data.app} />
       <${Versions} id=${id} data=${data} versions=${versions} chosen=${query.get("version")} isAll=${query.has("versions")} open=${open} />
       <${Section} title=${data.app.instances === 1 ? "Log" : "Log of all instances"} command=${`drover logs -f ${id}`}><${Log} query=${{ app: id }} label=${`Log of ${id}`} /><//>
       ${Asked && html`<${Asked.View} app=${data.app} rollout=${data.rollout} close=${close} ...${Asked.more} />`}
@@ -77,7 +79,7 @@ function Headline({ data: { app, rollout } }) {
     : state === "unreachable" ? some(cells.unreachable, "is on an unreachable node", "are on unreachable nodes")
     : state === "suspended" ? "It is stopped" : `${number(up)} of ${count(instances, "instance")} are up`;
   const rest = state === "suspended" ? "It has no instances." : isStuck || state === "healthy" || state === "deploying" ? "" : `${number(up)} of ${count(instances, "instance")} ${up === 1 || instances === 1 ? "is" : "are"} up.`;
-  return html`<${Head} mark=${isStuck ? "bad" : markOf("app", state)} title=${title} crumbs=${crumbsOf(id)} command=${`drover status ${id}`}>
+  return html`<${Head} mark=${isStuck ? "bad" : markOf("app", state)} title=${`${id}: ${title[0].toLowerCase()}${title.slice(1)}`} crumbs=${crumbsOf(id)} command=${`drover status ${id}`}>
     ${rest} Version of ${versionText(version)}; memory limit per instance: ${bytes(app.memBytes)}.
   <//>`;
 }
@@ -154,7 +156,7 @@ function Instances({ data: { app, tasks }, versions, open }) {
   const buttons = allowed && html`<div class="btns">
     <a class="btn" href=${href("edit", id)}>Edit</a>
     <${Button} onClick=${open(Scale, { versions })}>${instances ? "Scale" : "Start"}<//>
-    ${instances > 0 && html`<${Button} onClick=${open(Restart)}>Restart<//><${Button} onClick=${open(Stop)}>Stop<//>`}
+    ${instances > 0 && html`<${Button} onClick=${open(Restart)}>Restart<//><${Button} onClick=${open(Stop)}>Stop app<//>`}
     <${Button} kind="danger" onClick=${open(Delete, { versions: versions.length })}>Delete<//>
   </div>`;
   return html`<${Section} title="Instances" note=${instances || tasks.length ? `${number(up)} of ${number(instances)} up` : "none"} end=${buttons}>
@@ -178,17 +180,42 @@ function Instance({ task, end }) {
     <td class="n w">${use ? cpus(use.cpus) : html`<span class="dim">–</span>`}</td>
     <td class="n m"><${Memory} used=${use?.memBytes} limit=${limits?.memBytes ?? 0} /></td>
     <td class="n w dim"><${Ago} at=${task.startedAt ?? task.stagedAt} plain /></td>
-    ${end && html`<td class="min"><${Button} kind="quiet" onClick=${end}>Stop<span class="vh"> ${task.id}</span><//></td>`}
+    ${end && html`<td class="min"><${Button} kind="quiet" onClick=${end}>Replace<span class="vh"> ${task.id}</span><//></td>`}
   </tr>`;
 }
 
 /** A version never changes. @param {string} id @param {string | undefined} version */
 const useVersion = (id, version) => useLive(version ? `/v2/apps${id}/versions/${version}` : null, { embed: ["unit", "settling"] }, { every: 3_600_000, concerns: () => false });
 
+/** What the app runs, where its data is, and how it is reached. @param {{ app: any }} props */
+function About({ app: { id, version, owner } }) {
+  const definition = useVersion(id, version).data;
+  return definition && html`<${Section} title="About" command=${`drover apps show ${id}`}><dl class="facts">
+    ${factsOf(definition).map(([name, text, note]) => html`<dt>${name}</dt><dd><code>${text}</code> ${note && html`<span class="dim">${note}</span>`}</dd>`)}
+    ${owner && html`<dt>Owner</dt><dd>It belongs to the files of <b>${owner}</b>. When they are applied again, changes made here are undone.</dd>`}
+  </dl><//>`;
+}
+
+/** The number of events in which the authors of versions are searched. */
+const EVENTS_SEARCHED = 10_000;
+
+/** Returns who made a version, as long as the master has that event. @param {string} id @returns {(version: string) => string | undefined} */
+function useAuthors(id) {
+  const [older, setOlder] = useState(/** @type {any[]} */ ([]));
+  useEffect(() => {
+    const abort = new AbortController();
+    readEvents({ event_type: "app-changed", newest: EVENTS_SEARCHED }, abort.signal).then((all) => setOlder(all.filter(({ app }) => app === id)), () => {});
+    return () => abort.abort();
+  }, [id]);
+  const changes = [...older, ...events.value.filter(({ type, app }) => type === "app-changed" && app === id)];
+  return (version) => changes.find(({ message }) => message?.startsWith(`version ${version},`))?.by;
+}
+
 /** @param {{ id: string, data: any, versions: string[], chosen: string | null, isAll: boolean, open: (View: any, more?: any) => () => void }} props */
 function Versions({ id, data: { app, tasks, rollout }, versions, chosen, isAll, open }) {
   const at = Math.max(0, versions.indexOf(chosen ?? ""));
   const version = useVersion(id, versions[at]), before = useVersion(id, versions[at + 1]);
+  const authorOf = useAuthors(id);
   const shown = isAll ? versions : versions.slice(0, Math.max(VERSIONS_MAX, at + 1));
   const label = (/** @type {string} */ of) => labelOf(of, versions);
   const capital = (/** @type {string} */ text) => text[0].toUpperCase() + text.slice(1);
@@ -200,7 +227,7 @@ function Versions({ id, data: { app, tasks, rollout }, versions, chosen, isAll, 
   return html`<div class="cols">
     <${Section} class="third" id="versions" title="Versions">
       <ol class="versions">${shown.map((of, index) => html`<li key=${of}><a href=${withQuery({ version: index ? of : null })} aria-current=${index === at ? "true" : undefined}>
-        <${Icon} mark=${mark(of, runs(of))} />${capital(label(of))} <span class="dim">${runs(of) > 0 ? count(runs(of), "instance") : index === 0 ? "current definition" : ""}</span></a></li>`)}</ol>
+        <${Icon} mark=${mark(of, runs(of))} />${capital(label(of))}${authorOf(of) && ` by ${authorOf(of)}`} <span class="dim">${runs(of) > 0 ? count(runs(of), "instance") : index === 0 ? "current definition" : ""}</span></a></li>`)}</ol>
       <${More} shown=${shown.length} total=${versions.length} noun="versions" to=${withQuery({ versions: "all" })} />
     <//>
     <${Section} class="twothirds" title=${versions[at + 1] ? `What ${label(versions[at])} changed` : `Version of ${label(versions[at])}`} end=${end} command=${at === 0 ? `drover apps history ${id}` : undefined}>

@@ -65,7 +65,51 @@ const COMMAND = {
   show: (app) => app.cmd ?? "",
   read: (text, app) => set(app, "cmd", text),
   fits: (app) => !String(app.cmd ?? "").includes("\n"),
-  hint: (app) => (app.cmd ? "" : "a shell command, such as exec python3 -m http.server $PORT0"),
+  hint: (app) => (app.cmd ? "" : app.container ? "none: that of the image" : "a shell command, such as exec python3 -m http.server $PORT0"),
+};
+
+/** @type {Field} */
+const IMAGE = {
+  id: "image", member: "container", label: "Image", isCode: true,
+  show: (app) => app.container?.docker?.image ?? "",
+  read: (text, app) => {
+    // Volumes and port mappings stay while the user replaces the name.
+    const isNeeded = text.trim() || app.container?.volumes?.length || app.container?.portMappings?.length;
+    return set(app, "container", isNeeded ? { ...app.container, docker: { ...app.container?.docker, image: text.trim() } } : undefined);
+  },
+  hint: (app) => (app.container ? "" : "none: a program of the node; example: postgres:17"),
+};
+
+/** As for `docker run -v`. @type {Field} */
+const VOLUMES = {
+  id: "volumes", member: "container", label: "Volumes", unit: "one per line", isCode: true, rows: 1,
+  show: (app) => (app.container?.volumes ?? []).map((/** @type {any} */ { hostPath, containerPath, mode }) => `${hostPath}:${containerPath}${mode === "RW" ? "" : ":ro"}`).join("\n"),
+  read: (text, app) => {
+    const volumes = text.split("\n").filter((line) => line.trim()).map((line) => {
+      const [, hostPath, containerPath, mode = "rw"] = line.trim().match(/^([^:]+):([^:]+)(?::(ro|rw))?$/i) ?? [];
+      if (!hostPath) throw `must be a path of the node and one in the container, such as /srv/db:/data, but “${line.slice(0, 40)}” is not`;
+      return { containerPath, hostPath, mode: mode.toUpperCase() };
+    });
+    return set(app, "container", { ...app.container, volumes });
+  },
+  fits: (app) => (app.container?.volumes ?? []).every((/** @type {any} */ { hostPath, containerPath }) => hostPath && !/[:\n]/.test(hostPath + containerPath)),
+  hint: () => "node, then container: /srv/db:/data, or /etc/shop:/config:ro; the node must allow the path",
+};
+
+/** What an app without an image has instead of volumes. @type {Field} */
+const WRITES = {
+  id: "writes", member: "unit", label: "Writable paths",
+  show: (app) => app.unit?.ReadWritePaths ?? "",
+  read: (text, app) => set(app, "unit", set(app.unit ?? {}, "ReadWritePaths", text.trim() || undefined)),
+  hint: () => "such as /srv/shop; the node must allow it",
+};
+
+/** @type {Field} */
+const USER = {
+  id: "user", member: "user", label: "User",
+  show: (app) => app.user ?? "",
+  read: (text, app) => set(app, "user", text.trim() || undefined),
+  hint: (app) => (app.user ? "" : `${app.container ? "that of the image" : "a temporary one"}; example: www-data`),
 };
 
 /** An alternative to a shell command. @type {Field} */
@@ -107,7 +151,7 @@ const PORTS = {
   // The protocol `udp,tcp` contains a comma, which would be read as two ports. A container with its own network has no such ports.
   fits: (app) => !app.container?.portMappings && app.container?.docker?.network !== "NONE"
     && (app.portDefinitions ?? []).every((/** @type {any} */ { protocol = "tcp" }) => /^(tcp|udp)$/.test(protocol)),
-  hint: (app) => (app.portDefinitions?.length === 0 ? "none" : `on each node $PORT0${(app.portDefinitions?.length ?? 1) > 1 ? ", $PORT1, …" : ""}`),
+  hint: (app) => `${app.portDefinitions?.length === 0 ? "none" : `on each node $PORT0${(app.portDefinitions?.length ?? 1) > 1 ? ", $PORT1, …" : ""}`}; example: http metrics:9100`,
 };
 
 const HOSTS_LABEL = "HAPROXY_0_VHOST";
@@ -136,7 +180,7 @@ const HEALTH = {
     return set(app, "healthChecks", [{ ...present, protocol: "HTTP", path }]);
   },
   fits: ({ healthChecks = [] }) => healthChecks.length === 0 || (healthChecks.length === 1 && /^(HTTP|TCP)$/.test(healthChecks[0].protocol ?? "HTTP")),
-  hint: (app) => (checkOf(app) ? `response within ${checkOf(app).timeoutSeconds ?? 20} s` : "no check: it only has to run"),
+  hint: (app) => (checkOf(app) ? `response within ${checkOf(app).timeoutSeconds ?? 20} s` : "no check; examples: GET /health, TCP"),
 };
 
 /** The constraints with some operators, and the others. @param {Definition} app @param {string[]} operators @returns {[string[][], string[][]]} */
@@ -197,7 +241,7 @@ export const NAME = {
 /** Groups of fields: heading, note, fields. @type {[string, string, (app: Definition) => Field[]][]} */
 export const PARTS = [
   ["Size", "changed most often", () => [INSTANCES, numeric("cpus", "CPUs", "0.5", { hint: (_, use) => (use ? `current usage: ${use.cpus}` : "") }), numeric("mem", "Memory", "512", { unit: "MiB", hint: (_, use) => (use?.mem ? `current usage: ${use.mem}` : "") })]],
-  ["Program", "", (app) => [app.args && !app.cmd ? ARGUMENTS : COMMAND, ENVIRONMENT]],
+  ["Program", "", (app) => [app.args && !app.cmd ? ARGUMENTS : COMMAND, IMAGE, USER, app.container ? VOLUMES : WRITES, ENVIRONMENT]],
   ["Network", "", () => [PORTS, HOSTS, HEALTH]],
   ["Placement", "", () => [SPREAD, ONLY, AFTER]],
   ["Updates", "", () => [
@@ -207,5 +251,10 @@ export const PARTS = [
   ]],
 ];
 
-/** The members that have a field. */
-export const SHOWN = new Set(["id", "args", ...PARTS.flatMap(([, , fields]) => fields({}).map(({ member }) => member))]);
+/** The members of which fields only have these paths. */
+const PARTLY_SHOWN = [`labels.${HOSTS_LABEL}`, "container.docker.image", "container.volumes", "unit.ReadWritePaths"];
+
+const MEMBERS = PARTS.flatMap(([, , fields]) => fields({}).map(({ member }) => member));
+
+/** The members and paths that have a field. */
+export const SHOWN = new Set(["id", "args", ...PARTLY_SHOWN, ...MEMBERS.filter((member) => !PARTLY_SHOWN.some((path) => path.startsWith(`${member}.`)))]);

@@ -5,7 +5,8 @@
 import { html, useEffect, useState } from "../lib/html.js";
 import { Button, Command, Empty, Head, Icon, Loaded, mayWrite, ErrorMessage, Section } from "../lib/parts.js";
 import { clock, count, cpus, day } from "../lib/format.js";
-import { changeOf, definitionOf, differences, fieldsOf, isDefault, jsonText, merge, valueText } from "../lib/definition.js";
+import { changeOf, definitionOf, differences, fieldsOf, isDefault, merge, valueText } from "../lib/definition.js";
+import { FORMATS } from "../lib/formats.js";
 import { useLive, who } from "../lib/live.js";
 import { go, href } from "../lib/router.js";
 import { request } from "../lib/api.js";
@@ -37,7 +38,7 @@ function Present({ id }) {
 
 /**
  * A draft. `typed` contains the input of fields, and `text` the input of the whole text, until the user leaves them and they are valid.
- * @typedef {{ base: Definition, version: string, draft: Definition, typed: Record<string, string>, text?: string }} Draft
+ * @typedef {{ base: Definition, version: string, draft: Definition, typed: Record<string, string>, text?: string, format?: string }} Draft
  */
 
 /** The resource usage of instances, from the lowest to the highest value. @param {any[]} tasks */
@@ -60,7 +61,7 @@ function faultOf({ path, message }) {
 /** @param {{ id: string | null, version: string, definition: Definition, isDeployed?: boolean, reload?: () => void }} props  id: null for a new app */
 function Form({ id, version, definition, isDeployed = false, reload }) {
   const begin = () => ({ base: definition, version, draft: definition, typed: {} });
-  const [{ base, version: baseVersion, draft, typed, text }, change, forget] = useDraft(id ?? "new", /** @type {() => Draft} */ (begin));
+  const [{ base, version: baseVersion, draft, typed, text, format = "TOML" }, change, forget] = useDraft(id ?? "new", /** @type {() => Draft} */ (begin));
   const [refused, setRefused] = useState(/** @type {any} */ (null));
   const use = useOf(useLive(id && `/drover/v1/apps${id}`, {}, { every: 30_000, concerns: () => false }).data?.tasks ?? []);
   const changes = differences(id ? base : {}, draft);
@@ -79,15 +80,15 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
       faults.push({ path: field.label, member: field.id, message: String(message) });
     }
   }
-  let noJson = "";
+  let textError = "";
   try {
-    const parsed = text === undefined ? draft : JSON.parse(text);
-    if (typeof parsed !== "object" || parsed === null || Array.isArray(parsed)) noJson = "must be an object: { … }";
-    else if (id && parsed.id !== id) noJson = `"id" must be ${id}, because another id means another app`;
+    const parsed = text === undefined ? draft : FORMATS[format].read(text);
+    if (typeof parsed !== "object" || parsed === null || Array.isArray(parsed)) textError = "must be an object: { … }";
+    else if (id && parsed.id !== id) textError = `"id" must be ${id}, because another id means another app`;
   } catch (error) {
-    noJson = `is not valid JSON: ${/** @type {Error} */ (error).message}`;
+    textError = `is not valid ${format}: ${/** @type {Error} */ (error).message.split("\n")[0]}${/** @type {any} */ (error).line ? `, in line ${/** @type {any} */ (error).line}` : ""}`;
   }
-  if (noJson) faults.push({ path: "text", member: "text", message: noJson });
+  if (textError) faults.push({ path: "text", member: "text", message: textError });
 
   const isIdle = faults.length > 0 || isOutdated || isUntouched || (!id && !draft.cmd && !draft.args && !draft.container);
   // If a new app has the name of one that is being deployed, `force` makes the plan report the name instead of the lock.
@@ -114,7 +115,7 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
   const write = (/** @type {string} */ value) => {
     setRefused(null);
     try {
-      const parsed = JSON.parse(value);
+      const parsed = FORMATS[format].read(value);
       if (typeof parsed === "object" && parsed && !Array.isArray(parsed)) return change({ text: value, typed: {}, draft: parsed });
     } catch {
       // The message below the text shows the error. The fields keep the last valid values.
@@ -139,11 +140,14 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
   };
 
   const isFaulty = (/** @type {any} */ field) => all.find(({ member }) => member === field.id || (member === field.member && fields.find((one) => one.member === member) === field));
-  const wait = all.length ? "Correct the errors above first" : isOutdated ? "Merge the other changes first" : isUntouched ? "There are no changes" : !draft.cmd && !draft.args ? "Enter a command first" : !plan.answer && "Not checked yet";
-  const command = id ? `drover apps deploy -f ${id.slice(id.lastIndexOf("/") + 1)}.json${isDeployed ? " --force" : ""}` : "drover apps deploy -f app.json";
+  const wait = all.length ? "Correct the errors above first" : isOutdated ? "Merge the other changes first" : isUntouched ? "There are no changes" : !draft.cmd && !draft.args && !draft.container ? "Enter a command or an image first" : !plan.answer && "Not checked yet";
+  const command = id ? `drover apps deploy -f ${id.slice(id.lastIndexOf("/") + 1)}.${format.toLowerCase()}${isDeployed ? " --force" : ""}` : `drover apps deploy -f app.${format.toLowerCase()}`;
+  const written = text ?? FORMATS[format].write(draft);
+  const formats = html`<fieldset class="tabs"><legend class="vh">Format</legend>${Object.keys(FORMATS).map((name) => html`
+    <label><input type="radio" name="format" checked=${name === format} onChange=${() => change({ format: name, text: textError ? text : undefined })} />${name}</label>`)}</fieldset>`;
   const title = !id ? "New app, not deployed yet" : isUntouched ? "No changes yet" : changes.length === 1 ? "One change, not deployed yet" : `${count(changes.length, "change")}, not deployed yet`;
   const part = (/** @type {string} */ heading, /** @type {string} */ note, /** @type {any[]} */ some) => html`<${Part} key=${heading} title=${heading} note=${note}>${some.map((field) => html`
-    <${Line} key=${field.id} field=${field} app=${draft} use=${use} base=${id ? base : null} typed=${typed[field.id]} fault=${isFaulty(field)?.message} isOff=${Boolean(noJson)}
+    <${Line} key=${field.id} field=${field} app=${draft} use=${use} base=${id ? base : null} typed=${typed[field.id]} fault=${isFaulty(field)?.message} isOff=${Boolean(textError)}
       onType=${(/** @type {string} */ value) => type(field, value)} onLeave=${() => leave(field.id)} />`)}<//>`;
   return html`
     <${Head} mark="off" title=${title} crumbs=${id ? [...crumbsOf(id), ["Edit", href("edit", id)]] : [["Apps", href("apps")], ["New app", href("new")]]} command=${id ? `drover apps show ${id} -o json` : undefined}>
@@ -172,10 +176,10 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
             }}>Discard<//>`}</div>
           <${Command} command=${command} />
         </section>
-        <${Section} class="text" title=${html`<label for="text">Definition</label>`} note="JSON">
-          <textarea id="text" spellcheck=${false} rows=${Math.min(40, jsonText(draft).split("\n").length + 1)} aria-invalid=${noJson ? "true" : undefined} aria-describedby="text-note" value=${text ?? jsonText(draft)}
-            onInput=${(/** @type {any} */ event) => write(event.target.value)} onBlur=${() => text !== undefined && !noJson && change({ text: undefined })} />
-          <p id="text-note" class=${`more ${noJson ? "bad" : "dim"}`}>${noJson || "The complete definition, including members without a field."}</p>
+        <${Section} class="text" title=${html`<label for="text">Definition</label>`} between=${formats}>
+          <textarea id="text" spellcheck=${false} rows=${Math.min(40, written.split("\n").length + 1)} aria-invalid=${textError ? "true" : undefined} aria-describedby="text-note" value=${written}
+            onInput=${(/** @type {any} */ event) => write(event.target.value)} onBlur=${() => text !== undefined && !textError && change({ text: undefined })} />
+          <p id="text-note" class=${`more ${textError ? "bad" : "dim"}`}>${textError || "The complete definition, including members without a field."}</p>
         <//>
       </div>
     </form>`;
@@ -211,7 +215,7 @@ function Line({ field, app, use, base, typed, fault, isOff, onType, onLeave }) {
 
 /** The members of the definition without a field. @param {{ app: Definition }} props */
 function Others({ app }) {
-  const others = [...fieldsOf(app)].filter(([path]) => !SHOWN.has(path.split(".")[0]) || (path.startsWith("labels.") && path !== "labels.HAPROXY_0_VHOST"));
+  const others = [...fieldsOf(app)].filter(([path]) => !SHOWN.has(path.split(".")[0]) && !SHOWN.has(path));
   const own = others.filter(([path, value]) => !isDefault(path, value)).length;
   return others.length > 0 && html`<details><summary>${count(others.length, "more field")}, ${own ? `${own} of them not default` : "all with their default"}</summary>
     <dl class="facts">${others.map(([path, value]) => html`<dt><code>${path}</code></dt><dd><code>${valueText(value)}</code></dd>`)}</dl></details>`;

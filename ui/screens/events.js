@@ -6,8 +6,7 @@ import { Chips, Empty, Head, Icon, Loading, ErrorMessage } from "../lib/parts.js
 import { clock, count, date, list, millis, moment, number, span } from "../lib/format.js";
 import { events as live, now, numbering } from "../lib/live.js";
 import { go, href, withQuery } from "../lib/router.js";
-import { send } from "../lib/api.js";
-import { Event, isResult, describe } from "../lib/events.js";
+import { Event, isResult, describe, readEvents } from "../lib/events.js";
 import { Search, useStableRows } from "../lib/lists.js";
 import { following, isFailure, runsOf, stories } from "../lib/stories.js";
 import { ticks } from "../lib/timeline.js";
@@ -39,12 +38,8 @@ function useAll() {
     readAt.current = Date.now();
     const abort = (reading.current = new AbortController());
     try {
-      const text = await (await send("GET", "/drover/v1/events", { query: { newest: KEPT, follow: 0 }, signal: abort.signal })).text();
       const numbered = numbering();
-      setAll(text.split("\n\n").flatMap((frame) => {
-        const data = frame.split("\n").find((line) => line.startsWith("data: "));
-        return data && !frame.includes("event: resync") ? [numbered(JSON.parse(data.slice(6)))] : [];
-      }));
+      setAll((await readEvents({ newest: KEPT }, abort.signal)).map((event) => numbered(event)));
       setProblem(null);
     } catch (error) {
       if (!abort.signal.aborted) setProblem(error);
@@ -188,7 +183,7 @@ function sumOf(story) {
   const failures = failed > 0 ? `, ${count(failed, "instance")} failed` : "";
   if (kind === "deployment") {
     const by = events.find((event) => event.by)?.by, isGone = events.some(({ type }) => type === "app-removed");
-    const how = isOpen ? ", in progress" : events.some(({ type }) => type === "deployment-failed") ? ", failed or cancelled" : to - from > 2000 ? `, done in ${span(to - from)}` : "";
+    const how = isOpen ? ", in progress" : events.some(({ type }) => type === "deployment-failed") ? ", then replaced or cancelled" : to - from > 2000 ? `, done in ${span(to - from)}` : "";
     return `${isGone ? "deleted" : "changed"}${by ? ` by ${by}` : ""}${how}${failures}`;
   }
   if (kind === "instances") return failed ? `: ${count(failed, "instance")} failed` : events.length === 1 ? `: ${describe(last)}` : `: ${count(new Set(events.map(({ task }) => task)).size, "instance")} changed`;
@@ -217,7 +212,7 @@ function markOf({ kind, events, isOpen, wentWrong, isOver }) {
   if (wentWrong && !isOver) return kind === "node" ? "lost" : "bad";
   if (isOpen) return "busy";
   if (newestOfFramework(events)?.type === "framework-disconnected") return "warn";
-  return wentWrong || events.some(({ type }) => type === "app-removed" || type === "job-removed" || type === "framework-removed") ? "off" : "ok";
+  return wentWrong || events.some(({ type }) => ["app-removed", "job-removed", "framework-removed", "deployment-failed"].includes(type)) ? "off" : "ok";
 }
 
 /** The target of the link of a story. @type {Record<string, [string, string]>} */

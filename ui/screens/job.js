@@ -3,14 +3,15 @@
 
 import { html, useRef, useState } from "../lib/html.js";
 import { Button, Chips, Command, Head, Icon, Loaded, Reasons, Section, mayWrite } from "../lib/parts.js";
-import { bytes, clock, count, date, day, list, millis, moment, number, shell, span } from "../lib/format.js";
+import { bytes, clock, count, date, day, list, millis, moment, number, shell, span, zoneHere } from "../lib/format.js";
+import { linesOf } from "../lib/definition.js";
 import { status, useLive } from "../lib/live.js";
 import { markOf, runState, worst } from "../lib/marks.js";
 import { href, withQuery } from "../lib/router.js";
 import { startOf, definitionPath, resultText, allWaitingFor, waitingEdges, isOfJobs, pathOf, RunNow, duration, durationText, Until, when } from "../lib/jobs.js";
 import { useStableRows } from "../lib/lists.js";
 import { Delete, RunWith, switchTo } from "./job-changes.js";
-import { Log } from "../lib/log.js";
+import { Log, useLastOutput } from "../lib/log.js";
 import { StopTask } from "../lib/tasks.js";
 import { Why } from "../lib/why.js";
 
@@ -50,17 +51,19 @@ function Headline({ job, runs, graph }) {
   const held = allWaitingFor(waitingEdges(graph), name).length, last = runs.find((run) => run.state === "done");
   const title = {
     failed: `${name} failed${held ? `, ${count(held, "job is", "jobs are")} waiting for it` : ""}`,
-    waiting: `${name} ${job.reason ?? "is waiting"}`, running: `${name} is running`, succeeded: `${name} succeeded`, idle: `${name} has not run yet`, disabled: `${name} is disabled`,
+    waiting: job.blockedBy && !job.live ? `${name} is blocked: ${job.blockedBy} failed` : `${name} ${job.reason ?? "is waiting"}`, running: `${name} is running`, succeeded: `${name} succeeded`, idle: `${name} has not run yet`, disabled: `${name} is disabled`,
   }[/** @type {string} */ (state)] ?? name;
   const warnings = (status.value?.warnings ?? []).filter((/** @type {any} */ { subject }) => subject?.kind === "job" && subject.name === name);
   const waits = why.data && !warnings.length ? [{ message: "It is waiting", state: "warn", since: job.since, because: why.data.summary, try: `drover why ${name}` }] : warnings;
+  const output = useLastOutput(state === "failed" ? runs.find((run) => runState(run).mark === "bad")?.id : undefined);
+  const withOutput = (/** @type {any} */ warning) => (output && warning.state === "bad" ? { ...warning, because: html`${warning.because} It printed: <code>${output}</code>` } : warning);
   const run = html`<${RunNow} job=${name} kind=${waits.length ? "main" : ""} />`;
   return html`<${Head} mark=${markOf("job", state)} title=${title} command=${`drover jobs show ${name}`} end=${!waits.length && run} crumbs=${[["Jobs", href("jobs")], [name, href("job", name)]]}>
-      ${last && `${last.result === "finished" ? "Succeeded" : `Failed: ${resultText(last)}`} ${when(last.endedAt)}, after ${durationText(last)}. `}
+      ${last && `${last.result === "finished" ? state === "succeeded" ? "Succeeded" : "Its last run succeeded" : `Failed: ${resultText(last)}`} ${when(last.endedAt)}, after ${durationText(last)}. `}
       ${streak(runs)}
       ${!job.disabled && job.next && html`The next run is <${Until} at=${job.next} />.`}
     <//>
-    <${Reasons} warnings=${waits} actions=${() => run} />
+    <${Reasons} warnings=${waits.map(withOutput)} actions=${() => run} />
     ${why.data?.waiting.some((/** @type {any} */ { nodes }) => nodes.length) && html`<${Why} of=${`jobs/${encodeURIComponent(name)}`} command=${`drover why ${name}`} />`}`;
 }
 
@@ -121,7 +124,8 @@ const inWords = (run) => `${moment(startOf(run))}: ${runState(run).word === "fai
 /** A chart with a column for each run. Its height is the duration, and its attempts are stacked. @param {{ job: any, runs: any[], chosen: any }} props */
 function RunsChart({ job, runs, chosen }) {
   const shown = runs.slice(0, COLUMNS).reverse(), width = 100 / COLUMNS;
-  const highest = 1.08 * Math.max(1000, job.usualMs ?? 0, ...shown.map(duration));
+  // An even number of seconds, so that the middle of the axis is a whole one.
+  const top = 2000 * Math.ceil(Math.max(1000, job.usualMs ?? 0, ...shown.map(duration)) / 2000), highest = 1.08 * top;
   const failed = shown.filter((run) => runState(run).mark === "bad").length;
   const isOfDays = shown.length > 1 && startOf(shown[shown.length - 1]) - startOf(shown[0]) > 2 * 86_400_000;
   const x = (/** @type {number} */ at) => (COLUMNS - shown.length + at) * width;
@@ -135,6 +139,7 @@ function RunsChart({ job, runs, chosen }) {
         ${usual && html`<li><svg class="runs" aria-hidden="true"><line class="usual" x2="12" y1="6" y2="6" /></svg>usual duration</li>`}
       </ul></div>
     <svg class="past" role="group" aria-label=${`The newest ${shown.length} runs: how long each took`}>
+      ${[top, top / 2].map((ms) => html`<line class="scale" x2="100%" y1=${`${100 - percent(ms)}%`} y2=${`${100 - percent(ms)}%`} />`)}
       ${shown.map((run, at) => html`<a key=${run.id} href=${withQuery({ run: run.id, attempt: null })} aria-current=${run === chosen ? "true" : undefined} aria-label=${inWords(run)}>
         <title>${inWords(run)}</title>
         <rect class="hit" x=${`${x(at)}%`} width=${`${width}%`} height="100%" />
@@ -143,6 +148,7 @@ function RunsChart({ job, runs, chosen }) {
           return html`<rect class=${kind} x=${`${x(at) + width / 5}%`} width=${`${(3 * width) / 5}%`} y=${`${100 - percent(from) - height}%`} height=${`${height}%`} />`;
         })}</a>`)}
       ${usual && html`<line class="usual" x2="100%" y1=${usual} y2=${usual} />`}
+      ${[top, top / 2].map((ms) => html`<text aria-hidden="true" y=${`${100 - percent(ms)}%`} dy="14">${span(ms)}</text>`)}
     </svg>
     <svg class="axis" aria-hidden="true">${shown.map((run, at) => {
       const isLast = at === shown.length - 1, fromEnd = shown.length - 1 - at;
@@ -216,7 +222,7 @@ function ScheduleSection({ job }) {
   const { name, zone, disabled } = job;
   const coming = useLive("/drover/v1/schedule", { job: name, count: zone ? AHEAD : 5 }, { every: 60_000, concerns: (event) => event.job === name });
   const [isAsking, ask] = useState(false);
-  const here = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const here = zoneHere();
   return html`<${Section} class="half" title="Schedule" end=${html`<div class="btns">
       <${Button} allowed=${mayWrite()} onClick=${() => ask(true)}>Run with arguments<//><${Button} allowed=${mayWrite()} onClick=${() => switchTo(name, !disabled)}>${disabled ? "Enable" : "Disable"}<//></div>`}>
     ${isAsking && html`<${RunWith} job=${name} close=${() => ask(false)} />`}
@@ -265,7 +271,7 @@ function Definition({ job, children }) {
     ${isAsking && html`<${Delete} job=${job} children=${children} close=${() => ask(false)} />`}
     <${Loaded} of=${answer}>${(/** @type {any} */ definition) => {
       const { command, arguments: words = [], owner, ownerName, description, retries, cpus, mem, disk } = definition;
-      const more = Object.entries(definition).filter(([key, value]) => !SAID.has(key) && value && (!Array.isArray(value) || value.length));
+      const more = Object.entries(definition).filter(([key, value]) => !SAID.has(key) && value && linesOf(value).length);
       return html`<dl class="facts">
         ${description && html`<dt>About</dt><dd>${description}</dd>`}
         <dt>Command</dt><dd><code>${[command, ...words.map(shell)].join(" ")}</code></dd>
@@ -273,7 +279,7 @@ function Definition({ job, children }) {
         <dt>Attempts</dt><dd>${retries ? `at most ${retries + 1}` : "one"}</dd>
         <dt>Resources</dt><dd>${cpus} CPUs, ${bytes(mem * 2 ** 20)} of memory, ${bytes(disk * 2 ** 20)} of disk</dd>
         <dt>Runs</dt><dd>${number(job.successCount)} succeeded, ${number(job.errorCount)} failed</dd>
-        ${more.map(([key, value]) => html`<dt><code>${key}</code></dt><dd><code>${typeof value === "string" ? value : JSON.stringify(value)}</code></dd>`)}
+        ${more.map(([key, value]) => html`<dt><code>${key}</code></dt><dd>${linesOf(value).map((line) => html`<p><code>${line}</code></p>`)}</dd>`)}
       </dl>`;
     }}<//>
   <//>`;

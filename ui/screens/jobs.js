@@ -3,13 +3,13 @@
 
 import { computed, html } from "../lib/html.js";
 import { Ago, Chips, Command, Empty, Head, Icon, Loaded, Reasons, Section, mayWrite } from "../lib/parts.js";
-import { clock, count, date, day as nameOf, list, millis, moment, number, span } from "../lib/format.js";
+import { clock, count, date, day as nameOf, list, millis, moment, number, span, zoneHere } from "../lib/format.js";
 import { now, status, useLive } from "../lib/live.js";
 import { href, withQuery } from "../lib/router.js";
 import { markOf, runState } from "../lib/marks.js";
 import { resultText, isOfJobs, NextRuns, RunNow, duration, Until, when } from "../lib/jobs.js";
 import { Lane, NowLine } from "../lib/lane.js";
-import { positionIn } from "../lib/timeline.js";
+import { isOneDay, positionIn } from "../lib/timeline.js";
 import { Search, useStableRows } from "../lib/lists.js";
 import { Editor } from "./job-editor.js";
 import { Job } from "./job.js";
@@ -36,12 +36,12 @@ function Jobs({ query }) {
   return html`<${Loaded} of=${jobs}>${(/** @type {any} */ answer) => {
     if (!answer.total) return html`<${NoJobs} />`;
     const warnings = (status.value?.warnings ?? []).filter((/** @type {any} */ warning) => warning.subject?.kind === "job");
-    const upcoming = status.value?.jobs.upcoming ?? [];
+    const upcoming = status.value?.jobs.nextOfEach ?? [];
     return html`<${Headline} answer=${answer} />
       <${Reasons} warnings=${warnings} actions=${(/** @type {any} */ { subject, state }) => state === "bad" && html`
         <${RunNow} job=${subject.name} kind=${warnings.length === 1 ? "main" : ""} /><a class="btn" href=${href("job", subject.name)}>Log</a>`} />
       <${Day} answer=${answer} query=${query} offset=${offset} />
-      <${Section} title="Next runs" note=${`times in ${Intl.DateTimeFormat().resolvedOptions().timeZone}`} end=${html`<a href=${href("graph")}>Dependencies</a>`}>
+      <${Section} title="Next runs" note=${`times in ${zoneHere()}`} end=${html`<a href=${href("graph")}>Dependencies</a>`}>
         ${upcoming.length ? html`<${NextRuns} runs=${upcoming} />` : html`<p class="dim">No run is scheduled.</p>`}
       <//>`;
   }}<//>`;
@@ -76,6 +76,14 @@ function midnight(at, days) {
   return new Date(date.getFullYear(), date.getMonth(), date.getDate() + days).getTime();
 }
 
+const TEN_MINUTES = 600_000;
+
+/** The ranges besides a day. Each has seven parts. */
+const RANGES = [
+  { name: "hour", title: "Last hour", at: (/** @type {number} */ now) => ({ from: now - (now % TEN_MINUTES) - 6 * TEN_MINUTES, to: now - (now % TEN_MINUTES) + TEN_MINUTES }) },
+  { name: "week", title: "Last 7 days", at: (/** @type {number} */ now) => ({ from: midnight(now, -6), to: midnight(now, 1) }) },
+];
+
 /** `2026-11-22`, the format in the address. @param {number} at */
 function dayText(at) {
   const date = new Date(at);
@@ -86,31 +94,35 @@ function dayText(at) {
 function Day({ answer: { jobs, total, matched, states }, query, offset }) {
   const asked = /^\d{4}-\d\d-\d\d$/.test(query.get("day") ?? "") ? new Date(`${query.get("day")}T12:00`).getTime() : NaN;
   const from = midnight(asked || minute.value, 0), to = midnight(from, 1);
-  const day = { from, to }, today = midnight(minute.value, 0);
+  const today = midnight(minute.value, 0), range = RANGES.find(({ name }) => name === query.get("range"));
+  const day = range?.at(minute.value) ?? { from, to };
   const names = jobs.map((/** @type {any} */ job) => job.name).sort();
-  const answer = useLive(names.length ? "/drover/v1/runs" : null, { from: new Date(from).toISOString(), to: new Date(to).toISOString(), job: names, limit: MARKS }, { concerns: isOfJobs });
+  const answer = useLive(names.length ? "/drover/v1/runs" : null, { from: new Date(day.from).toISOString(), to: new Date(day.to).toISOString(), job: names, limit: MARKS }, { concerns: isOfJobs });
   const { runs = [], upcoming = [], atOnce = [], keptSince = {}, truncated = false } = answer.data ?? {};
   const { table, sort } = useStableRows();
   const rows = sort(/** @type {any[]} */ (jobs), (job) => job.name, (a, b) => jobs.indexOf(a) - jobs.indexOf(b));
   const of = (/** @type {any[]} */ items, /** @type {string} */ name) => items.filter((item) => item.job === name);
   const days = [...new Set([midnight(from, -1), from, to, today])].sort((a, b) => a - b);
   const which = nameOf(from, minute.value), isNear = ["Yesterday", "Today", "Tomorrow"].includes(which);
-  const chips = days.map((at) => [nameOf(at, minute.value), withQuery({ day: at === today ? null : dayText(at) }), at === from]);
+  const chips = [
+    ...days.map((at) => [nameOf(at, minute.value), withQuery({ day: at === today ? null : dayText(at), range: null }), !range && at === from]),
+    ...RANGES.map((one) => [one.title, withQuery({ day: null, range: one.name }), one === range]),
+  ];
   const left = matched - offset - jobs.length;
   const isTroubleShown = (states.failed ?? 0) + (states.waiting ?? 0) <= offset + jobs.length;
   const forgotten = Object.keys(keptSince).length;
   return html`<section>
-    <div class="sec"><h2>${isNear ? `${which}, ` : ""}${date(from)}</h2><${Chips} items=${chips} label="Day" />
+    <div class="sec"><h2>${range?.title ?? `${isNear ? `${which}, ` : ""}${date(from)}`}</h2><${Chips} items=${chips} label="Time range" />
       ${total > SHOWN && html`<search class="about"><${Search} label="Search jobs" /></search>`}
       <${Key} /></div>
-    <table class="day" ...${table}>
-      <thead><tr><th scope="col" class="name">Job</th><th scope="col" class="lane"><span class="vh">Runs of the day</span><${Hours} day=${day} now=${minute.value} /></th>
+    <table class=${`day ${range?.name ?? ""}`} ...${table}>
+      <thead><tr><th scope="col" class="name">Job</th><th scope="col" class="lane"><span class="vh">Runs</span><${isOneDay(day) ? Hours : Parts} day=${day} now=${minute.value} /></th>
         <th scope="col" class="last m">Last</th><th scope="col" class="next w">Next</th></tr></thead>
       <tbody>
         ${rows.map((job) => html`<tr key=${job.name}>
           <th scope="row"><span class=${`st ${markOf("job", job.state)}`}><${Icon} mark=${markOf("job", job.state)} /><span class="vh">${job.state}: </span></span><a href=${href("job", job.name)} title=${job.name}>${job.name}</a></th>
           <td class="lane"><${Lane} day=${day} now=${minute.value} job=${job} runs=${of(runs, job.name)} upcoming=${of(upcoming, job.name)} /></td>
-          <td class="last m"><${Last} job=${job} /></td><td class="next w dim"><${Next} job=${job} /></td></tr>`)}
+          <td class="last m"><${Last} job=${job} /></td><td class="next w dim" title=${job.next ? moment(job.next) : job.parents?.join(", ")}><${Next} job=${job} /></td></tr>`)}
         ${!jobs.length && html`<tr><td colspan="4">No job matches. <a href=${withQuery({ search: null, state: null, offset: null })}>Show all ${number(total)}</a></td></tr>`}
         ${atOnce.length > 0 && html`<${ConcurrentRuns} day=${day} total=${total} atOnce=${atOnce} />`}
       </tbody>
@@ -118,8 +130,8 @@ function Day({ answer: { jobs, total, matched, states }, query, offset }) {
     ${(left > 0 || offset > 0) && html`<p class="more">
       ${left > 0 && html`<a href=${withQuery({ offset: offset + SHOWN })}>${number(left)} more jobs</a> <span class="dim">${isTroubleShown && "without problems"}</span> `}
       ${offset > 0 && html`<a href=${withQuery({ offset: offset > SHOWN ? offset - SHOWN : null })}>Previous ${SHOWN}</a>`}</p>`}
-    ${truncated && html`<p class="more dim">This day has too many runs to show all: for some jobs the oldest or the latest future runs are missing.</p>`}
-    ${forgotten > 0 && html`<p class="more dim">For ${forgotten === 1 ? Object.keys(keptSince)[0] : count(forgotten, "job")}, only the newest runs are stored, so earlier ones of this day are missing.</p>`}
+    ${truncated && html`<p class="more dim">This time has too many runs to show all: for some jobs the oldest or the latest future runs are missing.</p>`}
+    ${forgotten > 0 && html`<p class="more dim">For ${forgotten === 1 ? Object.keys(keptSince)[0] : count(forgotten, "job")}, only the newest runs are stored, so earlier ones are missing.</p>`}
   </section>`;
 }
 
@@ -140,6 +152,13 @@ function Hours({ day, now }) {
     })}
     ${isNow && html`<text class="at" x=${`${(100 * place).toFixed(2)}%`} y="20" text-anchor=${place < 0.03 ? "start" : place > 0.97 ? "end" : "middle"}>${clock(now)}</text>`}
   </svg>`;
+}
+
+/** The starts of the seven parts of another range. @param {{ day: import("../lib/timeline.js").Day }} props */
+function Parts({ day: { from, to } }) {
+  const part = (to - from) / 7;
+  return html`<svg class="runs" aria-hidden="true">${[0, 1, 2, 3, 4, 5, 6].map((n) => html`<text class=${n % 3 ? "odd" : undefined} x=${`${(100 * n) / 7}%`} y="20" dx="2">
+    ${part > TEN_MINUTES ? date(midnight(from, n), true).split(" ", 2).join(" ") : clock(from + n * part)}</text>`)}</svg>`;
 }
 
 /** The number of concurrent runs of all jobs. @param {{ day: import("../lib/timeline.js").Day, total: number, atOnce: number[] }} props */

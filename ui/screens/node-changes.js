@@ -63,6 +63,8 @@ function Preview({ preview: { problem, apps, moreApps, jobs, frameworkTasks } })
 /** @param {{ node: any, done: () => void, leave: () => void }} props */
 export function Remove({ node, done, leave }) {
   const { id, name, tasks } = node;
+  const [dataOf, setDataOf] = useState(/** @type {string[]} */ ([]));
+  useEffect(() => void request("GET", `/drover/v1/nodes/${encodeURIComponent(id)}/drain`).then((preview) => setDataOf(preview.dataOf ?? []), () => {}), []);
   const answer = async (/** @type {boolean} */ isYes) => {
     if (!isYes) return leave();
     await change(node, "remove", {});
@@ -70,5 +72,6 @@ export function Remove({ node, done, leave }) {
   };
   return html`<${ConfirmDialog} title=${`Remove ${name} permanently?`} confirm="Remove" danger name=${name} command=${`drover nodes remove ${shell(id)}`} onAnswer=${answer}>
     <p>${tasks ? `Its ${count(tasks, "task")} ${tasks === 1 ? "counts" : "count"} as lost and ${tasks === 1 ? "is" : "are"} replaced on other nodes if necessary, without the data that is on this one.` : "No task is running there."} If the machine returns, it has to join again.</p>
+    ${dataOf.length > 0 && html`<p><${State} mark="warn">It has the data of ${list(dataOf)}.<//></p>`}
   <//>`;
 }

@@ -3,7 +3,7 @@
 
 import { html } from "../lib/html.js";
 import { Cells, Command, Empty, Head, Loading, Reasons, Section, Allocated } from "../lib/parts.js";
-import { bytes, bytesOf, count, cpus, list, number } from "../lib/format.js";
+import { bytes, bytesOf, count, cpus, list, number, zoneHere } from "../lib/format.js";
 import { events, status } from "../lib/live.js";
 import { markOf, worst } from "../lib/marks.js";
 import { href } from "../lib/router.js";
@@ -25,7 +25,8 @@ export default function Overview() {
   const nodes = Object.values(agents.states ?? {}).reduce((sum, n) => sum + n, 0);
   const well = [
     apps.total > 0 && `${number(apps.states?.healthy ?? 0)} of ${count(apps.total, "app")} are healthy`,
-    jobs.total > 0 && `${number(jobs.total - jobs.failing)} of ${count(jobs.total, "job")} have not failed`,
+    jobs.total > 0 && `${jobs.failing ? number(jobs.failing) : "none"} of ${count(jobs.total, "job")} failed`,
+    jobs.states?.waiting > 0 && `${count(jobs.states.waiting, "job is", "jobs are")} waiting`,
     `${number(agents.up)} of ${count(nodes, "node")} are up`,
   ].filter((part) => part !== false);
   const voters = masters.filter((/** @type {any} */ master) => master.role !== "learner");
@@ -36,7 +37,7 @@ export default function Overview() {
   const mark = worst(warnings.map((/** @type {any} */ warning) => warning.state ?? "warn"));
   return html`
     <${Head} mark=${mark} command="drover status" title=${warnings.length ? `${count(warnings.length + (cluster.moreWarnings ?? 0), "problem")}` : "No problems"}>
-      ${list(well)}.
+      ${list(well).replace(/^n/, "N")}.
     <//>
     <${Reasons} warnings=${warnings} />
     <section class="glance" aria-label="Summary">
@@ -45,7 +46,7 @@ export default function Overview() {
       <div><h2><a href=${href("jobs")}>${count(jobs.total, "job")}</a></h2><${Cells} marks=${job.marks} label=${job.label} />
         <p class="dim">${[jobs.states?.running && `${jobs.states.running} running`, jobs.next && html`next <${Until} at=${jobs.next.at} />`].filter(Boolean).flatMap((part, at) => (at ? [", ", part] : [part]))}</p></div>
       <div><h2><a href=${href("nodes")}>${count(nodes, "node")}</a></h2><${Cells} marks=${node.marks} label=${node.label} />
-        <p class="dim">${cluster.room?.memBytes && `up to ${bytes(cluster.room.memBytes.amount)} free on one`}</p></div>
+        <p class="dim">${cluster.room?.memBytes && `${cluster.room.memBytes.node} has the most free memory: ${bytes(cluster.room.memBytes.amount)}`}</p></div>
       <div><h2><a href=${href("settings")}>${count(masters.length, "master")}</a></h2><${Cells} marks=${{ ok: answering, lost: voters.length - answering, busy: masters.length - voters.length }} label=${`${answering} responding`} />
         <p class="dim">${leader ? `leader ${leader.name}; can lose ${mayFail || "none"}` : "no leader"}</p></div>
       <dl>
@@ -56,7 +57,7 @@ export default function Overview() {
       </dl>
     </section>
     <div class="cols">
-      <${Section} class="half" title="Next runs" end=${html`<a href=${href("jobs")}>Timeline of the day</a>`}><${Upcoming} runs=${jobs.upcoming ?? []} total=${jobs.total} /><//>
+      <${Section} class="half" title="Next runs" note=${`times in ${zoneHere()}`} end=${html`<a href=${href("jobs")}>Timeline of the day</a>`}><${Upcoming} runs=${jobs.nextOfEach ?? []} total=${jobs.total} /><//>
       <${Section} class="half" title=${html`<a href=${href("events")}>Events</a>`} command="drover events -f">
         ${happened.length ? html`<ol class="events">${happened.map((event) => html`<${Event} key=${event.key} event=${event} />`)}</ol>` : html`<p class="dim">No recent events.</p>`}
       <//>

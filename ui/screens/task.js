@@ -161,11 +161,12 @@ function TerminatedTask({ id, last }) {
     : failure?.taskId === id ? { state: failure.state.replace("TASK_", "").toLowerCase(), message: failure.message, at: failure.timestamp, node: failure.host }
     : run?.state === "done" && run.attempt === Number(attempt) ? { state: run.result, message: run.message, at: run.endedAt, node: run.node } : null;
   if (!end && !owner.data && !owner.problem && (app || job)) return html`<${Loading} />`;
-  const mark = end ? markOf("task", end.state) : "off";
+  // An app must keep running, so the exit of an instance is no success.
+  const hasExited = app && end?.state === "finished", mark = end && !hasExited ? markOf("task", end.state) : "off";
   const node = end?.node ?? last?.node;
   const took = last?.startedAt && end && `, after ${span(millis(end.at) - millis(last.startedAt))}`;
   return html`
-    <${Head} mark=${mark} title=${`${what({ app, job, frameworkName: last?.frameworkName ?? framework })} ${end ? TERMINAL_TEXTS[end.state] ?? "has terminated" : "has terminated"}`} crumbs=${crumbs(id, { app, job, framework, frameworkName: last?.frameworkName })}>
+    <${Head} mark=${mark} title=${`${what({ app, job, frameworkName: last?.frameworkName ?? framework })} ${hasExited ? "exited" : end ? TERMINAL_TEXTS[end.state] ?? "has terminated" : "has terminated"}`} crumbs=${crumbs(id, { app, job, framework, frameworkName: last?.frameworkName })}>
       ${end ? html`${moment(end.at)} on <a href=${href("node", node)}>${node}</a>${took}${end.message && `: ${end.message}`}.` : "Its log shows the result."}
       ${run && run.attempt > Number(attempt) && " It was retried."}${" "}
       ${app && html`<a href=${href("app", app)}>Current instances of ${app}</a>`}${job && html`<a href=${href("job", job)}>All runs of ${job}</a>`}

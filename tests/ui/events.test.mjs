@@ -1,0 +1,14 @@
+// The words and marks of events.
+
+import "./page.mjs";
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+const { describe, markOfEvent } = await import("../../ui/lib/events.js");
+
+test("only the tasks of jobs and frameworks succeed, and a cancelled deployment is no failure", () => {
+  const shown = (/** @type {any} */ event) => [markOfEvent(event), describe(event)];
+  assert.deepEqual(shown({ type: "task-changed", state: "finished", app: "/db", node: "n2" }), ["off", "exited on n2"]);
+  assert.deepEqual(shown({ type: "task-changed", state: "finished", job: "etl", node: "n2" }), ["ok", "succeeded on n2"]);
+  assert.deepEqual(shown({ type: "deployment-failed", state: "cancelled", app: "/db", message: "/db" }), ["off", "deployment was replaced or cancelled"]);
+});
