@@ -12,6 +12,9 @@ use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
 
+/// The link that enables the unit of a master.
+const MASTER_ENABLED: &str = "/etc/systemd/system/multi-user.target.wants/droverd-master.service";
+
 /// Codes of the client's own failures. Those of the masters start at D1000.
 pub(crate) mod own_code {
     /// No master responds.
@@ -100,7 +103,8 @@ fn listen_remedy(endpoint: &Endpoint) -> String {
         Some(host) => {
             format!("systemctl status droverd-master   # on {host}; other machines reach its API only with [master] api_listen")
         }
-        None if Path::new(DATA_DIR).join("master").exists() => {
+        // The data of a master may be lost, or in another directory.
+        None if Path::new(DATA_DIR).join("master").exists() || Path::new(MASTER_ENABLED).is_symlink() => {
             format!("systemctl status droverd-master   # here; or use another master: {elsewhere}")
         }
         None if Path::new(DATA_DIR).join("agent").exists() => match endpoint {

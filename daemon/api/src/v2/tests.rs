@@ -308,7 +308,7 @@ fn every_error_is_reported_with_its_path() {
         (json!({ "instances": -1 }), "/instances: must be a whole number from 0 to 100000"),
         (json!({ "instances": 1.5 }), "/instances: must be a whole number from 0 to 100000"),
         (json!({ "instances": "3" }), "/instances: must be a whole number from 0 to 100000"),
-        (json!({ "instances": 4_294_967_297_u64 }), "/instances: must be a whole number from 0 to 100000"),
+        (json!({ "instances": 4_294_967_297_u64 }), "/instances: must be at most [master.limits] instances"),
         (json!({ "cpus": -0.1 }), "/cpus: must be from 0 to 1000000"),
         (json!({ "cpus": 1e300 }), "/cpus: must be from 0 to 1000000"),
         (json!({ "cpus": 0.0001 }), "/cpus: must be 0 or at least 0.001"),

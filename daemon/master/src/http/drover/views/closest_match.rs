@@ -3,6 +3,7 @@
 use super::words;
 use drover_core::ids::AgentId;
 use drover_core::matcher::NoMatchReason;
+use drover_core::resources::Scalars;
 use drover_core::state::ClusterState;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -54,9 +55,14 @@ impl<'a> ClosestMatch<'a> {
             )
         };
         let (agent, own) = reasons.iter().max_by_key(suitability)?;
-        let node = &state.agents.get(agent)?.info.host;
+        let info = &state.agents.get(agent)?.info;
+        let (node, total) = (&info.host, info.resources.total());
         let has_data = reasons.values().flatten().any(is_data_elsewhere) && !own.iter().any(is_data_elsewhere);
-        let reason = own.iter().find(|reason| excludes(reason)).or(own.first())?;
+        let reason = own
+            .iter()
+            .find(|reason| excludes(reason))
+            .or_else(|| own.iter().find(|reason| exceeds(reason, &total)))
+            .or(own.first())?;
         Some(Self { node, reason, is_only_reason: own.len() == 1, second: own.get(1), has_data })
     }
 
@@ -156,6 +162,17 @@ fn is_data_elsewhere(reason: &NoMatchReason) -> bool {
 /// Whether a constraint excludes the node, whatever runs there.
 fn excludes(reason: &NoMatchReason) -> bool {
     matches!(reason, NoMatchReason::Constraint { excludes: true, .. })
+}
+
+/// Whether the task needs more of a resource than the node has in all.
+fn exceeds(reason: &NoMatchReason, total: &Scalars) -> bool {
+    match *reason {
+        NoMatchReason::Cpus { wanted_milli, .. } => wanted_milli > total.cpus_milli,
+        NoMatchReason::Memory { wanted, .. } => wanted > total.mem_bytes,
+        NoMatchReason::Disk { wanted, .. } => wanted > total.disk_bytes,
+        NoMatchReason::Gpus { wanted, .. } => wanted > total.gpus,
+        _ => false,
+    }
 }
 
 /// Whether the node has as many instances as it may have.

@@ -513,6 +513,16 @@ fn a_loopback_address_is_a_problem_if_there_are_other_nodes() {
 }
 
 #[test]
+fn an_app_waits_for_what_no_node_has_before_what_is_only_in_use() {
+    let mut cluster = Cluster::new(&["n1"]);
+    cluster.put("/busy", |app| (app.instances, app.resources.cpus_milli) = (1, 4000));
+    cluster.run(10);
+    cluster.put("/huge", |app| (app.instances, app.resources.cpus_milli, app.resources.mem_bytes) = (1, 1000, 100 << 30));
+    cluster.run(20);
+    assert_eq!(cluster.warnings()[0].message, "/huge waits for memory");
+}
+
+#[test]
 fn a_cluster_without_nodes_can_run_nothing() {
     let warnings = Cluster::new(&[]).warnings();
     assert_eq!(warnings.len(), 1);
