@@ -79,6 +79,8 @@ fn said_about(state: &mut ClusterState, before: &Value, after: &Value) -> String
 fn a_plan_says_what_happens_to_data_and_what_will_wait() {
     let writer = |instances: u32, host: &str| json!({"instances": instances, "unit": {"ReadWritePaths": "/srv/db"}, "constraints": [["hostname", "LIKE", host]]});
     let fixed = |mem: u32| json!({"mem": mem, "requirePorts": true, "ports": [31005]});
+    let ports =
+        |first: &str, second: &str| json!({"portDefinitions": [{"port": 0, "name": first}, {"port": 0, "name": second}]});
     let mut shared = writer(2, "n1");
     shared["labels"] = json!({"DROVER_SHARED_PATHS": "/srv"});
     for (before, after, said, not_said) in [
@@ -87,6 +89,8 @@ fn a_plan_says_what_happens_to_data_and_what_will_wait() {
         (writer(1, "n1"), writer(2, "n1"), "instances on the same node write /srv/db together", "stops before"),
         (json!({}), shared, "2 instances are replaced", "/srv/db"),
         (fixed(100), fixed(200), "n1, n2: its own old instance holds what it needs", "not offered"),
+        (ports("http", "admin"), ports("web", "admin"), "the old ones have no port named web", "admin"),
+        (ports("http", "admin"), ports("admin", "http"), "2 instances are replaced", "serves nobody"),
         (json!({}), json!({"dependencies": ["migrate"]}), "/web does not wait for /migrate: ", "more"),
     ] {
         let text = said_about(&mut with_nodes(&[]), &before, &after);
