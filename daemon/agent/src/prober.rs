@@ -56,7 +56,7 @@ pub(crate) struct Prober {
     http: Arc<HttpClient>,
     /// Address of the tasks, unless a check uses the loopback address.
     address: watch::Receiver<IpAddr>,
-    facts: NodeFacts,
+    facts: Arc<NodeFacts>,
     /// The newest connection, if there is one.
     systemd: Option<Systemd>,
     /// Running tasks that have a command check.
@@ -67,6 +67,8 @@ pub(crate) struct Prober {
 struct CommandContext {
     spec: Arc<TaskSpec>,
     slice: String,
+    /// With the permissions that the task was started with.
+    facts: Arc<NodeFacts>,
 }
 
 /// Result of a probe.
@@ -91,7 +93,7 @@ impl Prober {
             results: mpsc::unbounded_channel(),
             http: Arc::new(HttpClient::new()),
             address,
-            facts,
+            facts: Arc::new(facts),
             systemd: None,
             command_contexts: BTreeMap::new(),
         }
@@ -104,7 +106,7 @@ impl Prober {
 
     /// Plans the commands of further tasks with these permissions.
     pub(crate) fn set_permissions(&mut self, permissions: Permissions) {
-        self.facts.permissions = permissions;
+        Arc::make_mut(&mut self.facts).permissions = permissions;
     }
 
     /// Adds running tasks that have checks and removes all others. Called when the ledger or the units may have
@@ -116,7 +118,7 @@ impl Prober {
             if !self.command_contexts.contains_key(id)
                 && let Some(unit) = units.get(&unit_name(id)).filter(|unit| unit.is_loaded && !unit.slice.is_empty())
             {
-                let context = CommandContext { spec: task.spec.clone(), slice: unit.slice.clone() };
+                let context = CommandContext { spec: task.spec.clone(), slice: unit.slice.clone(), facts: self.facts.clone() };
                 self.command_contexts.insert(id.clone(), context);
             }
         }
@@ -167,7 +169,7 @@ impl Prober {
             Probe::Tcp(endpoint) => (endpoint, None),
             Probe::Command(ref line) => {
                 let (systemd, task) = (self.systemd.clone()?, self.command_contexts.get(&request.task)?);
-                match Command::new(&request, line, &task.spec, &task.slice, &self.facts) {
+                match Command::new(&request, line, &task.spec, &task.slice, &task.facts) {
                     Ok(command) => drop(tokio::spawn(async move { running.finish(command.run(systemd).await) })),
                     Err(reason) => running.finish(ProbeResult::Failed(reason).into()),
                 }

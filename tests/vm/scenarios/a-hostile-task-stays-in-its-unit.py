@@ -292,5 +292,15 @@ with subtest("the environment of a deleted task is removed"):
     ask("DELETE", "/v2/apps//neighbour")
     eventually("none is left", lambda: not node.succeed("ls /run/drover/environment").split())
 
+with subtest("a task keeps a grant that a reload withdraws, also for its checks"):
+    check = {"protocol": "COMMAND", "command": {"value": "id -u >>checks"}, "intervalSeconds": 1, "delaySeconds": 0}
+    deploy(sleeper("/kept", 1, user="root", healthChecks=[check], constraints=here["constraints"]))
+    wait_running("/kept", 1)
+    grant(["rower"])
+    eventually("the masters know it", lambda: "/kept could not start again" in json.dumps(status()))
+    checks = "/var/lib/drover/kept*/checks"
+    node.succeed(f"rm -f {checks}")
+    node.wait_until_succeeds(f"test $(cat {checks} | grep -cx 0) -ge 2", timeout=SOON)
+    ask("DELETE", "/v2/apps//kept")
+
 node.succeed("systemctl stop bystander")
-grant(["rower"])
