@@ -38,6 +38,52 @@ with subtest("a signal is reported as the cause of a failure, and a task that ke
     failure = ask("GET", "/v2/apps//dies")["app"]["lastTaskFailure"]
     assert failure["taskId"] == task["id"] and "SEGV" in failure["message"], failure
 
+with subtest("an old failure does not explain a restart, and the restart that it replaces has not failed"):
+    change("/dies?force=true", {"settlingSeconds": 600})
+    for _ in range(2):
+        drover_on(masters[0], "apps restart /dies --force --no-block")
+    eventually("it is starting", lambda: ask("GET", "/drover/v1/why/apps/dies")["summary"] == "1 instance is being started")
+    assert "deployment-cancelled /dies" in drover_on(masters[0], "events --app /dies --type deployment-failed -n 1")[0]
+    ask("DELETE", "/v2/apps//dies?force=true")
+
+with subtest("an instance that exits with status 0 has not succeeded"):
+    deploy(sleeper("/quits", 1, cmd="true", backoffSeconds=1, backoffFactor=600))
+    eventually("status has the cause", lambda: "an app must keep running" in drover_on(masters[0], "status /quits", 3)[0])
+    events = drover_on(masters[0], "events --app /quits")[0]
+    assert "failed: exited with status 0, but an app must keep running" in events and "success" not in events, events
+    ask("DELETE", "/v2/apps//quits?force=true")
+
+with subtest("a failed check names its address and its output, which a viewer does not see"):
+    timing = {"delaySeconds": 0, "intervalSeconds": 1, "gracePeriodSeconds": 0, "maxConsecutiveFailures": 1000}
+    command = {"protocol": "COMMAND", "command": {"value": "echo no $((6 * 7)); echo disk > /dev/stderr; exit 2"}}
+    deploy(sleeper("/sick", 1, healthChecks=[{**command, **timing}]))
+    deploy(sleeper("/deaf", 1, portDefinitions=[{"port": 0}], healthChecks=[{"path": "/up", **timing}]))
+    eventually("why has the output", lambda: 'status 2; output: "no 42 disk"' in drover_on(masters[0], "why /sick", 3)[0])
+    task = eventually("it runs", lambda: running("/deaf"))[0]
+    refused = f"http://{task['address']}:{task['ports'][0]}/up: Connection refused"
+    eventually("status has the address", lambda: refused in drover_on(masters[0], "status /deaf", 3)[0])
+    ask("DELETE", f"/v2/deployments/{ask('GET', '/drover/v1/apps/deaf')['rollout']['deployment']}?force=true")
+    assert f"fails a check: {refused}" in drover_on(masters[0], "status /deaf", 3)[0]
+    masters[0].succeed("(umask 077; drover access create looker --role viewer > /tmp/looker)")
+    for words in ["status /sick", "why /sick", "apps show /sick -o json", "tasks list -o json", "events --app /sick"]:
+        seen = masters[0].execute(f"drover --api-token-file /tmp/looker {words} 2>&1")[1]
+        assert "output: (hidden)" in seen and "no 42" not in seen, (words, seen)
+    for app in ("/sick", "/deaf"):
+        ask("DELETE", f"/v2/apps/{app}?force=true")
+
+with subtest("a run that fails shows its last lines, and blocks the end of its chain"):
+    small = {"cpus": 0.05, "mem": 16, "retries": 0}
+    dump = "test -z $1 || { echo wrong password; exit 1; }"
+    ask("POST", "/v1/scheduler/iso8601", {"name": "dump", "command": dump, "schedule": "R/2040-01-01T00:00:00Z/P1D", **small})
+    for job, parent in [("upload", "dump"), ("verify", "upload")]:
+        ask("POST", "/v1/scheduler/dependency", {"name": job, "command": "true", "parents": [parent], **small})
+    drover_on(masters[0], "jobs run dump")
+    eventually("the chain has succeeded", lambda: ask("GET", "/drover/v1/jobs/verify")["job"]["state"] == "succeeded")
+    drover_on(masters[0], "status verify")
+    errors = drover_on(masters[0], "jobs run dump --wait -- fail", 1)[1]
+    assert "wrong password" in errors and "try: drover logs dump@" in errors, errors
+    assert "verify  blocked: dump has failed" in drover_on(masters[0], "status verify", 3)[0]
+
 with subtest("if another program uses the port on a node, the app runs on another node, and `why` reports the port"):
     holder, free = agents[0], agents[1]
     holder.succeed("systemd-run --unit=holder python3 -m http.server 31500")
