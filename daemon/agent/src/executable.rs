@@ -1,5 +1,5 @@
-//! Finds out why the kernel will not execute a program that exists. Its own error for each of these faults is that a file is
-//! missing, and the exit status of the task does not even tell that.
+//! Finds out why the kernel will not execute a program that exists. Its own error names neither the interpreter nor the
+//! loader, and the exit status of the task tells even less.
 //!
 //! Only what is certain is reported: a task is not started after it.
 
@@ -13,6 +13,7 @@ use std::io::Read;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How much of a file is read. The name of a loader follows the headers of its program.
@@ -56,7 +57,7 @@ enum Found {
 ///
 /// # Errors
 /// It exists, and cannot be executed.
-pub(crate) async fn check(spec: TaskSpec) -> Result<(), StartError> {
+pub(crate) async fn check(spec: Arc<TaskSpec>) -> Result<(), StartError> {
     let look = move || {
         let arguments = match &spec.program {
             Program::Shell(line) => vec!["/bin/sh", "-c", line],

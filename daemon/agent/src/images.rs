@@ -223,11 +223,11 @@ impl Images {
         const NAME: &str = "KillSignal";
         let Ok(reference) = reference.parse() else { return };
         let Some(signal) = self.find(reference).await.and_then(|image| image.config.stop_signal) else { return };
-        if plan.properties.iter().all(|(name, _)| name != NAME) {
-            match sandbox::parse_signal(&signal.to_ascii_uppercase()) {
-                Some(number) => plan.properties.push((NAME.to_owned(), PropertyValue::I32(number))),
-                None => warn!(unit = plan.name, "ignoring the unknown stop signal {signal:.64} of its image"),
-            }
+        // The log of the task reports one that is unknown.
+        if plan.properties.iter().all(|(name, _)| name != NAME)
+            && let Some(number) = sandbox::parse_signal(&signal.to_ascii_uppercase())
+        {
+            plan.properties.push((NAME.to_owned(), PropertyValue::I32(number)));
         }
     }
 

@@ -138,7 +138,7 @@ impl Operations {
                 if !plan.unenforced.is_empty() {
                     debug!(task_id = %task, "the kernel here does not enforce its limits on {}", plan.unenforced.join(", "));
                 }
-                let spec = ledger.tasks.get(&task).map(|known| TaskSpec::clone(&known.spec));
+                let spec = ledger.tasks.get(&task).map(|known| known.spec.clone());
                 self.start(task, *plan, spec);
             }
             Effect::Stop { task, unit, reason, kill_after } => {
@@ -169,7 +169,7 @@ impl Operations {
         self.systemd.clone().expect("no call to systemd is decided before it is connected")
     }
 
-    fn start(&self, task: TaskId, mut plan: UnitPlan, spec: Option<TaskSpec>) {
+    fn start(&self, task: TaskId, mut plan: UnitPlan, spec: Option<Arc<TaskSpec>>) {
         let (systemd, images) = (self.systemd(), self.images.clone());
         self.run(self.starts.clone(), async move {
             let _guard = metrics::STARTING.inc_until_dropped([]);

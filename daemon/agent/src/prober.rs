@@ -67,7 +67,7 @@ pub(crate) struct Prober {
 struct CommandContext {
     spec: Arc<TaskSpec>,
     slice: String,
-    /// With the permissions that the task was started with.
+    /// With the permissions at the time when this agent first saw the task.
     facts: Arc<NodeFacts>,
 }
 

@@ -19,8 +19,8 @@ mod ports;
 mod routing_error;
 mod tracker;
 
-pub use ports::host_ports;
 pub(crate) use ports::kept_service_ports;
+pub use ports::{host_ports, renamed_port};
 pub use routing_error::RoutingError;
 pub use tracker::{ChangedObjects, Tracker};
 

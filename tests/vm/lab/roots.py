@@ -31,7 +31,7 @@ NIX_PACKAGES = ["nix-bin", "nix-setup-systemd"]
 
 # The runtime for images and its networks, a registry, and what images are made with and of.
 IMAGE_PACKAGES = [
-    "crun", "containernetworking-plugins", "iptables", "docker-registry", "umoci", "skopeo", "busybox-static", "nginx-light",
+    "crun", "containernetworking-plugins", "iptables", "docker-registry", "umoci", "skopeo", "busybox-static", "nginx-light", "catatonit",
 ]  # fmt: skip
 
 # Units that are useless on a node of a lab. Edges have their own unit for HAProxy.
@@ -138,8 +138,6 @@ def node_root(systemd: str, has_nix: bool = False, has_images: bool = False, has
     if systemd == NIXOS:
         return _nixos_root()
     packages = [*PACKAGES, *(NIX_PACKAGES if has_nix else []), *(IMAGE_PACKAGES if has_images else []), *["postgresql"] * has_postgres]
-    # The init for containers.
-    packages += ["catatonit"] * (has_images and not has_postgres)
     suite = newest.chosen() if systemd == newest.NAME else newest.Suite(release_of(systemd))
     recipe = [suite.name + suite.versions, *packages, *RECIPE]
     kind = "postgres-" * has_postgres + "nix-" * has_nix + "images-" * has_images + suite.name

@@ -153,9 +153,11 @@ impl<'a> LaunchRequest<'a> {
         let id = self.best_agent(capacities)?;
         let capacity = capacities.get(&id)?;
         let allocation = allocate(&self.requirements, &capacity.agent, &self.role, &self.usable(capacity))?;
-        // What clients get as the task's `host`. The node's name may not resolve, or to a loopback address.
+        // What clients get as the task's `host`. The node's name may not resolve, or to a loopback address. But an IPv6
+        // address would break `http://$HOST:$PORT0/`.
         let info = &capacity.agent.info;
-        let host = &info.address.map_or_else(|| info.host.clone(), |address| address.to_string());
+        let host =
+            &info.address.filter(|address| address.is_ipv4()).map_or_else(|| info.host.clone(), |address| address.to_string());
         let (task, spec) = match self.source {
             Source::App(app) => {
                 let task = TaskId::of_app(&app.id, &new_id());

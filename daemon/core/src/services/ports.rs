@@ -4,7 +4,7 @@
 use crate::app::{App, PortDefinition};
 use crate::state::AppRecord;
 use crate::task::{Task, Workload};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The name of the port of an app that defines no ports. The user has not chosen it, so it identifies nothing.
 const DEFAULT_NAME: &str = "default";
@@ -26,11 +26,7 @@ pub fn host_ports(record: &AppRecord, task: &Task) -> Vec<u16> {
         Workload::App { version, .. } => record.versions.range(*version..).next().map(|(_, app)| &app.ports),
         Workload::Run { .. } | Workload::Framework { .. } => None,
     };
-    let Some(before) = launched_from.filter(|before| *before != now && (before.len(), now.len()) != (1, 1)) else {
-        return ports.clone();
-    };
-    let mut pairs = Pairs::by_name(before, now);
-    pairs.add(numbers(before), numbers(now), |old, new| name(&before[old]).is_none() || name(&now[new]).is_none());
+    let Some(pairs) = launched_from.and_then(|before| Pairs::of_instances(before, now)) else { return ports.clone() };
     pairs.earlier.into_iter().map(|index| index.and_then(|index| ports.get(index)).copied().unwrap_or(0)).collect()
 }
 
@@ -53,7 +49,23 @@ pub(crate) fn kept_service_ports(current: &App, requested: &App) -> Vec<Option<u
     pairs.earlier.into_iter().map(|index| Some(before[index?].port)).collect()
 }
 
+/// A port of `after` that has the service port of one in `before`, but to which no instance of `before` leads: it was renamed.
+pub fn renamed_port<'a>(before: &App, after: &'a App) -> Option<&'a PortDefinition> {
+    let earlier = Pairs::of_instances(&before.ports, &after.ports)?.earlier;
+    let had: BTreeSet<u16> = numbers(&before.ports).map(|(_, port)| port).collect();
+    after.ports.iter().zip(earlier).find(|(port, earlier)| earlier.is_none() && had.contains(&port.port)).map(|(port, _)| port)
+}
+
 impl Pairs {
+    /// `None`: each port has its position.
+    fn of_instances(before: &[PortDefinition], now: &[PortDefinition]) -> Option<Self> {
+        (before != now && (before.len(), now.len()) != (1, 1)).then(|| {
+            let mut pairs = Self::by_name(before, now);
+            pairs.add(numbers(before), numbers(now), |old, new| name(&before[old]).is_none() || name(&now[new]).is_none());
+            pairs
+        })
+    }
+
     fn by_name(before: &[PortDefinition], now: &[PortDefinition]) -> Self {
         fn names(ports: &[PortDefinition]) -> impl Iterator<Item = (usize, &str)> {
             ports.iter().enumerate().filter_map(|(index, port)| Some((index, port.name.as_deref()?)))

@@ -5,6 +5,7 @@
 use super::{Bounds, ClusterVersion};
 use crate::agent::{AgentInfo, Cordon};
 use crate::app::App;
+use crate::container::ContainerOptions;
 use crate::deployment::Deployment;
 use crate::framework::{FrameworkInfo, Launch};
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, OwnerName, PrincipalName, Role, RunId, TaskId};
@@ -278,13 +279,15 @@ impl Command {
             spec.image.as_ref().is_some_and(|image| is_of_framework || !image.options.is_default())
         };
         // Earlier masters and agents reject this parameter.
-        let has_init = |container: Option<&Container>| {
-            container.is_some_and(|container| container.options.parameters.iter().any(|parameter| parameter.key == "init"))
-        };
+        let names_init = |options: &ContainerOptions| options.parameters.iter().any(|parameter| parameter.key == "init");
+        let has_init = |container: Option<&Container>| container.is_some_and(|container| names_init(&container.options));
+        let task_has_init = |launch: &Launch| launch.spec.image.as_ref().is_some_and(|image| names_init(&image.options));
         let app_has_init = |app: &App| has_init(app.container.as_deref());
         match self {
             Self::ChangeApps { changes, .. } if changes.iter().filter_map(|change| change.to.as_ref()).any(app_has_init) => 12,
             Self::PutJob { job, .. } if has_init(job.container.as_deref()) => 12,
+            Self::LaunchTask { launch, .. } if task_has_init(launch) => 12,
+            Self::LaunchGroup { launches, .. } if launches.iter().any(task_has_init) => 12,
             Self::AdmitAgent { info, .. } if info.supports_container_options || info.has_bridge => 11,
             Self::AdmitAgent { info, .. } if info.permissions.as_ref().is_some_and(Permissions::concerns_containers) => 11,
             Self::ChangeApps { changes, .. } if changes.iter().filter_map(|change| change.to.as_ref()).any(app_has_options) => {

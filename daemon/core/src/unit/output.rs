@@ -49,19 +49,20 @@ pub(super) fn with_pipe(argv: Vec<String>, spec: &TaskSpec, facts: &NodeFacts) -
     let signal = signal.filter(|signal| !RESERVED_SIGNALS.contains(signal)).map(|signal| format!(" {signal}"));
     let signal = signal.unwrap_or_default();
     // A here-document is the only pipe that a shell creates without starting a process; journald drops its empty line. Older
-    // shells use a file for it, and the program then gets the socket. The script assigns no variable that the task might have.
-    // After a failed `exec`, dash runs the trap and bash continues.
+    // shells use a file for it, and the program then gets the socket, as it does if cat cannot be started. The script assigns no
+    // variable that the task might have. After a failed `exec`, dash runs the trap and bash continues.
     let script = format!(
         r#"exec 3<<E 4>&1
 
 E
-if [ -p /proc/self/fd/3 ] && [ -x {cat} ]; then
-[ -S /proc/self/fd/1 ] && exec >/proc/self/fd/3
-[ -S /proc/self/fd/2 ] && exec 4>&2 2>/proc/self/fd/3
-(trap '' {IGNORED_SIGNALS}{signal}; unset LD_LIBRARY_PATH LD_PRELOAD; export LC_ALL=C; exec {cat} <&3 >&4 2>&4 3<&- 4>&- &)
+[ -S /proc/self/fd/2 ] && exec 4>&2
+if [ -p /proc/self/fd/3 ] && [ -x {cat} ] && exec 5>/proc/self/fd/3 &&
+(trap '' {IGNORED_SIGNALS}{signal}; unset LD_LIBRARY_PATH LD_PRELOAD; export LC_ALL=C; exec {cat} <&3 >&4 2>&4 3<&- 4>&- 5>&- &); then
+[ -S /proc/self/fd/1 ] && exec >&5
+[ -S /proc/self/fd/2 ] && exec 2>&5
 fi
 unset PWD; trap 'exit {EXIT_EXEC}' EXIT; ${{BASH_VERSION+shopt -s execfail}}
-exec "$@" 3<&- 4>&-; exit {EXIT_EXEC}"#
+exec "$@" 3<&- 4>&- 5>&-; exit {EXIT_EXEC}"#
     );
     ["/bin/sh".to_owned(), "-c".to_owned(), script, "sh".to_owned()].into_iter().chain(argv).collect()
 }
@@ -73,7 +74,9 @@ pub(super) fn can_have_pipe(spec: &TaskSpec) -> bool {
         ("StandardOutput" | "StandardError", text) => text == "journal",
         // The kernel would kill cat together with the program.
         ("PrivatePIDs", _) => true,
-        ("TasksMax" | "LimitNPROC" | "LimitNOFILE", text) => {
+        // It counts the processes of all instances with the same user.
+        ("LimitNPROC", text) => text != "infinity",
+        ("TasksMax" | "LimitNOFILE", text) => {
             text.split(':').next().and_then(|soft| soft.parse::<u64>().ok()).is_some_and(|soft| soft < LIMIT_MIN)
         }
         ("NoExecPaths" | "InaccessiblePaths", text) => {
@@ -85,8 +88,9 @@ pub(super) fn can_have_pipe(spec: &TaskSpec) -> bool {
         },
         _ => false,
     };
-    let changes_variables =
-        matches!(spec.program, Program::Argv(_)) && spec.env.iter().any(|(name, _)| has_word(SHELL_VARIABLES, name));
+    // The libraries that `LD_…` names for the program may not suit the shell.
+    let concerns_shell = |name: &str| has_word(SHELL_VARIABLES, name) || name.starts_with("LD_");
+    let changes_variables = matches!(spec.program, Program::Argv(_)) && spec.env.iter().any(|(name, _)| concerns_shell(name));
     spec.image.is_none() && !changes_variables && !spec.properties.iter().any(is_obstacle)
 }
 
@@ -114,6 +118,7 @@ mod tests {
             ("StandardOutput", "null", "journal"),
             ("StandardError", "null", "journal"),
             ("TasksMax", "16", "1"),
+            ("LimitNPROC", "infinity", "100"),
             ("LimitNOFILE", "infinity", "8:1024"),
             ("NoExecPaths", "/tmp /usr/local", "/tmp /"),
             ("InaccessiblePaths", "/srv", "-/usr/bin/"),
@@ -123,7 +128,9 @@ mod tests {
             assert_eq!(command_line((name, with), "A")[3..], ["sh", "web"], "{name}={with}");
             assert_eq!(command_line((name, without), "A"), ["web"], "{name}={without}");
         }
-        assert_eq!(command_line(("Nice", "1"), "OPTIND"), ["web"]);
+        for variable in ["OPTIND", "LD_PRELOAD"] {
+            assert_eq!(command_line(("Nice", "1"), variable), ["web"], "{variable}");
+        }
     }
 
     #[test]

@@ -19,7 +19,8 @@ pub(super) fn warnings(bundle: &Bundle<'_>, image: &Image) -> Vec<String> {
     }
     // On a bridge, the node's port and address are of no use for listening.
     let env = &bundle.plan.env;
-    let is_of_node = [("PORT", env.get("PORT") == env.get("PORT0")), ("HOST", true)];
+    let is_any_address = env.get("HOST").is_some_and(|host| host == "::" || host == "0.0.0.0");
+    let is_of_node = [("PORT", env.get("PORT") == env.get("PORT0")), ("HOST", !is_any_address)];
     for (name, _) in is_of_node.into_iter().filter(|(name, is_of_node)| *is_of_node && !bundle.options.env.contains_key(*name))
     {
         let of_image = image.config.env.iter().find_map(|variable| variable.strip_prefix(name)?.strip_prefix('='));

@@ -4,7 +4,7 @@
 //! One task per stream sends frames through a bounded channel ([`FrameSender`]). A client that lets it fill up and stops reading is
 //! disconnected, as by Marathon; it resumes with `Last-Event-ID`.
 
-use super::access::{Caller, hide_environments};
+use super::access::{Caller, hide_secrets};
 use super::api::Api;
 use super::dialect::Dialect;
 use super::encoded_events::{EncodedEvent, EncodedEvents, EventPosition};
@@ -249,7 +249,7 @@ impl EventStream {
             serde_json::to_string(data)
         } else {
             serde_json::to_value(data).map(|mut data| {
-                hide_environments(&mut data);
+                hide_secrets(&mut data);
                 data.to_string()
             })
         };

@@ -193,7 +193,7 @@ async fn without_environments(response: Response<Body>) -> Response<Body> {
         let body = body.collect().await.ok()?.to_bytes();
         let hide = move || {
             let mut value = serde_json::from_slice(&body).ok()?;
-            access::hide_environments(&mut value);
+            access::hide_secrets(&mut value);
             serde_json::to_vec(&value).ok()
         };
         tokio::task::spawn_blocking(hide).await.ok()?

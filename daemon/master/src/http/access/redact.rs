@@ -9,9 +9,9 @@ const HIDDEN: &str = "(hidden)";
 
 /// Hides the values in `env` (apps), in `environmentVariables` (jobs), in the `env` parameters of containers and in the field changes of a plan, which have a path. Names stay. A
 /// label or an attribute can also be called `env`: its value is a string and stays, too.
-pub(in crate::http) fn hide_environments(value: &mut Value) {
+pub(in crate::http) fn hide_secrets(value: &mut Value) {
     match value {
-        Value::Array(items) => items.iter_mut().for_each(hide_environments),
+        Value::Array(items) => items.iter_mut().for_each(hide_secrets),
         Value::Object(members) => {
             let path = members.get("path").and_then(Value::as_str).unwrap_or_default();
             let is_variable =
@@ -38,7 +38,7 @@ pub(in crate::http) fn hide_environments(value: &mut Value) {
                             parameter["value"] = format!("{name}={HIDDEN}").into();
                         }
                     }
-                    (_, member) => hide_environments(member),
+                    (_, member) => hide_secrets(member),
                 }
             }
         }
@@ -67,7 +67,7 @@ mod tests {
             "jobs": [{ "environmentVariables": [{ "name": "PASSWORD", "value": "s3cret" }, "s3cret"] }],
             "fields": [{ "path": "/env/KEY", "before": "s3cret" }, { "path": "/environmentVariables/KEY", "after": "s3cret" }],
         });
-        hide_environments(&mut response);
+        hide_secrets(&mut response);
         let text = response.to_string();
         assert!(!text.contains("s3cret"), "{text}");
         assert_eq!(text.matches("PASSWORD").count(), 4, "{text}");

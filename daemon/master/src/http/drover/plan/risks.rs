@@ -1,12 +1,13 @@
 //! The warnings of `plan` and `apply` about apps: data that gets a second writer or is left behind, ports that lose their
 //! instances, and dependencies without an effect.
 
-use drover_core::app::App;
+use drover_core::app::{App, PortDefinition};
 use drover_core::data_nodes::{allowed_by_name, names, warn_if_shared, with_data};
 use drover_core::ids::AppId;
+use drover_core::services::renamed_port;
 use drover_core::state::{AppChange, ClusterState, DATA_NODES_SINCE};
 use drover_core::written_paths::WrittenPaths;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 /// The warnings about these changes.
@@ -26,7 +27,7 @@ pub(in crate::http::drover) fn risks(state: &ClusterState, changes: &[AppChange]
         let Some(app) = to else { continue };
         warnings.extend(before.and_then(|before| not_found_again(state, before, app)));
         warnings.extend(unprotected(state, app));
-        warnings.extend(before.and_then(|before| renamed_port(before, app)));
+        warnings.extend(before.and_then(|before| without_instances(before, app)));
         let mut unknown = app.dependencies.iter().filter(|path| !is_app_or_group(&apps, path));
         if let Some(path) = unknown.next() {
             let more =
@@ -102,18 +103,11 @@ fn not_found_again(state: &ClusterState, before: &App, after: &App) -> Option<St
     })
 }
 
-/// A service port that gets another name. Running instances are found by the name, unless the app has only one port.
-fn renamed_port(before: &App, after: &App) -> Option<String> {
-    let named = |app: &App| -> BTreeMap<u16, String> {
-        app.ports.iter().filter_map(|port| Some((port.port, port.name.clone().filter(|name| name != "default")?))).collect()
-    };
-    let (old, new) = (named(before), named(after));
-    let names: BTreeSet<&String> = old.values().collect();
-    let (port, name) = new.iter().find(|(port, name)| old.contains_key(port) && !names.contains(name))?;
-    (before.instances > 0 && (before.ports.len(), after.ports.len()) != (1, 1)).then(|| {
-        let id = &after.id;
-        format!("{id} serves nobody on port {port} until a new instance is ready: the old ones have no port named {name}")
-    })
+/// A service port whose running instances get no more traffic.
+fn without_instances(before: &App, after: &App) -> Option<String> {
+    let PortDefinition { port, name, .. } = renamed_port(before, after).filter(|_| before.instances > 0)?;
+    let (id, name) = (&after.id, name.as_deref()?);
+    Some(format!("{id} serves nobody on port {port} until a new instance is ready: the old ones have no port named {name}"))
 }
 
 fn is_app_or_group(apps: &BTreeSet<&str>, path: &str) -> bool {
