@@ -30,8 +30,8 @@ pub(crate) use paths::{OF_DROVER, plain as plain_path};
 pub use privileges::privileges;
 pub use property::{PropertyError, credentials, may_notify, notifies_ready};
 pub(crate) use property::{stack_limit, start_timeout};
-pub use value::{PropertyValue, parse_signal};
 pub(crate) use value::signal_name;
+pub use value::{PropertyValue, parse_signal};
 
 use property::look_up;
 use std::collections::BTreeMap;

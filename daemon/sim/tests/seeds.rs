@@ -1,5 +1,7 @@
 //! The simulation in `./check`. `./check full` also runs the ignored tests, optimised. `cargo simulate --seeds 10000` runs more seeds.
 
+#![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
+
 use drover_sim::{Coverage, Failure, Mutant, Options, Plan, run};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
