@@ -45,6 +45,7 @@ pub mod drains;
 pub mod edges;
 pub mod fetch_locations;
 pub mod frameworks;
+mod held_room;
 mod launch;
 mod launching;
 pub mod offers;
@@ -112,6 +113,8 @@ pub struct Scheduler {
     /// The launches of the last decision, which may be rejected.
     proposed_launches: BTreeMap<TaskId, ProposedLaunch>,
     unhealthy: BTreeMap<AppId, Unhealthy>,
+    /// The exclusive apps in back-off.
+    delayed_writers: BTreeSet<AppId>,
     drains: Drains,
     /// The index of the action that each deployment waits for.
     unfinished: BTreeMap<DeploymentId, usize>,
@@ -188,6 +191,7 @@ impl Scheduler {
             used: BTreeMap::new(),
             proposed_launches: BTreeMap::new(),
             unhealthy: BTreeMap::new(),
+            delayed_writers: BTreeSet::new(),
             drains: Drains::default(),
             unfinished: BTreeMap::new(),
             queue_state: QueueState::default(),
@@ -252,6 +256,7 @@ impl Scheduler {
         self.update_timers(&changes, &scaling, &runs);
         self.update_usage(state, &changes);
         self.enqueue(state, &changes, &scaling, &runs, now.time);
+        self.hold_room(state, &changes, &scaling, now.time);
         let launched = self.launch(state, &agents_to_retry, now.time, new_id);
         self.drains.set_moves(&changes, scaling.moves);
         let (free, quotas, ports) = (&self.capacities, &self.quotas, &self.released_ports);

@@ -61,6 +61,16 @@ impl WrittenPaths {
         self.0.is_empty()
     }
 
+    /// The paths, in order.
+    pub fn iter(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(String::as_str)
+    }
+
+    /// Whether a path is one of them, or below one.
+    pub fn contains(&self, path: &str) -> bool {
+        is_within_any(path, &self.0)
+    }
+
     /// Whether a file can be in both.
     pub fn overlaps(&self, other: &Self) -> bool {
         self.0.iter().any(|path| is_within_any(path, &other.0)) || other.0.iter().any(|path| is_within_any(path, &self.0))
@@ -70,7 +80,7 @@ impl WrittenPaths {
 /// In the form of [`SHARED_LABEL`].
 impl fmt::Display for WrittenPaths {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.iter().map(String::as_str).collect::<Vec<_>>().join(" "))
+        f.write_str(&self.iter().collect::<Vec<_>>().join(" "))
     }
 }
 

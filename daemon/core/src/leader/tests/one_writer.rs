@@ -44,6 +44,28 @@ impl Sim {
 }
 
 #[test]
+fn no_waiting_app_takes_the_room_of_a_writer_that_has_crashed() {
+    for is_deleted in [false, true] {
+        let mut sim = database();
+        let task = sim.state.tasks.values().next().unwrap().clone();
+        sim.put_app("/batch", |app| app.instances = 30, false);
+        sim.settle();
+        let batch = |sim: &Sim| sim.state.task_count_of_app(&AppId::parse("/batch").unwrap());
+        assert_eq!(batch(&sim), 23);
+        sim.report(&task.agent, &task.id, task.seq + 1, TaskState::Failed);
+        sim.settle();
+        sim.new_leader();
+        sim.settle();
+        assert_eq!((batch(&sim), sim.state.tasks.len()), (23, 23));
+        if is_deleted {
+            sim.edit(Edit::Remove);
+        }
+        sim.pass_with_decisions(2);
+        assert_eq!((batch(&sim), sim.state.tasks.len()), (23 + usize::from(is_deleted), 24));
+    }
+}
+
+#[test]
 fn the_next_writer_starts_on_the_same_node_after_the_last_has_terminated() {
     let ends: [fn(&mut Sim); 6] = [
         |sim| sim.put(|app| app.resources.mem_bytes *= 2),
