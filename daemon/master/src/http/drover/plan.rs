@@ -2,6 +2,7 @@
 //! proposes nothing.
 
 mod effect;
+mod other_writers;
 mod risks;
 #[cfg(test)]
 mod tests;

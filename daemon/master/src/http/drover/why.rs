@@ -263,7 +263,10 @@ impl<'a> ExplainedLaunch<'a> {
     fn find(state: &'a ClusterState, queue: &'a LaunchQueue, key: LaunchKey, now: Timestamp) -> Option<Self> {
         let entry = queue.get(&key)?;
         let (quota_reason, no_match_reasons) = (queue.quota_reason(state, &key), queue.no_match_reasons(state, &key));
-        Some(Self { state, entry, quota_reason, no_match_reasons, recent_failures: recent_failures(state, &key, now) })
+        // An app that stays with its data prefers no other node.
+        let is_bound = matches!(&key, LaunchKey::App(id) if state.apps.get(id).is_some_and(|record| record.app.is_exclusive()));
+        let recent_failures = if is_bound { BTreeMap::new() } else { recent_failures(state, &key, now) };
+        Some(Self { state, entry, quota_reason, no_match_reasons, recent_failures })
     }
 
     /// Why the leader does not look for a node yet.

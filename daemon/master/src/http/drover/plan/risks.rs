@@ -1,14 +1,20 @@
-//! The warnings of `plan` and `apply` about apps: data that gets a second writer or is left behind, ports that lose their
-//! instances, and dependencies without an effect.
+//! The warnings of `plan` and `apply` about apps: data that gets a second writer or is left behind, apps that stop and cannot
+//! start again, ports that lose their instances or their labels, and dependencies without an effect.
 
+use super::other_writers::Writers;
 use drover_core::app::{App, PortDefinition};
 use drover_core::data_nodes::{allowed_by_name, names, warn_if_shared, with_data};
 use drover_core::ids::AppId;
+use drover_core::leader::placement_preview;
+use drover_core::matcher::NoMatchReason;
 use drover_core::services::renamed_port;
 use drover_core::state::{AppChange, ClusterState, DATA_NODES_SINCE};
-use drover_core::written_paths::WrittenPaths;
+use drover_core::written_paths::{SHARED_LABEL, WrittenPaths};
 use std::collections::BTreeSet;
 use std::ops::Bound;
+
+/// Most checks of whether a replacement fits on a node, in one request.
+const NODE_CHECKS_MAX: usize = 50_000;
 
 /// The warnings about these changes.
 pub(in crate::http::drover) fn risks(state: &ClusterState, changes: &[AppChange]) -> Vec<String> {
@@ -21,13 +27,31 @@ pub(in crate::http::drover) fn risks(state: &ClusterState, changes: &[AppChange]
         }
         apps
     });
+    let writers = std::cell::LazyCell::new(|| Writers::after(state, changes));
+    let mut replacements_to_check = 0..NODE_CHECKS_MAX / state.agents.len().max(1);
     for AppChange { id, to, .. } in changes {
         let before = state.apps.get(id).map(|record| &record.app);
         warnings.extend(before.and_then(|before| left_behind(state, before, to.as_ref())));
         let Some(app) = to else { continue };
         warnings.extend(before.and_then(|before| not_found_again(state, before, app)));
         warnings.extend(unprotected(state, app));
-        warnings.extend(before.and_then(|before| without_instances(before, app)));
+        if let Some(before) = before {
+            warnings.extend(
+                [path_dropped(state, before, app), without_instances(before, app), labels_moved(before, app)]
+                    .into_iter()
+                    .flatten(),
+            );
+            let is_replaced = app.is_exclusive() && app.instances > 0 && !before.can_keep_instances(app);
+            if is_replaced && state.task_count_of_app(id) > 0 && replacements_to_check.next().is_some() {
+                warnings.extend(stays_down(state, app));
+            }
+        }
+        let paths = WrittenPaths::of_app(app);
+        if !paths.is_empty()
+            && before.is_none_or(|before| WrittenPaths::of_app(before) != paths || before.constraints != app.constraints)
+        {
+            warnings.extend(writers.warn_about(app, &paths));
+        }
         let mut unknown = app.dependencies.iter().filter(|path| !is_app_or_group(&apps, path));
         if let Some(path) = unknown.next() {
             let more =
@@ -51,7 +75,7 @@ fn left_behind(state: &ClusterState, before: &App, after: Option<&App>) -> Optio
     nodes.retain(|agent| was_allowed(agent));
     nodes.truncate(before.instances.max(1) as usize);
     let why = match after {
-        None => "a new app with this id only finds it with a constraint on hostname",
+        None => "a new or renamed app only finds it with a constraint on hostname",
         Some(after) if before.is_exclusive() && !after.is_exclusive() => "it no longer stays on the nodes that have it",
         Some(after) if (1..nodes.len()).contains(&(after.instances as usize)) && after.is_exclusive() => {
             return Some(format!(
@@ -67,6 +91,29 @@ fn left_behind(state: &ClusterState, before: &App, after: Option<&App>) -> Optio
     };
     let verb = if after.is_some_and(|after| !after.is_exclusive()) { "may leave" } else { "leaves" };
     (!nodes.is_empty()).then(|| format!("{id} {verb} its data in {paths} behind on {}: {why}", names(nodes.into_iter())))
+}
+
+/// Data in a path that the app no longer writes.
+fn path_dropped(state: &ClusterState, before: &App, after: &App) -> Option<String> {
+    let (old, new) = (WrittenPaths::of_app(before), WrittenPaths::of_app(after));
+    // Otherwise the path is shared now, or `left_behind` has reported it.
+    let is_comparable = before.labels.get(SHARED_LABEL) == after.labels.get(SHARED_LABEL) && !new.is_empty();
+    let path = old.iter().find(|path| is_comparable && !new.contains(path))?;
+    let nodes = Some(with_data(state, before)).filter(|nodes| !nodes.is_empty())?;
+    Some(format!(
+        "{} leaves its data in {path} behind on {}: it writes {new} now, and drover copies no data",
+        after.id,
+        names(nodes.into_iter())
+    ))
+}
+
+/// A replacement that does not fit although the old instance stops first.
+fn stays_down(state: &ClusterState, app: &App) -> Option<String> {
+    let nodes = placement_preview::for_app(state, app, true);
+    let (agent, reasons) =
+        nodes.iter().min_by_key(|(_, reasons)| (reasons.iter().any(NoMatchReason::excludes_node), reasons.len()))?;
+    let (id, host, reason) = (&app.id, &agent.info.host, reasons.first()?);
+    Some(format!("{id} stops and cannot start again ({host}: {reason}). To undo that: drover apps rollback {id}"))
 }
 
 /// Paths that drover cannot keep for one instance.
@@ -108,6 +155,20 @@ fn without_instances(before: &App, after: &App) -> Option<String> {
     let PortDefinition { port, name, .. } = renamed_port(before, after).filter(|_| before.instances > 0)?;
     let (id, name) = (&after.id, name.as_deref()?);
     Some(format!("{id} serves nobody on port {port} until a new instance is ready: the old ones have no port named {name}"))
+}
+
+/// Labels that keep their number although their port has moved.
+fn labels_moved(before: &App, after: &App) -> Option<String> {
+    after.labels.iter().filter(|(key, value)| before.labels.get(*key) == Some(value)).find_map(|(key, _)| {
+        let (number, subject) = key.strip_prefix("HAPROXY_")?.split_once('_')?;
+        let index: usize = number.parse().ok()?;
+        let (old, new) = (before.ports.get(index)?.name.as_ref()?, after.ports.get(index)?.name.as_ref()?);
+        let moved_to = after.ports.iter().position(|port| old != new && port.name.as_ref() == Some(old))?;
+        // Both ports may have had the same label.
+        let renumbered = format!("HAPROXY_{moved_to}_{subject}");
+        (after.labels.get(&renumbered) != after.labels.get(key))
+            .then(|| format!("{}: {key} now applies to the port {new}, not {old}: for {old}, write {renumbered}", after.id))
+    })
 }
 
 fn is_app_or_group(apps: &BTreeSet<&str>, path: &str) -> bool {

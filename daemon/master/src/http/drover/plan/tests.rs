@@ -81,6 +81,11 @@ fn a_plan_says_what_happens_to_data_and_what_will_wait() {
     let fixed = |mem: u32| json!({"mem": mem, "requirePorts": true, "ports": [31005]});
     let ports =
         |first: &str, second: &str| json!({"portDefinitions": [{"port": 0, "name": first}, {"port": 0, "name": second}]});
+    let with = |mut app: Value, key: &str, value: Value| {
+        app[key] = value;
+        app
+    };
+    let public = |ports: Value, label: &str| with(ports, "labels", json!({ label: "shop.example.org" }));
     let mut shared = writer(2, "n1");
     shared["labels"] = json!({"DROVER_SHARED_PATHS": "/srv"});
     for (before, after, said, not_said) in [
@@ -91,10 +96,52 @@ fn a_plan_says_what_happens_to_data_and_what_will_wait() {
         (fixed(100), fixed(200), "n1, n2: its own old instance holds what it needs", "not offered"),
         (ports("http", "admin"), ports("web", "admin"), "the old ones have no port named web", "admin"),
         (ports("http", "admin"), ports("admin", "http"), "2 instances are replaced", "serves nobody"),
+        (
+            public(ports("http", "admin"), "HAPROXY_0_VHOST"),
+            public(ports("admin", "http"), "HAPROXY_0_VHOST"),
+            "HAPROXY_0_VHOST now applies to the port admin, not http: for http, write HAPROXY_1_VHOST",
+            "nobody",
+        ),
+        (
+            public(ports("http", "admin"), "HAPROXY_0_VHOST"),
+            public(ports("admin", "http"), "HAPROXY_1_VHOST"),
+            "2 instances are replaced",
+            "now applies",
+        ),
+        (writer(1, "n1"), with(writer(1, "n1"), "mem", json!(256_000)), "/web stops and cannot start again (n1: mem", "behind"),
+        (writer(1, "n1"), with(writer(1, "n1"), "mem", json!(300)), "it fits", "cannot start"),
+        (
+            writer(1, "n1"),
+            with(writer(1, "n1"), "unit", json!({"ReadWritePaths": "/srv/db/new"})),
+            "/web leaves its data in /srv/db behind on n1: it writes /srv/db/new now",
+            "same node",
+        ),
+        (writer(1, "n1"), with(writer(1, "n1"), "unit", json!({"ReadWritePaths": "/srv"})), "1 instance is replaced", "behind"),
         (json!({}), json!({"dependencies": ["migrate"]}), "/web does not wait for /migrate: ", "more"),
     ] {
         let text = said_about(&mut with_nodes(&[]), &before, &after);
         assert!(text.contains(said) && !text.contains(not_said), "{after}: {text}");
+    }
+}
+
+#[test]
+fn a_plan_names_another_app_that_writes_the_same_path_of_a_node() {
+    let app = |id: &str, path: &str, host: &str| json!({"id": id, "cmd": "db", "unit": {"ReadWritePaths": path}, "constraints": [["hostname", "LIKE", host]]});
+    for (path, host, is_named) in [
+        ("/srv/db", "n1", true),
+        ("/srv", "n.", true),
+        ("/srv/db/wal", "n1", true),
+        ("/srv/db", "n2", false),
+        ("/srv/db2", "n1", false),
+    ] {
+        let mut state = with_nodes(&[]);
+        apply_to(&mut state, &json!({"apps": [app("/db", "/srv/db", "n1")]}));
+        let warnings = plan(&state, &json!({"apps": [app("/copy", path, host)]})).warnings.concat();
+        assert_eq!(
+            warnings.contains(&format!("/copy and /db can write {path} on the same node")),
+            is_named,
+            "{path} {host}: {warnings}"
+        );
     }
 }
 
