@@ -168,7 +168,7 @@ impl Reader {
         let format = Format::of_path(path).unwrap_or_else(|| Format::of_text(&text));
         // This is what a failed `PROGRAM > apps.json` leaves.
         if text.trim().is_empty() || (format == Format::Yaml && text.trim() == "null") {
-            return self.found.skipped.push(Skipped::empty(path));
+            return self.found.skipped.push(Skipped::lost(path, "it is empty"));
         }
         let parsed = format.parse(&text);
         let is_of_another_program = match &parsed {
@@ -180,7 +180,13 @@ impl Reader {
             }
         };
         if is_of_another_program {
-            return self.found.skipped.push(Skipped::beside(path, "it contains no app and no job", &[]));
+            let has_lost_name =
+                |value: &Value| ["cmd", "instances", "schedule", "parents"].iter().any(|key| value.get(key).is_some());
+            return self.found.skipped.push(match parsed {
+                _ if text.contains('\0') => Skipped::lost(path, "it is not text"),
+                Ok(values) if values.iter().any(has_lost_name) => Skipped::lost(path, "it has neither \"id\" nor \"name\""),
+                _ => Skipped::beside(path, "it contains no app and no job", &[]),
+            });
         }
         self.parsed(&source, parsed);
     }

@@ -4,6 +4,8 @@ use crate::names::short_task;
 use crate::screen::{KeyValueList, StatusDot, Style, Table};
 use crate::{text, wait, warning};
 use drover_api::drover::{AppDetail, AppItem, AppState, Instance, Rollout, Time};
+use drover_api::members::Search;
+use drover_api::v2::definition::{AppUpdate, Mode, read_app};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
@@ -131,7 +133,12 @@ pub(super) fn page(
     list.line("Health", checks("healthChecks"));
     list.line("Readiness", checks("readinessChecks"));
     let upgrade = &app["upgradeStrategy"];
-    if let (Some(minimum), Some(over)) = (upgrade["minimumHealthCapacity"].as_f64(), upgrade["maximumOverCapacity"].as_f64()) {
+    let definition = read_app(app, None, Mode::Full, |_| None, &mut Search::default());
+    if matches!(definition, Ok(AppUpdate::Definition(app)) if app.is_exclusive()) {
+        list.line("Upgrade", "an instance stops before its replacement starts, because it writes a path of its node");
+    } else if let (Some(minimum), Some(over)) =
+        (upgrade["minimumHealthCapacity"].as_f64(), upgrade["maximumOverCapacity"].as_f64())
+    {
         list.line("Upgrade", format!("at least {:.0}% up, at most {:.0}% more", minimum * 100.0, over * 100.0));
     }
     list.line("Version", when(text_of("version")).unwrap_or_default());

@@ -42,8 +42,8 @@ impl Skipped {
     }
 
     /// A file that may have lost its content.
-    pub(super) fn empty(path: &Path) -> Self {
-        Self { path: path.to_owned(), why: "it is empty", protects: Protects::Everything }
+    pub(super) fn lost(path: &Path, why: &'static str) -> Self {
+        Self { path: path.to_owned(), why, protects: Protects::Everything }
     }
 }
 

@@ -200,6 +200,17 @@ fn other_files_in_a_directory_are_no_errors() {
 }
 
 #[test]
+fn a_yaml_file_that_has_lost_its_id_or_its_content_lets_nothing_be_removed() {
+    for (text, protects) in
+        [("cmd: run\nmem: 64", true), ("schedule: '@daily'", true), ("\0\0\0", true), ("theme: dark", false)]
+    {
+        let (documents, errors) = read_files(&[("a.toml", "id = 'a'"), ("b.yaml", text)], false);
+        let skipped = &documents.skipped[0];
+        assert_eq!((errors, *skipped == Skipped::lost(&skipped.path, skipped.why)), (vec![], protects), "{text}");
+    }
+}
+
+#[test]
 fn the_errors_are_limited() {
     let (_, errors) = read_files(&[("a.json", &json!(vec![1; 10 * ERRORS_MAX]).to_string())], false);
     assert_eq!(errors[ERRORS_MAX..], ["there are more than 500 errors"]);

@@ -99,6 +99,7 @@ with subtest("a change"):
     has_every_row()
 
 with subtest("a restart"):
+    assert "stops before its replacement starts" in drover_on(other, "apps show /db")[0]
     drover_on(other, "apps restart /db")
     has_every_row()
 
