@@ -218,7 +218,7 @@ def empty_cluster():
     """Deletes all apps and jobs, and waits until no task is left, neither in the API nor on the nodes."""
     wait_whole()
     for job in ask("GET", "/drover/v1/jobs")["jobs"]:
-        ask("DELETE", f"/v1/scheduler/job/{job['name']}")
+        ask("DELETE", f"/v1/scheduler/job/{job['name']}?children=inherit")
     for app in ask("GET", "/v2/apps")["apps"]:
         ask("DELETE", f"/v2/apps{app['id']}?force=true")
     eventually("no task is left", lambda: not ask("GET", "/drover/v1/tasks")["tasks"])
