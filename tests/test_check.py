@@ -23,13 +23,14 @@ class Check(unittest.TestCase):
         self.root = Path(directory.name)
         shutil.copy(CHECK, self.root)
         self.environment = {**os.environ, "PATH": f"{self.root}/bin:{os.environ['PATH']}", "CI": "true"}
-        for name in ("cargo", "node", "python3"):
+        for name in ("cargo", "python3"):
             program(self.root / "bin" / name, "[ $1 != test ] || echo 'test result: ok. 7 passed; 0 failed; 0 ignored'")
         program(self.root / "bin/dpkg-query", "echo install ok installed")
         program(self.root / "tests/vm/run", "echo '5 passed, 0 failed'")
         program(self.root / "tests/vm/nemesis/run", "exit 0")
         program(self.root / "tests/clients/run", "echo '3 passed, 0 failed'")
         program(self.root / "tests/lint", "exit 0")
+        program(self.root / "tests/tools", "exit 0")
         program(self.root / "packaging/deb", "exit 0")
 
     def run_check(self, *arguments: str) -> tuple[int, list[str]]:
@@ -71,6 +72,15 @@ class Check(unittest.TestCase):
         program(self.root / "tests/vm/run", "echo '4 passed, 1 failed'; exit 1")
         status, lines = self.run_check("lab")
         self.assertEqual((status, lines[-2:]), (1, ["failed: lab scenarios", "4 passed, 1 failed"]))
+
+    def test_a_part_whose_program_cannot_be_installed_fails(self):
+        for name in ("lint", "tools"):
+            shutil.copy(CHECK.parent / "tests" / name, self.root / "tests")
+        program(self.root / "bin/micromamba", "exit 1")
+        status, lines = self.run_check("quick")
+        self.assertEqual(status, 1)
+        for part in ("lints of Python", "logic of the page", "licences"):
+            self.assertTrue(any(line.startswith(f"failed: {part}") for line in lines), (part, lines))
 
     def test_failures_of_parallel_parts_are_counted(self):
         program(self.root / "tests/vm/nemesis/run", "echo VIOLATION; exit 1")

@@ -23,8 +23,14 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - run: rustup component add clippy rustfmt
       - run: ./check quick
+      # Not in ./check, whose result must not change while the code stays the same.
+      - run: tests/tools cargo-deny check advisories
 
   package:
     runs-on: ubuntu-24.04
