@@ -1,61 +1,7 @@
 //! The types of drover's own HTTP API, `/drover/v1`: JSON in camelCase. The top object of each response contains `apiVersion`.
 //! Within a version, fields are only added, so clients ignore unknown fields and servers leave out what they do not have.
 //!
-//! | Request                                | Response                                                      |
-//! |----------------------------------------|---------------------------------------------------------------|
-//! | `GET  /status`                         | [`Status`]                                                    |
-//! | `GET  /apps?group=`                    | [`Apps`]                                                      |
-//! | `GET  /apps/{id}`                      | [`AppDetail`]                                                 |
-//! | `GET  /nodes`                          | [`Nodes`]                                                     |
-//! | `GET  /tasks?app=&job=&framework=&node=` | [`Tasks`]: all that run or may still run                      |
-//! | `GET  /tasks/{id}`                     | [`TaskDetail`]: with its unit and its processes               |
-//! | `GET  /usage?task=` or `?node=`, `&range=5m`, `1h` or `24h` | [`UsageHistory`]                                              |
-//! | `POST /tasks/{id}/stop`                | 202 [`Stopped`]                                               |
-//! | `GET  /jobs`                           | [`Jobs`]                                                      |
-//! | `GET  /jobs/{name}`                    | [`JobDetail`]                                                 |
-//! | `POST /jobs/{name}/run` [`RunRequest`] | 201 [`RunStarted`]                                            |
-//! | `POST /apply` [`ApplyRequest`]         | [`Applied`]: applied completely or not at all                 |
-//! | `POST /plan` [`ApplyRequest`]          | [`Plan`]: the result of `/apply`, without applying it         |
-//! | `GET  /frameworks`                     | [`Frameworks`]                                                |
-//! | `POST /frameworks/{id}/remove`         | 200 [`Frameworks`] after the removal                          |
-//! | `GET  /offers`                         | [`Offers`]: resources that are offered to frameworks          |
-//! | `GET  /roles`                          | [`Roles`]: weights, quotas and shares of the cluster          |
-//! | `POST /roles` [`RolesRequest`]         | 200 [`Roles`] after the change                                |
-//! | `GET  /services`                       | [`ServiceList`]; with `follow=1` `application/x-ndjson`, one [`ServiceLine`] a line |
-//! | `GET  /edges`                          | [`EdgeList`]                                                  |
-//! | `GET  /discovery/prometheus?label=&port=&health=` | `[`[`TargetGroup`]`]`, for `http_sd_configs`                  |
-//! | `GET  /runs?from=&to=&job=&limit=`     | [`Timeline`]: past, current and future runs                   |
-//! | `GET  /graph?job=&limit=`              | [`JobGraph`]: jobs and their dependencies                     |
-//! | `GET  /schedule?job=` or `?schedule=&zone=`, `&count=` | [`Upcoming`]: a schedule in words, and its next times         |
-//! | `GET  /masters`                        | [`Masters`]                                                   |
-//! | `GET  /state`                          | [`HeldState`]: digest of the leader's state; with `?stale`, of the state of the requested master |
-//! | `POST /nodes/{id}/remove` [`NodeRemoval`] | 200 [`Nodes`] after the removal                               |
-//! | `POST /nodes/{id}/cordon`              | 200 [`Nodes`] with this node: nothing is launched there, and a drain stops |
-//! | `POST /nodes/{id}/drain` [`DrainRequest`] | 200 [`Nodes`] with this node: its tasks are moved to other nodes |
-//! | `POST /nodes/{id}/resume`              | 200 [`Nodes`] with this node: tasks can be launched there again |
-//! | `GET  /nodes/{id}/drain?with=`         | [`DrainPreview`]; `with` (repeatable): the ids of nodes that are drained at the same time |
-//! | `GET  /nodes/{id}/images`              | [`Images`]                                                    |
-//! | `POST /nodes/{id}/images/pull` [`PullRequest`] | 202 [`ImageOperation`]                                |
-//! | `POST /nodes/{id}/images/prune`        | 202 [`ImageOperation`]: removes the images that no task uses  |
-//! | `GET  /nodes/{id}/images/operations/{id}` | [`ImageOperation`]                                         |
-//! | `POST /masters/{name}/remove`          | 200 [`Masters`] after the removal                             |
-//! | `POST /version/raise` [`RaiseRequest`] | 200 [`Masters`] with the new version                          |
-//! | `GET  /why/apps/{id}` `/why/jobs/{name}` `/why/tasks/{id}` | [`Why`]                                                       |
-//! | `GET  /why/frameworks/{id}`            | [`FrameworkWhy`]: why a framework gets no offers              |
-//! | `POST /tokens` [`TokenRequest`]        | 201 [`Token`]                                                 |
-//! | `GET  /tokens`                         | [`Tokens`]: unused join tokens                                |
-//! | `DELETE /tokens/{id}`                  | 200 [`Tokens`] after the removal                              |
-//! | `GET  /access`                         | [`AccessList`]                                                |
-//! | `POST /access` [`AccessRequest`]       | 201 [`AccessGrant`]                                           |
-//! | `DELETE /access/{name}`                | 200 [`AccessList`] after the removal                          |
-//! | `GET  /whoami`                         | [`WhoAmI`]                                                    |
-//! | `POST /session` [`SignIn`]             | [`SignedIn`] and a session cookie, for browsers               |
-//! | `DELETE /session`                      | 204; removes the cookie                                       |
-//! | `POST /session/links` [`LinkRequest`]  | 201 [`SessionLink`]: signs one browser in                     |
-//! | `POST /session/links/redeem` [`LinkUse`] | [`LinkToken`]; used between masters                           |
-//! | `GET  /logs?app=&job=&run=&task=&node=&follow=1&lines=N&since=` | `application/x-ndjson`, one [`LogItem`] a line                |
-//! | `POST /logs?…` [`LogPosition`]         | the same, starting after the given entries                    |
-//! | `GET  /events`                         | `text/event-stream`, the data of each event is an [`Event`]   |
+//! [`crate::routes`] has the routes, each with its types.
 //!
 //! Lists of apps, tasks, nodes and jobs accept `search=`, `state=` (repeatable), `order=` or `order=-` (`trouble`, `name` and
 //! others; the error for an unknown order lists them), `offset=` and `limit=`. Without `limit` they are complete.

@@ -9,6 +9,7 @@ pub mod members;
 pub mod membership_status;
 pub mod mesos;
 pub mod request_id;
+pub mod routes;
 pub mod units;
 pub mod v2;
 
@@ -17,3 +18,6 @@ mod quota;
 mod validation;
 
 pub use drover_core::store_paths;
+
+/// The OpenAPI document of the [routes].
+pub const OPENAPI: &str = include_str!("../openapi.json");

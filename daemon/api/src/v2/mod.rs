@@ -17,6 +17,7 @@ mod network;
 pub mod app;
 pub mod deployment;
 pub mod embed;
+pub mod envelope;
 pub mod event;
 pub mod group;
 pub mod info;

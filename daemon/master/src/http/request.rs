@@ -5,6 +5,7 @@ use drover_api::request_id::{REQUEST_ID_HEADER, RequestId, TRACEPARENT_HEADER};
 use hyper::header::HeaderMap;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
+use percent_encoding::percent_decode_str;
 use std::sync::Arc;
 
 /// The header with the client's preferences, which a master may ignore (RFC 7240).
@@ -83,7 +84,10 @@ pub(super) fn without_double_slash(uri: &Uri) -> Option<Uri> {
 
 /// The segments of a path, percent-decoded, without empty ones (of double and trailing slashes).
 pub(super) fn segments(path: &str) -> Vec<String> {
-    path.split('/').filter(|segment| !segment.is_empty()).map(percent_decode).collect()
+    path.split('/')
+        .filter(|segment| !segment.is_empty())
+        .map(|segment| percent_decode_str(segment).decode_utf8_lossy().into_owned())
+        .collect()
 }
 
 /// The parameters of the query, decoded, in their order.
@@ -93,31 +97,7 @@ pub(super) fn query(head: &Parts) -> Vec<(String, String)> {
 
 /// The pairs of a query or of the form in a body (`application/x-www-form-urlencoded`), decoded, in their order.
 pub(super) fn decode_pairs(text: &str) -> Vec<(String, String)> {
-    let pairs = text.split('&').filter(|pair| !pair.is_empty());
-    let decode = |text: &str| percent_decode(&text.replace('+', " "));
-    pairs
-        .map(|pair| {
-            let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-            (decode(key), decode(value))
-        })
-        .collect()
-}
-
-fn percent_decode(text: &str) -> String {
-    let mut out = Vec::with_capacity(text.len());
-    let mut bytes = text.bytes();
-    while let Some(byte) = bytes.next() {
-        let hex = |b: Option<u8>| b.and_then(|b| char::from(b).to_digit(16));
-        let rest = bytes.clone();
-        match (byte, hex(bytes.next()), hex(bytes.next())) {
-            (b'%', Some(high), Some(low)) => out.push((high * 16 + low) as u8),
-            _ => {
-                bytes = rest;
-                out.push(byte);
-            }
-        }
-    }
-    String::from_utf8_lossy(&out).into_owned()
+    form_urlencoded::parse(text.as_bytes()).into_owned().collect()
 }
 
 #[cfg(test)]

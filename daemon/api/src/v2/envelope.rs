@@ -1,0 +1,66 @@
+//! The objects around apps and tasks in requests and responses.
+
+use super::DeploymentResult;
+use super::app::App;
+use super::task::Task;
+use serde::Serialize;
+
+/// A list of apps.
+#[derive(Debug, Serialize)]
+pub struct Apps<'a> {
+    /// The apps.
+    pub apps: Vec<App<'a>>,
+}
+
+/// The apps below a group.
+#[derive(Debug, Serialize)]
+pub struct AppsBelow<'a> {
+    /// The apps.
+    #[serde(rename = "*")]
+    pub apps: Vec<App<'a>>,
+}
+
+/// One app.
+#[derive(Debug, Serialize)]
+pub struct OneApp<'a> {
+    /// The app.
+    pub app: App<'a>,
+}
+
+/// The versions of an app.
+#[derive(Debug, Serialize)]
+pub struct Versions {
+    /// Newest first.
+    pub versions: Vec<String>,
+}
+
+/// A list of tasks.
+#[derive(Debug, Serialize)]
+pub struct Tasks<'a> {
+    /// The tasks.
+    pub tasks: Vec<Task<'a>>,
+}
+
+/// One task.
+#[derive(Debug, Serialize)]
+pub struct OneTask<'a> {
+    /// The task.
+    pub task: Option<Task<'a>>,
+}
+
+/// The tasks to kill.
+#[derive(Debug, Serialize)]
+pub struct TaskIds {
+    /// Their ids.
+    pub ids: Vec<String>,
+}
+
+/// The response to a request that kills tasks.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+pub enum Killed<T> {
+    /// What is killed.
+    Tasks(T),
+    /// With `scale=true`: the deployment that removes the instances.
+    Scaled(DeploymentResult),
+}
