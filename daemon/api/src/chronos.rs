@@ -21,4 +21,4 @@ pub use applied::{AppliedJob, read_applied};
 pub use definition::{Kind, SCHEDULE_WHEN_MISSING, parse, read_job, read_job_with_search};
 pub use error::{Error, ValidationErrors};
 pub use report::{Leader, Percentile, Stat, graph_csv, graph_dot, percentile, stat, summary};
-pub use shown::{Version, command, job, jobs, search};
+pub use shown::{JobView, Version, command, job, jobs, search};

@@ -169,6 +169,7 @@ impl<'de> Deserialize<'de> for Time {
 
 /// An error: the body of each response whose status is 400 or more.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 #[error("{error}")]
 pub struct Problem {
@@ -189,6 +190,7 @@ pub struct Problem {
 
 /// A validation error of the document in the request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ValidationError {
     /// Path in the document, `/cmd`.
     pub path: String,

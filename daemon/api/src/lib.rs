@@ -10,10 +10,13 @@ pub mod membership_status;
 pub mod mesos;
 pub mod request_id;
 pub mod routes;
+pub mod secret;
 pub mod units;
 pub mod v2;
 
 mod container;
+#[cfg(test)]
+mod openapi;
 mod quota;
 mod validation;
 

@@ -2,7 +2,7 @@
 
 use super::error::ValidationErrors;
 use super::read::JsonField;
-use crate::container::{HOST_VOLUMES_ONLY, VolumeView, is_writable};
+use crate::container::{HOST_VOLUMES_ONLY, ParameterView, VolumeView, is_writable};
 use drover_core::container::{ContainerOptions, HostVolume, Network, OptionPart, Parameter};
 use drover_core::image::{Container, ContainerKind, ImageSource, check_reference};
 use serde::Serialize;
@@ -88,15 +88,17 @@ fn read_parameter(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Paramete
 
 /// A container as it is returned.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ChronosContainer"))]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ContainerView<'a> {
+    #[cfg_attr(test, schemars(with = "String"))]
     r#type: ContainerKind,
     image: &'a str,
     network: &'static str,
     network_infos: [(); 0],
     volumes: Vec<VolumeView<'a>>,
     force_pull_image: bool,
-    parameters: &'a [Parameter],
+    parameters: Vec<ParameterView<'a>>,
 }
 
 impl<'a> ContainerView<'a> {
@@ -112,7 +114,7 @@ impl<'a> ContainerView<'a> {
             network_infos: [],
             volumes: options.volumes.iter().map(VolumeView::of).collect(),
             force_pull_image: source.force_pull,
-            parameters: &options.parameters,
+            parameters: options.parameters.iter().map(ParameterView::of).collect(),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Job definitions in responses: the keys of Chronos in Chronos' order, none left out.
 
 use super::container::ContainerView;
+use crate::secret::Secret;
 use drover_core::app::Operator;
 use drover_core::job::{EPSILON_DEFAULT, Job, RETRY_DELAY_DEFAULT, Trigger};
 use drover_core::run_spec::without_arguments;
@@ -22,6 +23,7 @@ pub enum Version {
 
 /// A job as it is returned.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ChronosJob"))]
 #[serde(rename_all = "camelCase")]
 pub struct JobView<'a> {
     name: &'a str,
@@ -75,9 +77,10 @@ pub struct JobView<'a> {
 }
 
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "ChronosVariable"))]
 struct Variable<'a> {
     name: &'a str,
-    value: &'a str,
+    value: Secret<&'a str>,
 }
 
 /// Returns one job.
@@ -115,7 +118,7 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
         errors_since_last_success: record.errors_since_success,
         fetch: [],
         uris: [],
-        environment_variables: job.env.iter().map(|(name, value)| Variable { name, value }).collect(),
+        environment_variables: job.env.iter().map(|(name, value)| Variable { name, value: Secret(value.as_str()) }).collect(),
         arguments: &job.arguments,
         high_priority: job.high_priority,
         run_as_user: job.user.as_deref().unwrap_or_default(),

@@ -112,7 +112,7 @@ fn a_job_has_all_keys_in_chronos_order() {
         "constraints": [["rack", "EQUALS", "a"], ["hostname", "LIKE", "n[0-9]"]], "cpus": "0.5", "retries": "3",
         "highPriority": "true", "maxCompletionTime": 60, "runAsUser": "batch",
     })]);
-    let text = serde_json::to_string(&jobs(&state, Version::Three)).unwrap();
+    let text = crate::secret::reveal(true, || serde_json::to_string(&jobs(&state, Version::Three))).unwrap();
     assert_eq!(
         text,
         concat!(
@@ -296,7 +296,7 @@ fn values_of_the_wrong_type_are_errors() {
 fn periods_are_returned_in_their_usual_form() {
     for period in ["PT15M", "PT1H", "PT1H30M", "PT90M", "PT60S", "PT1M5S", "PT24H", "PT0S"] {
         let state = state(&[json!({"name": "a", "command": "true", "schedule": "R0//PT1H", "epsilon": period})]);
-        let shown = serde_json::to_value(job(&state.jobs["a"], Version::Two)).unwrap();
+        let shown = crate::secret::reveal(true, || serde_json::to_value(job(&state.jobs["a"], Version::Two))).unwrap();
         assert_eq!(shown["epsilon"], if period == "PT90M" { "PT1H30M" } else { period });
     }
 }

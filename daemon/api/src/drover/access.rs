@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// Permissions of a principal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum AccessRole {
     /// All requests, including those for principals, join tokens and machines.
@@ -17,6 +18,7 @@ pub enum AccessRole {
 
 /// A client of the API that has a token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct AccessPrincipal {
     /// Name.
@@ -37,6 +39,7 @@ pub struct AccessPrincipal {
 
 /// Response of `GET /access`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct AccessList {
     /// Always `drover/v1`.
@@ -47,6 +50,7 @@ pub struct AccessList {
 
 /// Request for an API token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AccessRequest {
     /// Name of the new principal.
@@ -66,6 +70,7 @@ pub struct AccessRequest {
 
 /// A new principal with its token. The token is returned only once; the masters store its hash.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct AccessGrant {
     /// Always `drover/v1`.
@@ -79,6 +84,7 @@ pub struct AccessGrant {
 
 /// The principal that a master has recognised.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct WhoAmI {
     /// Always `drover/v1`.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// Response of `GET /apps`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Apps {
     /// Always `drover/v1`.
@@ -18,6 +19,7 @@ pub struct Apps {
 
 /// An app and its status.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct AppItem {
     /// App id.
@@ -54,6 +56,7 @@ pub struct AppItem {
 
 /// Status of an app. The first of these that applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum AppState {
     /// No instances are desired, and none exist.
@@ -90,6 +93,7 @@ impl AppState {
 
 /// Instances of an app by status, including missing ones.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct AppCells {
     /// Up.
@@ -106,6 +110,7 @@ pub struct AppCells {
 
 /// Response of `GET /apps/{id}`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct AppDetail {
     /// Always `drover/v1`.
@@ -123,6 +128,7 @@ pub struct AppDetail {
 
 /// Progress of a deployment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Rollout {
     /// Deployment id.
@@ -139,6 +145,7 @@ pub struct Rollout {
 
 /// A step of a deployment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RolloutStep {
     /// Progress of the step.
@@ -152,6 +159,7 @@ pub struct RolloutStep {
 
 /// Progress of a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum StepState {
     /// The step is finished.
@@ -166,6 +174,7 @@ pub enum StepState {
 
 /// An action of a step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct StepApp {
     /// App id.
@@ -180,6 +189,7 @@ pub struct StepApp {
 
 /// Types of actions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum StepAction {
     /// Starts a new app.
@@ -194,6 +204,7 @@ pub enum StepAction {
 
 /// An old instance and the new one that replaces it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Replacement {
     /// Instance of an older configuration; `None` after it has terminated.
@@ -209,6 +220,7 @@ pub struct Replacement {
 
 /// An instance in short form.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Instance {
     /// Task id.

@@ -11,14 +11,17 @@ pub const APPLY_BYTES_DEFAULT: usize = 16 << 20;
 
 /// The desired apps and jobs. Everything is validated before anything is changed.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ApplyRequest {
     /// Complete app definitions, as in `/v2`. Without `instances`, the current number is kept. An app with only `id` and
     /// `version` restores the configuration of that version.
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "Vec<crate::openapi::mirrors::AppDefinition>"))]
     pub apps: Vec<Value>,
     /// Complete job definitions, as in `/v1/scheduler`, in any order. Without `disabled`, the current value is kept.
     #[serde(default)]
+    #[cfg_attr(test, schemars(with = "Vec<crate::openapi::mirrors::JobDefinition>"))]
     pub jobs: Vec<Value>,
     /// Cancel conflicting deployments.
     #[serde(default)]
@@ -51,6 +54,7 @@ impl ApplyRequest {
 
 /// The changes that were made, or with `dry_run`, would be made.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Applied {
     /// Always `drover/v1`.
@@ -72,15 +76,18 @@ pub struct Applied {
 
 /// A change of an app or job.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Change {
     /// App id or job name.
     pub name: String,
     /// Previous definition; `None` for a new app or job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::mirrors::Definition>"))]
     pub before: Option<Value>,
     /// New definition; `None` if the app or job is removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::mirrors::Definition>"))]
     pub after: Option<Value>,
     /// Change of the owner of an existing app or job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -89,6 +96,7 @@ pub struct Change {
 
 /// A change of owner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct OwnerChange {
     /// Previous owner, if there was one.

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 
 /// Response of `GET /status`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
     /// Always `drover/v1`.
@@ -53,6 +54,7 @@ pub struct Status {
 
 /// The leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Leader {
     /// Name of the master.
     pub name: String,
@@ -62,6 +64,7 @@ pub struct Leader {
 
 /// A master.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Master {
     /// Raft node id.
@@ -110,6 +113,7 @@ impl Master {
 
 /// Role of a master in the Raft cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum MasterRole {
     /// Schedules tasks and writes the log.
@@ -122,6 +126,7 @@ pub enum MasterRole {
 
 /// Number of agents by state.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AgentCounts {
     /// Reachable agents.
     pub up: u32,
@@ -154,6 +159,7 @@ impl AgentCounts {
 
 /// Total and allocated resources.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Capacity {
     /// All resources.
     pub total: Resources,
@@ -163,6 +169,7 @@ pub struct Capacity {
 
 /// The most free resources of a single node.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Room {
     /// CPUs.
@@ -173,6 +180,7 @@ pub struct Room {
 
 /// The largest free amount of a resource, and the node that has it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 pub struct MostFree<T> {
     /// Host name of the node.
     pub node: String,
@@ -182,6 +190,7 @@ pub struct MostFree<T> {
 
 /// Name and state of an app or a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Cell {
     /// App id or job name.
     pub name: String,
@@ -191,6 +200,7 @@ pub struct Cell {
 
 /// Number of apps by state.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct AppCounts {
     /// All apps.
@@ -215,6 +225,7 @@ pub struct AppCounts {
 
 /// Number of instances of all apps.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct InstanceCounts {
     /// Desired instances.
     pub wanted: u32,
@@ -224,6 +235,7 @@ pub struct InstanceCounts {
 
 /// Progress of an app.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AppProgress {
     /// App id.
     pub id: String,
@@ -240,6 +252,7 @@ pub struct AppProgress {
 
 /// Number of jobs by state.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct JobCounts {
     /// All jobs.
     pub total: u32,
@@ -264,6 +277,7 @@ pub struct JobCounts {
 
 /// A future run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NextRun {
     /// Job name.
     pub job: String,
@@ -282,6 +296,7 @@ pub struct NextRun {
 
 /// Number of tasks by state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TaskCounts {
     /// Running tasks.
     pub running: u32,
@@ -291,6 +306,7 @@ pub struct TaskCounts {
 
 /// Amounts of resources.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Resources {
     /// CPUs.
@@ -311,6 +327,7 @@ pub struct Resources {
 
 /// The amount of a custom resource.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum CustomAmount {
     /// A number.
@@ -378,6 +395,7 @@ impl Resources {
 
 /// Response of `GET /nodes`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Nodes {
     /// Always `drover/v1`.
@@ -391,6 +409,7 @@ pub struct Nodes {
 
 /// A machine that runs tasks.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Node {
     /// Agent id.
@@ -442,6 +461,7 @@ pub struct Node {
 
 /// Whether an agent is reachable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum NodeState {
     /// The agent has contact with the leader.
@@ -482,6 +502,7 @@ impl From<agent::Reachability> for NodeState {
 
 /// Response of `GET /masters`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Masters {
     /// Always `drover/v1`.
@@ -500,6 +521,7 @@ pub struct Masters {
 
 /// Id of the last entry in a master's log. The log with the greater id is newer; the fields are compared in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct LogEnd {
     /// Raft term of the entry.
@@ -512,6 +534,7 @@ pub struct LogEnd {
 
 /// Request to remove a node. The body is optional.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct NodeRemoval {
     /// Remove the node even if it is reachable, and kill its tasks.
@@ -521,6 +544,7 @@ pub struct NodeRemoval {
 
 /// Request to raise the cluster version. The body is optional.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RaiseRequest {
     /// The new version; `None` means the newest that this master supports.
@@ -531,6 +555,7 @@ pub struct RaiseRequest {
 /// Digest of a master's state. Two masters that have applied the same log entries have the same state, so the digests for the
 /// same `applied` index are equal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct HeldState {
     /// Always `drover/v1`.
@@ -547,6 +572,7 @@ pub struct HeldState {
 
 /// Request for a join token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct TokenRequest {
     /// Role of the nodes that join with the token.
@@ -559,6 +585,7 @@ pub struct TokenRequest {
 
 /// Response of `GET /tokens`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Tokens {
     /// Always `drover/v1`.
@@ -569,6 +596,7 @@ pub struct Tokens {
 
 /// A join token that can still be used, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct UnusedToken {
     /// Prefix of the token's hash; identifies the token in requests.
@@ -590,6 +618,7 @@ impl UnusedToken {
 
 /// Role of a node in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum NodeRole {
     /// A member of the Raft cluster.
@@ -600,6 +629,7 @@ pub enum NodeRole {
 
 /// A new join token. The token is returned only once; the masters store its hash.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Token {
     /// Always `drover/v1`.

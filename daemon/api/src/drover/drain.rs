@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// Set for a node on which nothing is launched because an operator has requested that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeCordon {
     /// Whether its tasks are moved to other nodes.
     pub state: CordonState,
@@ -18,6 +19,7 @@ pub struct NodeCordon {
 
 /// Whether the tasks of a cordoned node are moved to other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum CordonState {
     /// Its tasks stay.
@@ -55,6 +57,7 @@ impl NodeCordon {
 
 /// Request to drain a node. The body is optional.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct DrainRequest {
     /// The time after which the tasks are killed that are still on the node, such as `30min`. `0s`: immediately. Default: `1h`.
@@ -64,6 +67,7 @@ pub struct DrainRequest {
 
 /// Response of `GET /nodes/{id}/drain`: what leaves the node if it is drained, or what is left to move if it is draining.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct DrainPreview {
     /// Always `drover/v1`.
@@ -91,6 +95,7 @@ pub struct DrainPreview {
 
 /// The instances of an app on a node that is to be drained.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct DrainedApp {
     /// App id.

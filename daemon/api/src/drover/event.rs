@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// An event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Event {
     /// Always `drover/v1`.
@@ -54,6 +55,7 @@ pub struct Event {
 
 /// Types of events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "drover_core::event::EventKind documents them")]
 pub enum EventType {

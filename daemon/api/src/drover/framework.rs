@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 /// Response of `GET /frameworks`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Frameworks {
     /// Always `drover/v1`.
@@ -16,6 +17,7 @@ pub struct Frameworks {
 
 /// A registered framework: a program that launches tasks itself, with the resources that the leader offers to it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Framework {
     /// Framework id.
@@ -61,6 +63,7 @@ pub struct Framework {
 
 /// Whether a framework has a subscription.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum FrameworkState {
     /// It receives offers and status updates.
@@ -81,6 +84,7 @@ impl FrameworkState {
 
 /// Response of `GET /offers`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Offers {
     /// Always `drover/v1`.
@@ -91,6 +95,7 @@ pub struct Offers {
 
 /// An outstanding offer: resources of one node that a framework may use.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Offer {
     /// Offer id.
@@ -114,6 +119,7 @@ pub struct Offer {
 
 /// Response of `GET /why/frameworks/{id}`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct FrameworkWhy {
     /// Always `drover/v1`.
@@ -138,6 +144,7 @@ pub struct FrameworkWhy {
 
 /// Nodes that are not offered to a framework, for the same reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct NodesWithoutOffer {
     /// Type of the reason in one word: `next`, `others`, `declined`, `quota`, `guarantees`, `resources`, `tasks`, `gpus`, `cordoned`,

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// Jobs that depend on each other, in columns from left to right. Each job is to the right of its parents.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct JobGraph {
     /// Always `drover/v1`.
@@ -24,6 +25,7 @@ pub struct JobGraph {
 
 /// A job and its position.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct GraphJob {
     /// Job name.
@@ -38,6 +40,7 @@ pub struct GraphJob {
 
 /// A dependency between two jobs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct GraphEdge {
     /// Name of the parent.

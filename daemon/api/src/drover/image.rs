@@ -6,6 +6,7 @@ use std::fmt;
 
 /// The images in the store of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Images {
     /// Always `drover/v1`.
@@ -19,6 +20,7 @@ pub struct Images {
 
 /// An image in the store of a node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Image {
     /// Digest of its manifest: `sha256:…`.
@@ -35,6 +37,7 @@ pub struct Image {
 
 /// Body of a request for a pull.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PullRequest {
     /// `[REGISTRY/]NAME[:TAG][@DIGEST]`.
@@ -43,6 +46,7 @@ pub struct PullRequest {
 
 /// A pull or a prune that an operator has requested. Only the memory of the node's agent has it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ImageOperation {
     /// Always `drover/v1`.
@@ -67,6 +71,7 @@ pub struct ImageOperation {
 
 /// How far a pull is. As text: `12.0 of 80.5 MiB`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct PullProgress {
     /// How much of the layers has arrived.

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// Response of `GET /jobs`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Jobs {
     /// Always `drover/v1`.
@@ -19,6 +20,7 @@ pub struct Jobs {
 
 /// A job in short form. Its full definition has the format of Chronos (`GET /v1/scheduler/job/{name}`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Job {
     /// Job name.
@@ -87,6 +89,7 @@ pub struct Job {
 
 /// Status of a job, the most urgent first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum JobState {
     /// The last run failed after all retries.
@@ -124,6 +127,7 @@ impl JobState {
 
 /// Response of `GET /jobs/{name}`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct JobDetail {
     /// Always `drover/v1`.
@@ -136,6 +140,7 @@ pub struct JobDetail {
 
 /// One execution of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Run {
     /// Run id, `<job>@<slot in milliseconds since 1970>`.
@@ -183,6 +188,7 @@ pub struct Run {
 
 /// Why a run was started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum Cause {
     /// By the schedule.
@@ -195,6 +201,7 @@ pub enum Cause {
 
 /// State of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum RunState {
     /// Waits for a node, or for the time of its retry.
@@ -250,6 +257,7 @@ impl From<&job::Run> for Run {
 
 /// Request for a manual run. An empty body means `{}`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields)]
 pub struct RunRequest {
     /// Arguments to append to those of the job.
@@ -258,6 +266,7 @@ pub struct RunRequest {
 
 /// Response to a request for a manual run, which is now queued.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RunStarted {
     /// Always `drover/v1`.

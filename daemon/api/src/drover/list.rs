@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 /// Number of items in a list, of which a response may contain only a part. All zero if the responding master is too old to send
 /// them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct ListCounts {
     /// Items before filtering by `search` and `state`.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 /// Body of `POST /logs`: the position after which to continue. With many nodes it would not fit into a URL.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LogPosition {
     /// [`LogEntry::cursor`] of the last received entry, by node.
     pub after: BTreeMap<String, String>,
@@ -13,6 +14,7 @@ pub struct LogPosition {
 
 /// One line of `/logs`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum LogItem {
     /// The requested task, or the last attempt of the requested run, has terminated.
@@ -31,6 +33,7 @@ pub enum LogItem {
 
 /// How a task or run terminated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Ended {
     /// Task id.
@@ -47,6 +50,7 @@ pub struct Ended {
 
 /// Journal entries that could not be sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Missing {
     /// Host name of the node.
     pub node: String,
@@ -63,6 +67,7 @@ pub struct Missing {
 
 /// A journal entry of a task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LogEntry {
     /// Time of the entry, in microseconds.
     pub at: Time,
@@ -88,6 +93,7 @@ pub struct LogEntry {
     pub message: String,
     /// What the program wrote, if that is not UTF-8, so that `message` has replacement characters. In JSON it is base64.
     #[serde(default, with = "crate::mesos::json::OptionalBase64", skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<String>"))]
     pub bytes: Option<Vec<u8>>,
     /// journald split a long line here; the next entry of this process continues it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 /// Response of `GET /roles`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Roles {
     /// Always `drover/v1`.
@@ -24,6 +25,7 @@ pub struct Roles {
 
 /// A role. All amounts include those of its subroles.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Role {
     /// Its name: `eng/web` is a subrole of `eng`.
@@ -89,6 +91,7 @@ impl Role {
 
 /// Amounts of a quota. Resources without one are left out.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct QuotaAmounts {
     /// CPUs.
@@ -136,6 +139,7 @@ impl From<Scalars> for QuotaAmounts {
 
 /// Request of `POST /roles`: changes weights and quotas. Everything is changed, or nothing.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RolesRequest {
     /// The changes, at most one for each role.
@@ -150,6 +154,7 @@ pub type QuotaChanges = BTreeMap<String, Option<f64>>;
 
 /// The changes of one role. What is left out stays as it is.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RoleRequest {
     /// Name of the role. It need not exist.

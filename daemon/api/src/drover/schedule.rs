@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// Response of `GET /schedule`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Upcoming {
     /// Always `drover/v1`.

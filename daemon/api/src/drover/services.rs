@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 /// Response of `GET /services`: all apps with a port.
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceList {
     /// Always `drover/v1`.
@@ -20,11 +21,14 @@ pub struct ServiceList {
 
 /// An app with its ports and instances.
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ServiceItem {
     /// App id.
+    #[cfg_attr(test, schemars(with = "String"))]
     pub app: AppId,
     /// Ports and instances.
     #[serde(flatten)]
+    #[cfg_attr(test, schemars(with = "crate::openapi::mirrors::Service"))]
     pub service: Service,
 }
 
@@ -37,6 +41,7 @@ impl From<&Services> for ServiceList {
 
 /// Response of `GET /edges`: the connected edges, which are the nodes whose HAProxy forwards requests to apps.
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct EdgeList {
     /// Always `drover/v1`.
@@ -47,9 +52,11 @@ pub struct EdgeList {
 
 /// An edge and its last report.
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Edge {
     /// Agent id.
+    #[cfg_attr(test, schemars(with = "String"))]
     pub id: AgentId,
     /// Host name.
     pub host: String,
@@ -65,21 +72,25 @@ pub struct Edge {
     pub error: Option<String>,
     /// Apps that the edge does not serve, or not as their labels ask.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(test, schemars(with = "BTreeMap<String, Vec<crate::openapi::mirrors::RoutingError>>"))]
     pub faults: BTreeMap<AppId, Vec<RoutingError>>,
 }
 
 /// A line of `/services?follow=1`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum ServiceLine {
     /// A marker between changes. This variant must come first, because an unknown line counts as a change of a later release.
     Mark(ServiceMark),
     /// A change of services.
+    #[cfg_attr(test, schemars(with = "crate::openapi::mirrors::ServiceChange"))]
     Change(ServiceChange),
 }
 
 /// A marker between changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "kebab-case")]
 pub enum ServiceMark {
     /// Discard the known services: all of them follow, up to the next `complete`.
@@ -90,6 +101,7 @@ pub enum ServiceMark {
 
 /// A target with its labels, in the format of Prometheus' `http_sd_configs`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TargetGroup {
     /// Address, `10.0.0.7:31002`.
     pub targets: Vec<String>,

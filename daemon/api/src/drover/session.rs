@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// Body of `POST /session`: the credentials.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum SignIn {
     /// An API token.
@@ -15,6 +16,7 @@ pub enum SignIn {
 
 /// Response to a successful sign-in. The response also sets a cookie, which is useless without the key.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct SignedIn {
     /// The signed-in principal.
@@ -26,6 +28,7 @@ pub struct SignedIn {
 
 /// Request for a sign-in link.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LinkRequest {
     /// The API token that the link stands for.
@@ -34,6 +37,7 @@ pub struct LinkRequest {
 
 /// A link that signs in one browser: `…/ui/#link=LINK`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct SessionLink {
     /// Always `drover/v1`.
@@ -47,6 +51,7 @@ pub struct SessionLink {
 
 /// Request for the token of a link. Invalidates the link.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LinkUse {
     /// Secret of the link.
@@ -55,6 +60,7 @@ pub struct LinkUse {
 
 /// The token of a link. The other masters request it from the leader.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct LinkToken {
     /// Always `drover/v1`.

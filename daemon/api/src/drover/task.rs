@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// Response of `GET /tasks`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Tasks {
     /// Always `drover/v1`.
@@ -20,6 +21,7 @@ pub struct Tasks {
 
 /// A task: one unit on one node, or a task in an executor there.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Task {
     /// Task id.
@@ -107,6 +109,7 @@ pub struct Task {
 
 /// Response of `GET /tasks/{id}`: a task with its unit and processes, as its node reports them.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct TaskDetail {
     /// Always `drover/v1`.
@@ -126,6 +129,7 @@ pub struct TaskDetail {
 
 /// The unit of a task, with systemd's names.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct TaskUnit {
     /// Unit name.
@@ -152,6 +156,7 @@ pub struct TaskUnit {
 
 /// A process of a task.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct TaskProcess {
     /// Control group: that of the unit or one below it.
@@ -165,6 +170,7 @@ pub struct TaskProcess {
 
 /// Combined result of the health and readiness checks of a task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 pub enum TaskHealth {
     /// All checks pass.
@@ -230,6 +236,7 @@ pub fn termination_message(task: &task::Task) -> String {
 
 /// Response to a request to stop a task: the masters have committed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Stopped {
     /// Always `drover/v1`.
@@ -240,6 +247,7 @@ pub struct Stopped {
 
 /// State of a task: the fourteen states of Mesos in lower case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "kebab-case")]
 #[allow(missing_docs, reason = "drover_core::task::TaskState documents them")]
 pub enum TaskState {
@@ -304,6 +312,7 @@ impl From<task::TaskState> for TaskState {
 
 /// How a process terminated. At most one of the fields is set.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct ExitStatus {
     /// Exit code.

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 /// Response of `GET /runs`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Timeline {
     /// Always `drover/v1`.
@@ -33,6 +34,7 @@ pub struct Timeline {
 
 /// A future run of a job, or several whose distance is less than a 200th of the time span.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Slot {
     /// Job name.

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// CPUs and memory.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Amounts {
     /// CPUs.
@@ -24,6 +25,7 @@ impl From<resources::Scalars> for Amounts {
 
 /// Current resource usage of a task, or of all tasks of a node or of the cluster.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Use {
     /// CPUs, averaged over the last minute.
@@ -39,6 +41,7 @@ pub struct Use {
 
 /// Share of the last minute in which a task of the node waited for a resource, from 0 to 1.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Pressure {
     /// Waiting for a CPU.
@@ -54,6 +57,7 @@ pub struct Pressure {
 
 /// Response of `GET /usage`: the resource usage of a task, or of all tasks of a node, over time.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct UsageHistory {
     /// Always `drover/v1`.
@@ -76,6 +80,7 @@ pub struct UsageHistory {
 /// One value for each step; `null` if there is no measurement, for example because the agent was not running. Series that the
 /// node does not measure are left out.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct UsageSeries {
     /// CPUs in use.

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// A problem that an operator should check, with its cause and consequences.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", default)]
 pub struct Warning {
     /// The problem in one sentence: `/batch/ml waits for memory`.
@@ -34,6 +35,7 @@ pub struct Warning {
 
 /// How bad a problem is, worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub enum Severity {
     /// The subject does not work.
     #[serde(rename = "bad")]

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// Response of `GET /why/…`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Why {
     /// Always `drover/v1`.
@@ -30,6 +31,7 @@ pub struct Why {
 
 /// A reason why an edge does not serve an app as its labels ask.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NotServed {
     /// Path in the app's definition, `/labels/HAPROXY_0_PATH`.
     pub path: String,
@@ -42,6 +44,7 @@ pub struct NotServed {
 
 /// An app, job, task, node or master, or the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Subject {
     /// Type of the subject.
     pub kind: SubjectKind,
@@ -51,6 +54,7 @@ pub struct Subject {
 
 /// Types of subjects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum SubjectKind {
     /// An app.
@@ -72,6 +76,7 @@ pub enum SubjectKind {
 
 /// Identical launches that wait for resources.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Waiting {
     /// Requirements: `cpus 4, mem 16G, rack unlike r2`.
@@ -95,6 +100,7 @@ fn one() -> u32 {
 
 /// The reasons against a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeReasons {
     /// Host name.
     pub node: String,
@@ -104,6 +110,7 @@ pub struct NodeReasons {
 
 /// A reason against a node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeReason {
     /// Type of the reason in one word: `cpus`, `mem`, `disk`, `gpus`, `ports`, `constraint`, `role`, `unreachable`, `cordoned`,
     /// `systemd`, `tasks`. With `failures` the node is still used if no other can run the task.

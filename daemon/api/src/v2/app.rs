@@ -1,11 +1,12 @@
 //! Apps in responses: the definition in canonical form, and the parts that clients request in addition.
 
-use super::checks::{self, ReadinessCheckResult};
+use super::checks::{self, HealthCheckView, ReadinessCheckResult, ReadinessCheckView};
 use super::container::ContainerView;
 use super::embed::Embed;
 use super::network::NetworkView;
 use super::task::Task;
 use super::{Decimal, Time};
+use crate::secret::Secret;
 use drover_core::app::{self, KillSelection};
 use drover_core::container::Network;
 use drover_core::ids::{AgentId, AppId, DeploymentId, Role, TaskId};
@@ -14,11 +15,11 @@ use drover_core::state::{AppRecord, ClusterState};
 use drover_core::task::{Program, TaskFailure, TaskState};
 use drover_core::time::{Millis, Timestamp};
 use serde::Serialize;
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An app as it is returned.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonApp"))]
 #[serde(rename_all = "camelCase")]
 pub struct App<'a> {
     #[serde(flatten)]
@@ -48,7 +49,9 @@ pub struct App<'a> {
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonId"))]
 struct Id<'a> {
+    #[cfg_attr(test, schemars(with = "String"))]
     id: &'a DeploymentId,
 }
 
@@ -106,8 +109,10 @@ impl<'a> App<'a> {
 }
 
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonAppSettings"))]
 #[serde(rename_all = "camelCase")]
 struct Definition<'a> {
+    #[cfg_attr(test, schemars(with = "String"))]
     id: &'a AppId,
     #[serde(skip_serializing_if = "Option::is_none")]
     cmd: Option<&'a str>,
@@ -124,12 +129,13 @@ struct Definition<'a> {
     gpus: u64,
     executor: &'static str,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    env: &'a BTreeMap<String, String>,
+    env: BTreeMap<&'a str, Secret<&'a str>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     constraints: Vec<Vec<&'a str>>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     dependencies: &'a BTreeSet<String>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
     accepted_resource_roles: &'a BTreeSet<Role>,
     backoff_seconds: Decimal,
     backoff_factor: Decimal,
@@ -137,9 +143,10 @@ struct Definition<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     task_kill_grace_period_seconds: Option<Decimal>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    health_checks: Vec<Value>,
+    health_checks: Vec<HealthCheckView<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    readiness_checks: Vec<Value>,
+    readiness_checks: Vec<ReadinessCheckView<'a>>,
+    #[cfg_attr(test, schemars(with = "String"))]
     kill_selection: KillSelection,
     labels: &'a BTreeMap<String, String>,
     networks: &'static [NetworkView],
@@ -148,12 +155,14 @@ struct Definition<'a> {
     port_definitions: Option<Vec<PortDefinition<'a>>>,
     upgrade_strategy: UpgradeStrategy,
     unreachable_strategy: UnreachableStrategy,
+    #[cfg_attr(test, schemars(with = "String"))]
     role: &'a Role,
     version: Time,
     version_info: VersionInfo,
 }
 
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonPortDefinition"))]
 struct PortDefinition<'a> {
     port: u16,
     protocol: &'a str,
@@ -164,6 +173,7 @@ struct PortDefinition<'a> {
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonUpgradeStrategy"))]
 #[serde(rename_all = "camelCase")]
 struct UpgradeStrategy {
     minimum_health_capacity: Decimal,
@@ -171,6 +181,7 @@ struct UpgradeStrategy {
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonUnreachableStrategy"))]
 #[serde(untagged)]
 enum UnreachableStrategy {
     Disabled(&'static str),
@@ -182,6 +193,7 @@ enum UnreachableStrategy {
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonVersionInfo"))]
 #[serde(rename_all = "camelCase")]
 struct VersionInfo {
     last_scaling_at: Time,
@@ -204,7 +216,6 @@ impl<'a> Definition<'a> {
             name: port.name.as_deref(),
             labels: &port.labels,
         };
-        let (health_checks, readiness_checks) = checks::show(&app.checks);
         Self {
             id: &app.id,
             cmd,
@@ -217,7 +228,7 @@ impl<'a> Definition<'a> {
             disk: Decimal::mebibytes(app.resources.disk_bytes),
             gpus: app.resources.gpus,
             executor: "",
-            env: &app.env,
+            env: app.env.iter().map(|(name, value)| (name.as_str(), Secret(value.as_str()))).collect(),
             constraints: app.constraints.iter().map(constraint).collect(),
             dependencies: &app.dependencies,
             accepted_resource_roles: &app.accepted_roles,
@@ -225,8 +236,8 @@ impl<'a> Definition<'a> {
             backoff_factor: Decimal::milli(app.backoff.factor_milli),
             max_launch_delay_seconds: seconds(app.backoff.max),
             task_kill_grace_period_seconds: app.kill_grace.map(seconds),
-            health_checks,
-            readiness_checks,
+            health_checks: app.checks.health.iter().map(HealthCheckView::of).collect(),
+            readiness_checks: app.checks.readiness.as_deref().into_iter().map(ReadinessCheckView::of).collect(),
             kill_selection: app.kill_selection,
             labels: &app.labels,
             networks: NetworkView::of(app.network()),
@@ -255,6 +266,7 @@ impl<'a> Definition<'a> {
 
 /// Number of tasks by state. A running task without health checks is neither healthy nor unhealthy.
 #[derive(Debug, Clone, Copy, Default, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonCounts"))]
 #[serde(rename_all = "camelCase")]
 struct Counts {
     tasks_staged: usize,
@@ -284,15 +296,19 @@ impl Counts {
 }
 
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonLastTaskFailure"))]
 #[serde(rename_all = "camelCase")]
 struct LastTaskFailure<'a> {
+    #[cfg_attr(test, schemars(with = "String"))]
     app_id: &'a AppId,
     host: &'a str,
     message: &'a str,
     state: &'static str,
+    #[cfg_attr(test, schemars(with = "String"))]
     task_id: &'a TaskId,
     timestamp: Time,
     version: Time,
+    #[cfg_attr(test, schemars(with = "String"))]
     slave_id: &'a AgentId,
 }
 
@@ -312,11 +328,13 @@ impl<'a> LastTaskFailure<'a> {
 }
 
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonStats"))]
 struct Stats {
     stats: StatsBody,
 }
 
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonStatsBody"))]
 #[serde(rename_all = "camelCase")]
 struct StatsBody {
     counts: StatsCounts,
@@ -325,6 +343,7 @@ struct StatsBody {
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonStatsCounts"))]
 struct StatsCounts {
     staged: usize,
     running: usize,
@@ -333,6 +352,7 @@ struct StatsCounts {
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonLifeTime"))]
 #[serde(rename_all = "camelCase")]
 struct LifeTime {
     average_seconds: Decimal,

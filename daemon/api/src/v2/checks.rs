@@ -7,14 +7,13 @@ use drover_core::app::{App, PortDefinition};
 use drover_core::container::Network;
 use drover_core::exec;
 use drover_core::health::{
-    AddressKind, CheckResult, Checks, Endpoint, HealthCheck, HttpRequest, PortRef, Probe, ReadinessCheck, Response, Verdict,
+    AddressKind, CheckResult, Endpoint, HealthCheck, HttpRequest, PortRef, Probe, ReadinessCheck, Response, Verdict,
 };
 use drover_core::ids::{AppId, TaskId};
 use drover_core::state::ClusterState;
 use drover_core::task;
 use drover_core::time::Millis;
 use serde::Serialize;
-use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// Most health checks of one app.
@@ -296,39 +295,68 @@ fn check_reachable(app: &App, endpoint: Endpoint) -> Option<(&'static str, &'sta
     }
 }
 
-/// A health check in Marathon's format.
-pub(super) fn show_health_check(check: &HealthCheck) -> Value {
-    let seconds = |span: Millis| Decimal::milli(span.0);
-    let mut view = json!({
-        "protocol": protocol(check),
-        "gracePeriodSeconds": seconds(check.grace),
-        "intervalSeconds": seconds(check.interval),
-        "timeoutSeconds": seconds(check.timeout),
-        "maxConsecutiveFailures": check.max_failures,
-        "delaySeconds": seconds(check.delay),
-    });
-    match &check.probe {
-        Probe::Http { request, ignores_1xx } => {
-            if let Some(path) = &request.path {
-                view["path"] = path.as_str().into();
-            }
-            view["ignoreHttp1xx"] = (*ignores_1xx).into();
+/// A health check as it is returned.
+#[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonHealthCheck"))]
+#[serde(rename_all = "camelCase")]
+pub(super) struct HealthCheckView<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    command: Option<CheckCommand<'a>>,
+    delay_seconds: Decimal,
+    grace_period_seconds: Decimal,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ignore_http1xx: Option<bool>,
+    interval_seconds: Decimal,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ip_protocol: Option<&'static str>,
+    max_consecutive_failures: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    path: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    port: Option<u16>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    port_index: Option<u16>,
+    protocol: &'static str,
+    timeout_seconds: Decimal,
+}
+
+#[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonCheckCommand"))]
+struct CheckCommand<'a> {
+    value: &'a str,
+}
+
+impl<'a> HealthCheckView<'a> {
+    pub(super) fn of(check: &'a HealthCheck) -> Self {
+        let (path, ignore_http1xx, command) = match &check.probe {
+            Probe::Http { request, ignores_1xx } => (request.path.as_deref(), Some(*ignores_1xx), None),
+            Probe::Tcp(_) => (None, None, None),
+            Probe::Command(value) => (None, None, Some(CheckCommand { value })),
+        };
+        let (port, port_index) = match check.endpoint().map(|endpoint| endpoint.port) {
+            Some(PortRef::Number(number)) => (Some(number), None),
+            Some(PortRef::Index(index)) => (None, Some(index)),
+            None => (None, None),
+        };
+        Self {
+            command,
+            delay_seconds: Decimal::milli(check.delay.0),
+            grace_period_seconds: Decimal::milli(check.grace.0),
+            ignore_http1xx,
+            interval_seconds: Decimal::milli(check.interval.0),
+            ip_protocol: check.endpoint().and_then(|endpoint| match endpoint.address {
+                AddressKind::Node => None,
+                AddressKind::Loopback => Some("IPv4"),
+                AddressKind::LoopbackV6 => Some("IPv6"),
+            }),
+            max_consecutive_failures: check.max_failures,
+            path,
+            port,
+            port_index,
+            protocol: protocol(check),
+            timeout_seconds: Decimal::milli(check.timeout.0),
         }
-        Probe::Tcp(_) => {}
-        Probe::Command(line) => view["command"] = json!({ "value": line }),
     }
-    if let Some(Endpoint { port, address }) = check.endpoint() {
-        match port {
-            PortRef::Index(index) => view["portIndex"] = index.into(),
-            PortRef::Number(number) => view["port"] = number.into(),
-        }
-        match address {
-            AddressKind::Node => {}
-            AddressKind::Loopback => view["ipProtocol"] = "IPv4".into(),
-            AddressKind::LoopbackV6 => view["ipProtocol"] = "IPv6".into(),
-        }
-    }
-    view
 }
 
 fn protocol(check: &HealthCheck) -> &'static str {
@@ -344,28 +372,39 @@ fn protocol(check: &HealthCheck) -> &'static str {
     PROTOCOLS.iter().find(matches).map_or("COMMAND", |(name, ..)| name)
 }
 
-/// A readiness check in Marathon's format.
-pub(super) fn show_readiness_check(check: &ReadinessCheck) -> Value {
-    json!({
-        "name": check.name,
-        "protocol": if check.request.is_tls { "HTTPS" } else { "HTTP" },
-        "path": check.request.target(),
-        "portName": check.port_name,
-        "intervalSeconds": Decimal::milli(check.interval.0),
-        "timeoutSeconds": Decimal::milli(check.timeout.0),
-        "httpStatusCodesForReady": check.ready_codes,
-        "preserveLastResponse": check.preserves_response,
-    })
+/// A readiness check as it is returned.
+#[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonReadinessCheck"))]
+#[serde(rename_all = "camelCase")]
+pub(super) struct ReadinessCheckView<'a> {
+    http_status_codes_for_ready: &'a BTreeSet<u16>,
+    interval_seconds: Decimal,
+    name: &'a str,
+    path: &'a str,
+    port_name: &'a str,
+    preserve_last_response: bool,
+    protocol: &'static str,
+    timeout_seconds: Decimal,
 }
 
-/// `healthChecks` and `readinessChecks` of an app.
-pub(super) fn show(checks: &Checks) -> (Vec<Value>, Vec<Value>) {
-    let health = checks.health.iter().map(show_health_check).collect();
-    (health, checks.readiness.as_deref().into_iter().map(show_readiness_check).collect())
+impl<'a> ReadinessCheckView<'a> {
+    pub(super) fn of(check: &'a ReadinessCheck) -> Self {
+        Self {
+            http_status_codes_for_ready: &check.ready_codes,
+            interval_seconds: Decimal::milli(check.interval.0),
+            name: &check.name,
+            path: check.request.target(),
+            port_name: &check.port_name,
+            preserve_last_response: check.preserves_response,
+            protocol: if check.request.is_tls { "HTTPS" } else { "HTTP" },
+            timeout_seconds: Decimal::milli(check.timeout.0),
+        }
+    }
 }
 
 /// An item of `healthCheckResults` of a task.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonHealthCheckResult"))]
 #[serde(rename_all = "camelCase")]
 pub(super) struct HealthCheckResult<'a> {
     alive: bool,
@@ -379,6 +418,7 @@ pub(super) struct HealthCheckResult<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     last_failure_cause: Option<&'a str>,
     instance_id: String,
+    #[cfg_attr(test, schemars(with = "String"))]
     task_id: &'a TaskId,
 }
 
@@ -404,12 +444,15 @@ impl<'a> HealthCheckResult<'a> {
 
 /// An item of `readinessCheckResults`.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonReadinessCheckResult"))]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ReadinessCheckResult<'a> {
     name: &'a str,
+    #[cfg_attr(test, schemars(with = "String"))]
     task_id: &'a TaskId,
     ready: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(with = "Option<crate::openapi::mirrors::CheckResponse>"))]
     last_response: Option<&'a Response>,
 }
 

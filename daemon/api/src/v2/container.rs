@@ -3,7 +3,7 @@
 use super::error::ValidationErrors;
 use super::network::MappingView;
 use super::read::JsonField;
-use crate::container::{HOST_VOLUMES_ONLY, VolumeView, is_writable};
+use crate::container::{HOST_VOLUMES_ONLY, ParameterView, VolumeView, is_writable};
 use drover_core::app::App;
 use drover_core::container::{ContainerOptions, HostVolume, Network, OptionPart, Parameter};
 use drover_core::image::{Container, ContainerKind, ImageSource, check_reference};
@@ -110,8 +110,10 @@ pub(super) fn check(options: &ContainerOptions, path: &str, mappings: &str, erro
 
 /// A container as it is returned.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonContainer"))]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ContainerView<'a> {
+    #[cfg_attr(test, schemars(with = "String"))]
     r#type: ContainerKind,
     docker: Docker<'a>,
     volumes: Vec<VolumeView<'a>>,
@@ -120,13 +122,14 @@ pub(super) struct ContainerView<'a> {
 }
 
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonDocker"))]
 #[serde(rename_all = "camelCase")]
 struct Docker<'a> {
     force_pull_image: bool,
     image: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     network: Option<&'static str>,
-    parameters: &'a [Parameter],
+    parameters: Vec<ParameterView<'a>>,
     privileged: bool,
 }
 
@@ -137,7 +140,7 @@ impl<'a> ContainerView<'a> {
             force_pull_image: source.force_pull,
             image: &source.reference,
             network: (options.network == Network::None).then_some("NONE"),
-            parameters: &options.parameters,
+            parameters: options.parameters.iter().map(ParameterView::of).collect(),
             privileged: options.is_privileged,
         };
         let volumes = options.volumes.iter().map(VolumeView::of).collect();

@@ -10,10 +10,13 @@ use std::collections::BTreeSet;
 
 /// An item of `/v2/deployments`.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonDeployment"))]
 #[serde(rename_all = "camelCase")]
 pub struct Progress<'a> {
+    #[cfg_attr(test, schemars(with = "String"))]
     id: &'a DeploymentId,
     version: Time,
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
     affected_apps: BTreeSet<&'a AppId>,
     affected_pods: [(); 0],
     steps: Vec<Step<'a>>,
@@ -25,18 +28,22 @@ pub struct Progress<'a> {
 
 /// The actions of one step, which run in parallel.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonStep"))]
 pub struct Step<'a> {
     actions: Vec<PlannedAction<'a>>,
 }
 
 /// An action of a deployment.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonPlannedAction"))]
 pub struct PlannedAction<'a> {
     action: &'static str,
+    #[cfg_attr(test, schemars(with = "String"))]
     app: &'a AppId,
 }
 
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonCurrentAction"))]
 #[serde(rename_all = "camelCase")]
 struct CurrentAction<'a> {
     #[serde(flatten)]

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 /// A list of apps.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonApps"))]
 pub struct Apps<'a> {
     /// The apps.
     pub apps: Vec<App<'a>>,
@@ -14,6 +15,7 @@ pub struct Apps<'a> {
 
 /// The apps below a group.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonAppsBelow"))]
 pub struct AppsBelow<'a> {
     /// The apps.
     #[serde(rename = "*")]
@@ -22,6 +24,7 @@ pub struct AppsBelow<'a> {
 
 /// One app.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonOneApp"))]
 pub struct OneApp<'a> {
     /// The app.
     pub app: App<'a>,
@@ -29,6 +32,7 @@ pub struct OneApp<'a> {
 
 /// The versions of an app.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonVersions"))]
 pub struct Versions {
     /// Newest first.
     pub versions: Vec<String>,
@@ -36,6 +40,7 @@ pub struct Versions {
 
 /// A list of tasks.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonTasks"))]
 pub struct Tasks<'a> {
     /// The tasks.
     pub tasks: Vec<Task<'a>>,
@@ -43,6 +48,7 @@ pub struct Tasks<'a> {
 
 /// One task.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonOneTask"))]
 pub struct OneTask<'a> {
     /// The task.
     pub task: Option<Task<'a>>,
@@ -50,6 +56,7 @@ pub struct OneTask<'a> {
 
 /// The tasks to kill.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonTaskIds"))]
 pub struct TaskIds {
     /// Their ids.
     pub ids: Vec<String>,
@@ -57,6 +64,7 @@ pub struct TaskIds {
 
 /// The response to a request that kills tasks.
 #[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(inline))]
 #[serde(untagged)]
 pub enum Killed<T> {
     /// What is killed.

@@ -135,7 +135,7 @@ fn health_events(task: &Task, before: &Health) -> Option<Vec<(&'static str, Valu
     for (number, (check, now)) in task.spec.checks.health.iter().zip(&task.health.checks).enumerate() {
         let last = before.checks.get(number).cloned().unwrap_or_default();
         if now.verdict != last.verdict && now.alive() == Some(false) {
-            let check = checks::show_health_check(check);
+            let check = checks::HealthCheckView::of(check);
             events.push(("failed_health_check_event", json!({ "appId": app, "taskId": task.id, "healthCheck": check })));
         }
         if let Some(alive) = now.alive().filter(|_| now.alive() != last.alive()) {

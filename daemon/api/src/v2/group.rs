@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 /// A group as it is returned.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonGroup"))]
 pub struct Group<'a> {
     id: String,
     apps: Vec<App<'a>>,

@@ -83,6 +83,7 @@ fn instance_id(task: &str) -> String {
 
 /// Response to requests that start a deployment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonDeploymentResult"))]
 #[serde(rename_all = "camelCase")]
 pub struct DeploymentResult {
     /// New version of the apps.

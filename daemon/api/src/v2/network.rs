@@ -196,6 +196,7 @@ fn read_mappings(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Ma
 
 /// An item of `networks` as it is returned.
 #[derive(Debug, Clone, Copy, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonNetwork"))]
 pub(super) struct NetworkView {
     mode: &'static str,
 }
@@ -213,6 +214,7 @@ impl NetworkView {
 
 /// A port mapping as it is returned.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonPortMapping"))]
 #[serde(rename_all = "camelCase")]
 pub(super) struct MappingView<'a> {
     container_port: u16,

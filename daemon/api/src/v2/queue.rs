@@ -13,11 +13,13 @@ use std::collections::BTreeMap;
 
 /// The launch queue.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonQueue"))]
 pub struct Queue<'a> {
     queue: Vec<Entry<'a>>,
 }
 
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonQueueEntry"))]
 #[serde(rename_all = "camelCase")]
 struct Entry<'a> {
     count: u32,
@@ -30,6 +32,7 @@ struct Entry<'a> {
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonDelay"))]
 #[serde(rename_all = "camelCase")]
 struct Delay {
     time_left_seconds: u64,
@@ -38,6 +41,7 @@ struct Delay {
 }
 
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonOffersSummary"))]
 #[serde(rename_all = "camelCase")]
 struct Summary {
     processed_offers_count: usize,
@@ -49,6 +53,7 @@ struct Summary {
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonRejections"))]
 struct Rejections {
     reason: &'static str,
     declined: usize,
@@ -56,6 +61,7 @@ struct Rejections {
 }
 
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonUnusedOffer"))]
 struct UnusedOffer {
     offer: OfferedAgent,
     reason: Vec<&'static str>,
@@ -63,6 +69,7 @@ struct UnusedOffer {
 }
 
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonOfferedAgent"))]
 #[serde(rename_all = "camelCase")]
 struct OfferedAgent {
     id: String,

@@ -14,12 +14,16 @@ use std::net::{IpAddr, SocketAddr};
 
 /// An instance of an app as it is returned.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonTask"))]
 #[serde(rename_all = "camelCase")]
 pub struct Task<'a> {
+    #[cfg_attr(test, schemars(with = "String"))]
     id: &'a TaskId,
+    #[cfg_attr(test, schemars(with = "String"))]
     app_id: &'a AppId,
     /// Host name or address to which clients connect.
     host: Cow<'a, str>,
+    #[cfg_attr(test, schemars(with = "String"))]
     slave_id: &'a AgentId,
     state: &'static str,
     /// Host ports, in the order of the app's port definitions.
@@ -46,6 +50,7 @@ pub struct Task<'a> {
 
 /// An address of a task.
 #[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonIpAddress"))]
 #[serde(rename_all = "camelCase")]
 pub struct IpAddress {
     ip_address: IpAddr,

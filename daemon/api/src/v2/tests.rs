@@ -28,7 +28,7 @@ fn read(body: &Value, mode: Mode, current: Option<&App>) -> Result<App, Error> {
 }
 
 fn out(app: &App) -> Value {
-    serde_json::to_value(AppOut::definition(app, &Embed::default())).unwrap()
+    crate::secret::reveal(true, || serde_json::to_value(AppOut::definition(app, &Embed::default()))).unwrap()
 }
 
 /// The validation errors of a definition, as `path: text`.

@@ -4,6 +4,7 @@ use crate::fixture::{self, NOW};
 use crate::input::check_round_trip;
 use drover_api::drover as api;
 use drover_api::members::Search;
+use drover_api::secret::reveal;
 use drover_api::v2::app::App;
 use drover_api::v2::definition::{AppUpdate, Mode, read_app, read_apps};
 use drover_api::v2::embed::Embed;
@@ -147,7 +148,7 @@ fn check_error(error: &v2::Error) {
 fn check_update(update: &AppUpdate) {
     let AppUpdate::Definition(app) = update else { return };
     let embed = Embed { unit: true, ..Embed::default() };
-    let shown = serde_json::to_value(App::definition(app, &embed)).expect("an app can be written");
+    let shown = reveal(true, || serde_json::to_value(App::definition(app, &embed))).expect("an app can be written");
     let mut search = Search::default();
     let again = read_app(&shown, None, Mode::Full, |_| None, &mut search);
     assert_eq!(search.ignored, [], "a returned app has unknown members: {shown}");
@@ -183,14 +184,14 @@ pub(super) fn chronos_job(bytes: &[u8]) {
         };
         fixture::apply(&mut with, &[put]);
         let entry = &with.jobs[&job.name];
-        let shown = serde_json::to_value(chronos::job(entry, chronos::Version::Three)).expect("a job can be written");
+        let show = |entry: &drover_core::state::JobEntry| {
+            reveal(true, || serde_json::to_value(chronos::job(entry, chronos::Version::Three))).expect("a job can be written")
+        };
+        let shown = show(entry);
         match chronos::read_job(&shown, kind, NOW) {
             Ok(again) => {
-                let again = serde_json::to_value(chronos::job(
-                    &drover_core::state::JobEntry { job: again, record: entry.record.clone() },
-                    chronos::Version::Three,
-                ));
-                assert_eq!(again.expect("a job can be written"), shown, "the job is different after writing and parsing");
+                let again = show(&drover_core::state::JobEntry { job: again, record: entry.record.clone() });
+                assert_eq!(again, shown, "the job is different after writing and parsing");
             }
             Err(error) => {
                 panic!("an accepted job is rejected when it is parsed again: {error:?}: {shown}")

@@ -22,7 +22,7 @@ mod sign_in_links;
 mod site;
 
 pub(super) use caller::{AuthMethod, CALLER_HEADER, Caller, grant_for, role_of};
-pub(super) use redact::hide_secrets;
+pub(super) use redact::{as_seen_by, without_outputs};
 pub(super) use sign_in_links::SignInLinks;
 
 use super::api::Api;

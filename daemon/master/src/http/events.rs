@@ -4,7 +4,7 @@
 //! One task per stream sends frames through a bounded channel ([`FrameSender`]). A client that lets it fill up and stops reading is
 //! disconnected, as by Marathon; it resumes with `Last-Event-ID`.
 
-use super::access::{Caller, hide_secrets};
+use super::access::{Caller, without_outputs};
 use super::api::Api;
 use super::dialect::Dialect;
 use super::encoded_events::{EncodedEvent, EncodedEvents, EventPosition};
@@ -14,7 +14,7 @@ use super::request::decode_pairs;
 use crate::clock;
 use crate::metrics;
 use drover_api::drover::{EventType, ValidationError};
-use drover_api::{drover, members, v2};
+use drover_api::{drover, members, secret, v2};
 use drover_consensus::{EntryEvents, EventSubscriber, Gap};
 use drover_core::event::Event;
 use drover_core::health::cut;
@@ -214,7 +214,7 @@ impl EventStream {
     async fn send_entry(&self, entry: &EntryEvents) -> Result<(), &'static str> {
         let mut last = None;
         for (at, event) in entry.events.iter().enumerate() {
-            for (_, text) in self.render((entry.index, at), event) {
+            for (_, text) in secret::reveal(self.sees_environments, || self.render((entry.index, at), event)) {
                 if let Some(text) = last.replace(text) {
                     self.send(text).await?;
                 }
@@ -245,15 +245,9 @@ impl EventStream {
     }
 
     fn encode(&self, event_type: &'static str, data: &impl Serialize) -> EncodedEvent {
-        let text = if self.sees_environments {
-            serde_json::to_string(data)
-        } else {
-            serde_json::to_value(data).map(|mut data| {
-                hide_secrets(&mut data);
-                data.to_string()
-            })
-        };
-        (event_type, frame_text(event_type, &text.expect("plain data encodes")).into())
+        let text = serde_json::to_string(data).expect("plain data encodes");
+        let text = if self.sees_environments { text } else { without_outputs(text) };
+        (event_type, frame_text(event_type, &text).into())
     }
 
     fn includes(&self, event_type: &str) -> bool {

@@ -4,7 +4,6 @@ use super::access::{self, AuthMethod, Caller, session};
 use super::api::Api;
 use super::dialect::Dialect;
 use super::request::{Origin, PREFER, allows_stale, is_read, request_id, without_double_slash};
-use super::response::empty;
 use super::shared_responses::{RequestKey, can_wait};
 use super::token_shares::TokenShare;
 use super::{body, chronos, drover, events, mesos, v2};
@@ -19,6 +18,7 @@ use hyper::body::Incoming;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::OwnedSemaphorePermit;
@@ -150,15 +150,16 @@ impl Api {
     }
 
     async fn respond(self: &Arc<Self>, caller: &Caller, dialect: Dialect, head: &Parts, body: Bytes) -> Response<Body> {
-        let response = match dialect {
-            Dialect::Marathon => v2::handle(self, caller, head, body).await,
-            Dialect::Chronos => chronos::handle(self, caller, head, body).await,
-            Dialect::Mesos => mesos::handle(self, caller, head, body).await,
-            Dialect::Drover => drover::handle(self, caller, head, body).await,
-        };
-        // Responses of Mesos' endpoints contain no environments, and can be large.
-        let is_complete = dialect == Dialect::Mesos || caller.may_read_environments();
-        if is_complete { response } else { without_environments(response).await }
+        let handler = pin!(async {
+            match dialect {
+                Dialect::Marathon => v2::handle(self, caller, head, body).await,
+                Dialect::Chronos => chronos::handle(self, caller, head, body).await,
+                Dialect::Mesos => mesos::handle(self, caller, head, body).await,
+                Dialect::Drover => drover::handle(self, caller, head, body).await,
+            }
+        });
+        // Responses of Mesos' endpoints are the same for all callers, and some are endless.
+        if dialect == Dialect::Mesos { handler.await } else { access::as_seen_by(caller, handler).await }
     }
 
     /// A permit for one request; `None` if `[master.limits] requests` is reached, or the share of the caller.
@@ -180,26 +181,5 @@ impl Api {
             Response::new(client::full(scrape::page(&self.consensus, &self.agents, &self.launch_queue, &self.config, format)));
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(format.content_type()));
         response
-    }
-}
-
-/// Hides the values of environment variables in a JSON response. Decoding a large one takes time, so this runs on a blocking thread.
-async fn without_environments(response: Response<Body>) -> Response<Body> {
-    if response.headers().get(CONTENT_TYPE).is_none_or(|kind| kind != "application/json") {
-        return response;
-    }
-    let (head, body) = response.into_parts();
-    let hidden = async {
-        let body = body.collect().await.ok()?.to_bytes();
-        let hide = move || {
-            let mut value = serde_json::from_slice(&body).ok()?;
-            access::hide_secrets(&mut value);
-            serde_json::to_vec(&value).ok()
-        };
-        tokio::task::spawn_blocking(hide).await.ok()?
-    };
-    match hidden.await {
-        Some(body) => Response::from_parts(head, client::full(body)),
-        None => empty(StatusCode::INTERNAL_SERVER_ERROR),
     }
 }

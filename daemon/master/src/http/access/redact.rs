@@ -1,54 +1,58 @@
-//! Hides the values of environment variables, and the output of failed checks, from callers that may not read them. Works on the JSON of every response, so that no
-//! handler has to do it.
+//! Keeps secrets from callers that may not read environments, so that no handler has to do it.
+//!
+//! Values of variables have [a type that hides them](drover_api::secret). The output of a failed check is a part of sentences in many
+//! fields, so it is found by [its form](replace_output) in every text of the encoded response.
 
+use super::caller::Caller;
+use crate::http::response::empty;
+use drover_api::secret::{HIDDEN, reveal};
 use drover_core::health::replace_output;
+use drover_pki::client::{self, Body};
+use http_body_util::BodyExt;
+use hyper::header::CONTENT_TYPE;
+use hyper::{Response, StatusCode};
 use serde_json::Value;
+use std::future::poll_fn;
+use std::pin::Pin;
 
-/// Replaces a value.
-const HIDDEN: &str = "(hidden)";
+/// What precedes the output of a check, as JSON writes it.
+const OUTPUT_START: &str = r#"; output: \""#;
 
-/// Hides the values in `env` (apps), in `environmentVariables` (jobs), in the `env` parameters of containers and in the field changes of a plan, which have a path. Names stay. A
-/// label or an attribute can also be called `env`: its value is a string and stays, too.
-pub(in crate::http) fn hide_secrets(value: &mut Value) {
-    match value {
-        Value::Array(items) => items.iter_mut().for_each(hide_secrets),
-        Value::Object(members) => {
-            let path = members.get("path").and_then(Value::as_str).unwrap_or_default();
-            let is_variable =
-                path.starts_with("/env/") || path.starts_with("/environmentVariables/") || path.contains("/parameters");
-            for key in ["before", "after"].into_iter().filter(|_| is_variable) {
-                members.entry(key).and_modify(|value| *value = HIDDEN.into());
-            }
-            for (key, member) in members {
-                match (key.as_str(), member) {
-                    ("env", Value::Object(variables)) => {
-                        variables.values_mut().for_each(|variable| *variable = HIDDEN.into());
-                    }
-                    ("environmentVariables", Value::Array(variables)) => {
-                        for variable in variables {
-                            match variable.get_mut("value") {
-                                Some(value) => *value = HIDDEN.into(),
-                                None => *variable = HIDDEN.into(),
-                            }
-                        }
-                    }
-                    ("parameters", Value::Array(parameters)) => {
-                        for parameter in parameters.iter_mut().filter(|one| one["key"] == "e" || one["key"] == "env") {
-                            let name = parameter["value"].as_str().and_then(|text| text.split_once('=')).unwrap_or_default().0;
-                            parameter["value"] = format!("{name}={HIDDEN}").into();
-                        }
-                    }
-                    (_, member) => hide_secrets(member),
-                }
-            }
-        }
-        Value::String(text) => {
-            if let Some(hidden) = replace_output(text, "; output: (hidden)") {
-                *text = hidden;
-            }
-        }
-        _ => {}
+/// Runs the handler of a request, and returns what the caller may see of its response.
+pub(in crate::http) async fn as_seen_by(
+    caller: &Caller,
+    mut handler: Pin<&mut (dyn Future<Output = Response<Body>> + Send + '_)>,
+) -> Response<Body> {
+    let may_read = caller.may_read_environments();
+    let response = poll_fn(|context| reveal(may_read, || handler.as_mut().poll(context))).await;
+    if may_read || response.headers().get(CONTENT_TYPE).is_none_or(|kind| kind != "application/json") {
+        return response;
     }
+    let (head, body) = response.into_parts();
+    match body.collect().await.ok().and_then(|body| String::from_utf8(body.to_bytes().into()).ok()) {
+        Some(json) => Response::from_parts(head, client::full(without_outputs(json))),
+        None => empty(StatusCode::INTERNAL_SERVER_ERROR),
+    }
+}
+
+/// Hides the output of failed checks in a JSON document. Only the texts that contain one are decoded.
+pub(in crate::http) fn without_outputs(json: String) -> String {
+    let (mut hidden, mut rest) = (String::new(), json.as_str());
+    while let Some(start) = rest.find(OUTPUT_START) {
+        let (before, text) = rest.split_at(start);
+        let mut is_escaped = false;
+        let end = text.bytes().position(|byte| {
+            let is_end = byte == b'"' && !is_escaped;
+            is_escaped = byte == b'\\' && !is_escaped;
+            is_end
+        });
+        let (text, after) = text.split_at(end.unwrap_or(text.len()));
+        let text: String = serde_json::from_str(&format!("\"{text}\"")).unwrap_or_default();
+        let quoted = Value::from(replace_output(&text, &format!("; output: {HIDDEN}")).unwrap_or_default()).to_string();
+        hidden.extend([before, &quoted[1..quoted.len() - 1]]);
+        rest = after;
+    }
+    if hidden.is_empty() { json } else { hidden + rest }
 }
 
 #[cfg(test)]
@@ -57,20 +61,20 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn values_are_hidden_and_names_are_not() {
-        let mut response = json!({
-            "apps": [{ "id": "/a", "env": { "PASSWORD": "s3cret", "K": { "secret": "s3cret" } }, "labels": { "env": "prod" } }],
-            "container": { "docker": { "parameters": [{ "key": "env", "value": "PASSWORD=s3cret=" }, { "key": "e", "value": "A=s3cret" }] } },
-            "changes": [{ "path": "/container/docker/parameters", "after": [{ "key": "env", "value": "A=s3cret" }] }],
-            "summary": "1 instance fails (status 1; output: \"s3cret\")",
-            "appDefinition": { "env": { "PASSWORD": "s3cret" } },
-            "jobs": [{ "environmentVariables": [{ "name": "PASSWORD", "value": "s3cret" }, "s3cret"] }],
-            "fields": [{ "path": "/env/KEY", "before": "s3cret" }, { "path": "/environmentVariables/KEY", "after": "s3cret" }],
-        });
-        hide_secrets(&mut response);
-        let text = response.to_string();
-        assert!(!text.contains("s3cret"), "{text}");
-        assert_eq!(text.matches("PASSWORD").count(), 4, "{text}");
-        assert_eq!(response["apps"][0]["labels"]["env"], "prod");
+    fn the_output_of_a_check_is_hidden_in_every_text() {
+        for (text, expected) in [
+            ("fails", "fails"),
+            (
+                r#"a (status 1; output: "s3cret"), "b" (503; output: "s3crét\")"#,
+                r#"a (status 1; output: (hidden)), "b" (503; output: (hidden))"#,
+            ),
+            (r#"shortened; output: "s3cret\"#, "shortened; output: (hidden)"),
+            (r#"; output: "s3cret; output: ""#, "; output: (hidden); output: (hidden)"),
+            (r"no; output: \", r"no; output: \"),
+            ("no; output: ", "no; output: "),
+        ] {
+            let document = |text: &str| json!({ "a": text, "b": [1, text, "\"kept\"\n"] }).to_string();
+            assert_eq!(without_outputs(document(text)), document(expected));
+        }
     }
 }

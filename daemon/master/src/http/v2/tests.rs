@@ -129,7 +129,7 @@ impl Cluster {
             new_id: DeploymentId::new(format!("d{}", self.deployments)),
             limits: self.limits,
         };
-        let response = match decide(&request, &context) {
+        let response = match drover_api::secret::reveal(true, || decide(&request, &context)) {
             Ok(Decision::Respond(response)) => response,
             Ok(Decision::Propose { commands, response }) => {
                 assert!(!commands.is_empty());

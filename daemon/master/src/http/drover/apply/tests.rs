@@ -36,7 +36,7 @@ impl Cluster {
         let request = parse(request.to_string().as_bytes())?;
         let definitions = Definitions::read(&request, Definitions::current_apps(&request, &self.state), self.now);
         let new_id = DeploymentId::new(format!("d{}", self.now.0));
-        plan(&request, &definitions, &self.state, Limits::default(), new_id, self.now)
+        drover_api::secret::reveal(true, || plan(&request, &definitions, &self.state, Limits::default(), new_id, self.now))
     }
 
     pub(super) fn settle(&mut self) {

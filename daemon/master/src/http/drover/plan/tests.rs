@@ -27,7 +27,7 @@ fn with_nodes(jobs: &[(&str, &str)]) -> ClusterState {
 }
 
 fn plan(state: &ClusterState, request: &Value) -> Plan {
-    let decision = apply::plan_on(state, request.to_string().as_bytes(), LATER);
+    let decision = drover_api::secret::reveal(true, || apply::plan_on(state, request.to_string().as_bytes(), LATER));
     describe(state, &decision.unwrap_or_else(|ProblemResponse { problem, .. }| panic!("{problem:?}")))
 }
 

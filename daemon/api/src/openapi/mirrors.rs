@@ -1,0 +1,196 @@
+//! Schemas of what has no derived one: types of `drover_core`, types that serialise themselves, and JSON that is built or read by hand.
+//! `tests/clients/openapi.py` compares them with the golden examples and with the responses of a master.
+
+#![allow(dead_code, reason = "only the schemas of these types are used")]
+
+use crate::{chronos, drover, v2};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+macro_rules! inline_schemas {
+    ($($type:ty => $schema:tt,)*) => {$(
+        impl JsonSchema for $type {
+            fn inline_schema() -> bool {
+                true
+            }
+
+            fn schema_name() -> Cow<'static, str> {
+                stringify!($type).into()
+            }
+
+            fn json_schema(_: &mut SchemaGenerator) -> Schema {
+                json_schema!($schema)
+            }
+        }
+    )*};
+}
+
+inline_schemas! {
+    drover::ApiVersion => { "type": "string", "const": drover::ApiVersion::TEXT },
+    drover::Time => { "type": "string", "format": "date-time" },
+    v2::Time => { "type": "string", "format": "date-time" },
+    v2::Decimal => { "type": "number", "minimum": 0 },
+    AppDefinition => { "$ref": "#/components/schemas/AppDefinition" },
+    JobDefinition => { "$ref": "#/components/schemas/JobDefinition" },
+}
+
+/// An app in a request to `/drover/v1`.
+pub(crate) struct AppDefinition;
+
+/// A job in a request to `/drover/v1`.
+pub(crate) struct JobDefinition;
+
+/// The definition of an app or job.
+#[derive(JsonSchema)]
+#[serde(untagged)]
+pub(crate) enum Definition {
+    App(Box<v2::app::App<'static>>),
+    Job(Box<chronos::JobView<'static>>),
+    Unchanged(Unchanged),
+}
+
+/// Stands for a definition that does not change, if the request has `Prefer: return=minimal`.
+#[derive(JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Unchanged {}
+
+/// An error of Marathon's API.
+#[derive(JsonSchema)]
+pub(super) struct MarathonError {
+    message: String,
+    /// Why the body is not JSON, or its validation errors.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    details: Option<MarathonErrorDetails>,
+    /// The deployments that lock the app.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deployments: Option<Vec<MarathonLock>>,
+}
+
+/// An error of Chronos' API.
+#[derive(JsonSchema)]
+pub(super) struct ChronosError {
+    message: String,
+    /// The text of the HTTP status.
+    status: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    details: Option<Vec<MarathonValidationError>>,
+}
+
+#[derive(JsonSchema)]
+#[serde(untagged)]
+enum MarathonErrorDetails {
+    Text(String),
+    Errors(Vec<MarathonValidationError>),
+}
+
+#[derive(JsonSchema)]
+struct MarathonValidationError {
+    path: String,
+    errors: Vec<String>,
+}
+
+#[derive(JsonSchema)]
+struct MarathonLock {
+    id: String,
+}
+
+/// The last response to a readiness check.
+#[derive(JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct CheckResponse {
+    status: u16,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    content_type: Option<String>,
+    /// Start of the body.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    body: Option<String>,
+}
+
+#[derive(JsonSchema)]
+pub(crate) struct Service {
+    definition: ServiceDefinition,
+    /// All instances that have an address, by task id.
+    instances: BTreeMap<String, ServiceInstance>,
+}
+
+/// The part of an app's definition that concerns its service.
+#[derive(JsonSchema)]
+pub(crate) struct ServiceDefinition {
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    labels: BTreeMap<String, String>,
+    ports: Vec<ServicePort>,
+}
+
+/// A port of a service.
+#[derive(JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct ServicePort {
+    /// The service port, on which edges listen.
+    port: u16,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
+    tcp: bool,
+    udp: bool,
+    /// Whether an HTTP health check uses this port.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_http_check: bool,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    labels: BTreeMap<String, String>,
+}
+
+/// An instance of a service.
+#[derive(JsonSchema)]
+pub(crate) struct ServiceInstance {
+    /// The address of its node.
+    address: String,
+    /// Its host ports, in the order of the definition's ports. 0: it does not have the port, because it runs another version.
+    ports: Vec<u16>,
+    state: InstanceState,
+}
+
+/// Whether an instance receives traffic.
+#[derive(JsonSchema)]
+#[serde(rename_all = "camelCase")]
+enum InstanceState {
+    Ready,
+    Leaving,
+    NotReady,
+}
+
+/// A node of the cluster.
+#[derive(JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ServiceNode {
+    name: String,
+    address: String,
+    /// Whether its HAProxy routes traffic to apps.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_edge: bool,
+    /// Whether its HAProxy is down.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_down: bool,
+}
+
+/// A change of the services.
+#[derive(JsonSchema)]
+#[serde(tag = "type", rename_all = "kebab-case")]
+pub(crate) enum ServiceChange {
+    Define { app: String, definition: ServiceDefinition },
+    Remove { app: String },
+    SetInstance { app: String, task: String, instance: ServiceInstance },
+    RemoveInstance { app: String, task: String },
+    SetNode { agent: String, node: ServiceNode },
+    RemoveNode { agent: String },
+}
+
+/// Why an app or one of its ports is not served as configured.
+#[derive(JsonSchema)]
+pub(crate) struct RoutingError {
+    /// The field in the app's definition: `/labels/HAPROXY_0_PATH`.
+    path: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    label: Option<String>,
+    why: String,
+    remedy: String,
+}
