@@ -11,12 +11,11 @@
 
 use anyhow::{Context, ensure};
 use drover_agent::{SimulationTotals, simulate};
-use drover_core::agent::{AgentInfo, TASKS_MAX, UsedPorts, unreserved};
+use drover_core::agent::{AgentInfo, TASKS_MAX, unreserved};
 use drover_core::ids::AgentId;
 use drover_core::resources::{Ports, Scalars};
 use drover_pki::{Authority, Credentials, Role, directory};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -103,28 +102,12 @@ fn identity(data_dir: &Path, number: usize, authority: &Authority, peers: &[Stri
 pub(crate) fn node(id: AgentId, host: String) -> AgentInfo {
     let scalars = Scalars { cpus_milli: 64_000, mem_bytes: 256 << 30, disk_bytes: 1 << 40, ..Scalars::default() };
     AgentInfo {
-        id,
-        host,
-        boot_id: "boot".into(),
         resources: unreserved(scalars, Ports::from_ranges([(31_000, 31_999)])),
-        attributes: BTreeMap::new(),
-        systemd: 252,
-        version: "0".into(),
-        enforces: BTreeSet::new(),
         tasks_max: TASKS_MAX,
-        used_ports: UsedPorts::default(),
-        permissions: None,
         runs_checks: true,
-        is_edge: false,
-        has_nix: None,
         runs_framework_tasks: true,
         supports_volumes: true,
-        runs_executors: false,
-        runs_executor_groups: false,
-        runs_images: false,
-        supports_container_options: false,
-        has_bridge: false,
-        address: None,
+        ..AgentInfo::new(id, host)
     }
 }
 

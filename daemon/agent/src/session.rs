@@ -450,7 +450,6 @@ fn jitter() -> u32 {
 pub(crate) mod tests {
     use super::*;
     use drover_core::ids::AgentId;
-    use drover_core::resources::Pools;
     use drover_pki::client::full;
     use drover_pki::{Role, directory, tls};
     use futures_util::stream;
@@ -460,7 +459,6 @@ pub(crate) mod tests {
     use hyper::service::service_fn;
     use hyper_util::rt::{TokioExecutor, TokioIo};
     use rcgen::{CertificateParams, DnType, Issuer, KeyPair, SanType};
-    use std::collections::BTreeSet;
     use std::convert::Infallible;
     use std::path::Path;
     use std::time::SystemTime;
@@ -469,28 +467,11 @@ pub(crate) mod tests {
 
     pub(crate) fn info() -> AgentInfo {
         AgentInfo {
-            id: AgentId::new("a"),
-            host: "a".into(),
             boot_id: "b1".into(),
-            resources: Pools::default(),
-            attributes: BTreeMap::new(),
-            systemd: 252,
-            version: String::new(),
-            enforces: BTreeSet::new(),
             tasks_max: 1,
             used_ports: drover_core::agent::UsedPorts::default(),
-            permissions: None,
             runs_checks: true,
-            is_edge: false,
-            has_nix: None,
-            runs_framework_tasks: false,
-            supports_volumes: false,
-            runs_executors: false,
-            runs_executor_groups: false,
-            runs_images: false,
-            supports_container_options: false,
-            has_bridge: false,
-            address: None,
+            ..AgentInfo::new(AgentId::new("a"), "a".into())
         }
     }
 

@@ -6,13 +6,14 @@
 //!
 //! A learner does not count towards a majority, and can be removed like any other member. There is only one change at a time.
 
+use drover_core::feature::Feature;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use openraft::ChangeMembers;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 
-use drover_core::state::{ClusterVersion, Command};
+use drover_core::state::Command;
 use drover_pki::client;
 
 use crate::clock;
@@ -114,7 +115,7 @@ impl Consensus {
     /// Adds the name of the principal who requested a command, if there is one and the cluster's version supports it.
     pub fn with_principal(&self, by: Option<&str>, command: Command) -> Command {
         // Version 3 introduced `Command::By`.
-        match by.filter(|_| self.read(|state| state.version >= ClusterVersion(3))) {
+        match by.filter(|_| self.read(|state| state.has(Feature::Principals))) {
             Some(by) => Command::By { principal: by.to_owned(), planned_on: None, command: Box::new(command) },
             None => command,
         }
@@ -208,8 +209,8 @@ impl Consensus {
         // Before the membership changes: otherwise the master would ask to be added again, and a leader that removes itself could not
         // propose the command any more.
         // Version 3 introduced `Command::RevokeNode`, and version 4 its field `master`.
-        if self.read(|state| state.version >= ClusterVersion(3) && !state.is_revoked(&id.to_string())) {
-            let master = self.read(|state| state.version >= ClusterVersion(4)).then(|| name.to_owned());
+        if self.read(|state| state.has(Feature::Revocations) && !state.is_revoked(&id.to_string())) {
+            let master = self.read(|state| state.has(Feature::RemovedMasters)).then(|| name.to_owned());
             let revoke = Command::RevokeNode { id: id.to_string(), master, at: clock::now() };
             let revoked = self.propose(self.with_principal(by, revoke)).await;
             revoked.map_err(|error| match error {

@@ -4,12 +4,13 @@
 //! keeps two entries in flight. Throughput then depends on the number of commands in an entry, and not on how many syncs the disk
 //! manages in a second. Commands keep the order in which they were proposed. Those proposed together are in the same entry.
 
+use drover_core::feature::Feature;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use drover_core::access::Forbidden;
-use drover_core::state::{ClusterState, Command, Rejection};
+use drover_core::state::{ClusterState, ClusterVersion, Command, Rejection};
 use openraft::error::{ClientWriteError, ForwardToLeader};
 use openraft::raft::ClientWriteResult;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -77,6 +78,14 @@ pub enum ProposeError {
 }
 
 impl ProposeError {
+    /// Checks that a cluster of this version has a feature.
+    ///
+    /// # Errors
+    /// [`Self::TooNew`].
+    pub fn require(version: ClusterVersion, feature: Feature) -> Result<(), Self> {
+        if version.has(feature) { Ok(()) } else { Err(Self::TooNew { needs: feature.version(), version: version.0 }) }
+    }
+
     /// Checks that the cluster's version has all of `commands`.
     ///
     /// # Errors

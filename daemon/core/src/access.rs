@@ -3,7 +3,7 @@
 //! | grant      | reads                            | writes                                            |
 //! |------------|----------------------------------|---------------------------------------------------|
 //! | `viewer`   | all but environments             | nothing                                           |
-//! | `deployer` | all                              | apps at or below its path; jobs and frameworks only if that is `/` |
+//! | `deployer` | all                              | apps and the jobs of groups at or below its path; other jobs and frameworks only if that is `/` |
 //! | `admin`    | all, including principals        | everything                                        |
 //!
 //! A deployer can have resource roles. Then it also writes frameworks, whatever its path is. But everything that it writes must
@@ -16,6 +16,8 @@
 
 use crate::deployment::Deployment;
 use crate::ids::{AppId, DeploymentId, GroupId, JobName, Role};
+use crate::job::Job;
+use crate::permissions::is_within;
 use crate::principal::Grant;
 use crate::state::{ClusterState, Command};
 use crate::task::Workload;
@@ -44,8 +46,8 @@ pub enum Object<'a> {
     App(&'a AppId),
     /// Jobs that are only known once the request's body has been read.
     AnyJob,
-    /// A job with its runs.
-    Job(&'a JobName),
+    /// A job with its runs, and the group that it belongs to.
+    Job(&'a JobName, Option<&'a GroupId>),
     /// Registered frameworks with their tasks.
     Frameworks,
     /// The resources of a role, including its reservations and volumes. To write them is to use them.
@@ -66,9 +68,9 @@ pub enum RequiredGrant {
     /// A path that contains the app.
     #[error("this takes a path that the app is in")]
     Path,
-    /// The path `/`, because jobs have no path.
-    #[error("jobs take the path /")]
-    RootPath,
+    /// A path that contains the group of the job.
+    #[error("this takes a path that the job's `group` is in, or the path / for a job without one")]
+    Group,
     /// The path `/`, or any resource role.
     #[error("frameworks take a resource role, or the path /")]
     Frameworks,
@@ -95,13 +97,12 @@ pub fn check(grant: &Grant, verb: Verb, object: Object<'_>) -> Result<(), Requir
         (Grant::Deployer { path, .. }, Verb::Write, Object::App(app)) => {
             if path.as_str() == app.as_str() || path.contains(app) { Ok(()) } else { Err(RequiredGrant::Path) }
         }
-        (Grant::Deployer { path, .. }, Verb::Write, Object::AnyJob | Object::Job(_)) => {
-            if *path == GroupId::root() {
-                check_role(&Role::new(Role::JOBS))
-            } else {
-                Err(RequiredGrant::RootPath)
-            }
+        (Grant::Deployer { path, .. }, Verb::Write, Object::Job(_, group))
+            if !is_within(group.map_or("/", GroupId::as_str), path.as_str()) =>
+        {
+            Err(RequiredGrant::Group)
         }
+        (Grant::Deployer { .. }, Verb::Write, Object::AnyJob | Object::Job(..)) => check_role(&Role::new(Role::JOBS)),
         (Grant::Deployer { path, .. }, Verb::Write, Object::Frameworks) => {
             if is_restricted || *path == GroupId::root() {
                 Ok(())
@@ -146,7 +147,12 @@ pub fn check_all<'a>(
         None => Ok(()),
         Some((_, missing)) => Err(Forbidden {
             grant: grant.clone(),
-            objects: forbidden.iter().map(|(object, _)| object.to_string()).collect(),
+            objects: {
+                let mut objects: Vec<String> = forbidden.iter().map(|(object, _)| object.to_string()).collect();
+                // A job that changes its group is two objects.
+                objects.dedup();
+                objects
+            },
             missing: *missing,
         }),
     }
@@ -154,6 +160,9 @@ pub fn check_all<'a>(
 
 /// The objects that a command writes. Commands that are not listed need the role admin.
 fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Object<'a>> {
+    let defined = |job: &'a Job| Object::Job(&job.name, job.options.group.as_ref());
+    let existing = |name: &'a JobName| state.jobs.get(name).map(|entry| defined(&entry.job));
+    let named = |name: &'a JobName| existing(name).unwrap_or(Object::Job(name, None));
     match command {
         Command::By { command, .. } => written_objects(command, state),
         Command::ChangeApps { changes, deployment, force, .. } => {
@@ -172,21 +181,27 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
             let apps = state.deployments.get(id).map(|deployment| deployment.apps()).unwrap_or_default();
             apps.into_iter().map(Object::App).collect()
         }
-        Command::SetOwners { apps, jobs, .. } => apps.keys().map(Object::App).chain(jobs.keys().map(Object::Job)).collect(),
+        Command::SetOwners { apps, jobs, .. } => apps.keys().map(Object::App).chain(jobs.keys().map(named)).collect(),
         Command::ResetFailures { app, .. } => vec![Object::App(app)],
         // The command has no effect if the task no longer exists, because task ids are never reused.
-        Command::KillTask { task, .. } => match state.tasks.get(task).map(|task| &task.spec.workload) {
-            Some(Workload::App { app, .. }) => vec![Object::App(app)],
-            Some(Workload::Run { job, .. }) => vec![Object::Job(job)],
-            Some(Workload::Framework { role, .. }) => vec![Object::Frameworks, Object::Role(role)],
+        Command::KillTask { task, .. } => match state.tasks.get(task).map(|task| (&task.spec.workload, &task.spec.options)) {
+            Some((Workload::App { app, .. }, _)) => vec![Object::App(app)],
+            Some((Workload::Run { job, .. }, options)) => {
+                vec![existing(job).unwrap_or(Object::Job(job, options.group.as_ref()))]
+            }
+            Some((Workload::Framework { role, .. }, _)) => vec![Object::Frameworks, Object::Role(role)],
             None => Vec::new(),
         },
-        Command::PutJob { job, .. } => vec![Object::Job(&job.name)],
+        // A job leaves the group that it had. A new one starts the jobs that have been waiting for a parent of its name.
+        Command::PutJob { job, .. } => match existing(&job.name) {
+            Some(before) => vec![before, defined(job)],
+            None => state.children_of(&job.name).map(named).chain([defined(job)]).collect(),
+        },
         Command::RemoveJob { name, children, .. } => {
-            std::iter::once(name).chain(children.iter().map(|child| &child.job.name)).map(Object::Job).collect()
+            std::iter::once(name).chain(children.iter().map(|child| &child.job.name)).map(named).collect()
         }
-        Command::StartRun { run, .. } => vec![Object::Job(&run.job)],
-        Command::MarkJobSuccess { job, .. } => vec![Object::Job(job)],
+        Command::StartRun { run, .. } => vec![named(&run.job)],
+        Command::MarkJobSuccess { job, .. } => vec![named(job)],
         // The subscriber of a known framework gets its tasks, also those of roles that the framework no longer has.
         Command::SubscribeFramework { id, info, .. } => {
             let known = state.frameworks.get(id).into_iter().flat_map(|known| &known.info.roles);
@@ -211,7 +226,7 @@ impl fmt::Display for Object<'_> {
             Self::AnyApp => f.write_str("apps"),
             Self::App(app) => write!(f, "app {app}"),
             Self::AnyJob => f.write_str("jobs"),
-            Self::Job(job) => write!(f, "job {job}"),
+            Self::Job(job, _) => write!(f, "job {job}"),
             Self::Frameworks => f.write_str("frameworks"),
             Self::Role(role) => write!(f, "role {role}"),
             Self::Cluster => f.write_str("the cluster"),

@@ -18,8 +18,7 @@ pub struct AgentInfo {
     pub id: AgentId,
     /// Its host name.
     pub host: String,
-    /// The address at which other machines reach its tasks. Earlier releases do not send it. Replicated since
-    /// [version](crate::state::ClusterVersion) 4.
+    /// The address at which other machines reach its tasks. Earlier releases do not send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
     /// The kernel's boot id, which changes with each reboot.
@@ -37,50 +36,76 @@ pub struct AgentInfo {
     /// Maximum number of tasks, because systemd gets slower with every unit.
     #[serde(default = "tasks_max_default")]
     pub tasks_max: u32,
-    /// Offered ports that other programs use. Replicated since [version](crate::state::ClusterVersion) 2.
+    /// Offered ports that other programs use.
     #[serde(default, skip_serializing_if = "UsedPorts::is_empty")]
     pub used_ports: UsedPorts,
-    /// The rights that tasks can get on this node. `None`: an earlier release, which grants all of them. Replicated since
-    /// [version](crate::state::ClusterVersion) 3.
+    /// The rights that tasks can get on this node. `None`: an earlier release, which grants all of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub permissions: Option<Permissions>,
-    /// Whether it supports health checks; earlier releases do not. Replicated since [version](crate::state::ClusterVersion) 4.
+    /// Whether it supports health checks; earlier releases do not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub runs_checks: bool,
-    /// Whether it is an edge, which routes traffic to the [services](crate::services). Replicated since
-    /// [version](crate::state::ClusterVersion) 4.
+    /// Whether it is an edge, which routes traffic to the [services](crate::services).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_edge: bool,
-    /// Whether it can fetch paths of the Nix store. `None`: an earlier release, which accepts all tasks. Replicated since
-    /// [version](crate::state::ClusterVersion) 5.
+    /// Whether it can fetch paths of the Nix store. `None`: an earlier release, which accepts all tasks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub has_nix: Option<bool>,
-    /// Whether it supports tasks of registered frameworks; earlier releases do not. Replicated since
-    /// [version](crate::state::ClusterVersion) 7.
+    /// Whether it supports tasks of registered frameworks; earlier releases do not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub runs_framework_tasks: bool,
-    /// Whether tasks can use [persistent volumes](crate::reservation::Volume) there; earlier releases ignore them. Replicated
-    /// since [version](crate::state::ClusterVersion) 8.
+    /// Whether tasks can use [persistent volumes](crate::reservation::Volume) there; earlier releases ignore them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub supports_volumes: bool,
-    /// Whether it runs executors of frameworks; earlier releases do not. Replicated since
-    /// [version](crate::state::ClusterVersion) 8.
+    /// Whether it runs executors of frameworks; earlier releases do not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub runs_executors: bool,
-    /// Whether it passes task groups to executors; earlier releases would pass each task alone. Replicated since
-    /// [version](crate::state::ClusterVersion) 10.
+    /// Whether it passes task groups to executors; earlier releases would pass each task alone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub runs_executor_groups: bool,
-    /// Whether it runs tasks with [images](crate::image). Replicated since [version](crate::state::ClusterVersion) 10.
+    /// Whether it runs tasks with [images](crate::image).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub runs_images: bool,
-    /// Whether it supports the [options of containers](crate::container); earlier releases ignore them. Replicated since
-    /// [version](crate::state::ClusterVersion) 11.
+    /// Whether it supports the [options of containers](crate::container); earlier releases ignore them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub supports_container_options: bool,
-    /// Whether it can connect containers to a bridge. Replicated since [version](crate::state::ClusterVersion) 11.
+    /// Whether it can connect containers to a bridge.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_bridge: bool,
+    /// The names of its newer [abilities](crate::ability). Masters keep those that they do not know.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub abilities: BTreeSet<String>,
+}
+
+impl AgentInfo {
+    /// An agent without resources and abilities.
+    pub fn new(id: AgentId, host: String) -> Self {
+        Self {
+            id,
+            host,
+            address: None,
+            boot_id: "boot".into(),
+            resources: unreserved(Scalars::default(), Ports::default()),
+            attributes: BTreeMap::new(),
+            systemd: 252,
+            version: "0".into(),
+            enforces: BTreeSet::new(),
+            tasks_max: TASKS_MAX,
+            used_ports: UsedPorts::default(),
+            permissions: None,
+            runs_checks: false,
+            is_edge: false,
+            has_nix: None,
+            runs_framework_tasks: false,
+            supports_volumes: false,
+            runs_executors: false,
+            runs_executor_groups: false,
+            runs_images: false,
+            supports_container_options: false,
+            has_bridge: false,
+            abilities: BTreeSet::new(),
+        }
+    }
 }
 
 /// Ports on which programs listen that are not tasks of drover.
@@ -126,7 +151,7 @@ pub enum Reachability {
     /// It has not sent a message for `agent_timeout`. The time is when it was marked unreachable.
     Unreachable(Timestamp),
     /// The agent announced at this time that its daemon stops. Its tasks keep running, and count as running for
-    /// [`Agent::absence`]. Since [version](crate::state::ClusterVersion) 3, like `Down`.
+    /// [`Agent::absence`].
     Absent(Timestamp),
     /// The agent announced at this time that it stops together with its tasks, usually because the machine is shut down.
     Down(Timestamp),
@@ -159,10 +184,10 @@ pub struct Agent {
     pub generation: u64,
     /// When it was first admitted.
     pub admitted_at: Timestamp,
-    /// Set while nothing is launched on it, because an operator has requested that. Since cluster version 8.
+    /// Set while nothing is launched on it, because an operator has requested that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cordon: Option<Box<Cordon>>,
-    /// Its dynamic reservations by their number. Since cluster version 8.
+    /// Its dynamic reservations by their number.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub reservations: BTreeMap<u32, Reservation>,
 }
@@ -273,27 +298,9 @@ pub fn unreserved(scalars: Scalars, ports: Ports) -> Pools {
 #[cfg(test)]
 pub(crate) fn test_agent(host: &str) -> AgentInfo {
     AgentInfo {
-        id: AgentId::new(host),
-        host: host.to_owned(),
-        address: None,
-        boot_id: "boot".into(),
         resources: unreserved(Scalars::default(), Ports::default()),
-        attributes: BTreeMap::new(),
-        systemd: 252,
-        version: "0".into(),
-        enforces: BTreeSet::new(),
         tasks_max: 1000,
-        used_ports: UsedPorts::default(),
-        permissions: None,
         runs_checks: true,
-        is_edge: false,
-        has_nix: None,
-        runs_framework_tasks: false,
-        supports_volumes: false,
-        runs_executors: false,
-        runs_executor_groups: false,
-        runs_images: false,
-        supports_container_options: false,
-        has_bridge: false,
+        ..AgentInfo::new(AgentId::new(host), host.to_owned())
     }
 }

@@ -6,11 +6,12 @@ use crate::health::{AddressKind, Checks, Endpoint, PortRef};
 use crate::ids::{AppId, Role};
 use crate::image::Container;
 use crate::resources::Scalars;
+use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use crate::task::Program;
+pub use crate::task::{KILL_GRACE_DEFAULT, Program};
 
 /// A rule about the agents that tasks may run on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,7 +137,7 @@ pub struct App {
     pub program: Program,
     /// The user account; `None`: a dynamic user.
     pub user: Option<String>,
-    /// The image in which the program runs; then `user` is one of the image. Since cluster version 10.
+    /// The image in which the program runs; then `user` is one of the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<Box<Container>>,
     /// Desired number of instances.
@@ -161,7 +162,7 @@ pub struct App {
     /// see [`crate::settling`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub settling: Option<Millis>,
-    /// Health and readiness checks. Since [version](crate::state::ClusterVersion) 4.
+    /// Health and readiness checks.
     #[serde(default, skip_serializing_if = "Checks::is_empty")]
     pub checks: Checks,
     /// Which instances are killed first.
@@ -178,6 +179,9 @@ pub struct App {
     pub dependencies: BTreeSet<String>,
     /// Requested unit properties, checked by [`crate::sandbox`].
     pub properties: BTreeMap<String, String>,
+    /// Newer fields that go to its tasks.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub options: TaskOptions,
     /// The version of the definition.
     pub version: Timestamp,
     /// When `instances` last changed.
@@ -186,9 +190,6 @@ pub struct App {
     /// [versions](crate::task::Task::app_version) are replaced.
     pub last_config_change_at: Timestamp,
 }
-
-/// Default time between SIGTERM and SIGKILL (`taskKillGracePeriodSeconds`).
-pub const KILL_GRACE_DEFAULT: Millis = Millis::from_secs(10);
 
 impl App {
     /// An app with one instance, no ports and otherwise Marathon's defaults.
@@ -216,6 +217,7 @@ impl App {
             role: Role::any(),
             dependencies: BTreeSet::new(),
             properties: BTreeMap::new(),
+            options: TaskOptions::default(),
             version: Timestamp::default(),
             last_scaling_at: Timestamp::default(),
             last_config_change_at: Timestamp::default(),

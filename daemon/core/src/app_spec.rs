@@ -2,10 +2,11 @@
 //! description does not change afterwards.
 
 use crate::agent::HOST_BYTES_MAX;
-use crate::app::{App, KILL_GRACE_DEFAULT};
+use crate::app::App;
 use crate::container::PortMapping;
 use crate::ids::TaskId;
-use crate::task::{Program, TaskSpec, Workload};
+use crate::task::{TaskSpec, Workload};
+use crate::variables::Variables;
 use crate::written_paths::{SHARED_LABEL, SHARED_VARIABLE};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,13 +16,13 @@ const LABEL_BYTES_MAX: usize = 512;
 
 /// Describes the instance `task` of `app` on `host`. `ports`: its host ports, in the order of the app's definition.
 pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpec {
-    let (mut container, mut checks) = (app.container.clone(), app.checks.clone());
-    if let Some(network) = container.as_mut().map(|container| &mut container.options.network) {
+    let mut spec = app.template().spec(Workload::App { app: app.id.clone(), version: app.version }, Variables::default());
+    if let Some(network) = spec.image.as_mut().map(|image| &mut image.options.network) {
         network.assign(ports);
-        network.map_checks(&mut checks);
+        network.map_checks(&mut spec.checks);
     }
     let mut env = BTreeMap::new();
-    port_variables(app, ports, container.as_ref().map_or(&[], |container| container.options.network.mappings()), &mut env);
+    port_variables(app, ports, spec.image.as_ref().map_or(&[], |image| image.options.network.mappings()), &mut env);
     app_variables(app, &mut env);
     env.insert("HOST".into(), host.into());
     env.insert("MESOS_TASK_ID".into(), task.as_str().into());
@@ -31,22 +32,7 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         Some(paths) => env.insert(SHARED_VARIABLE.into(), paths.into()),
         None => env.remove(SHARED_VARIABLE),
     };
-    TaskSpec {
-        workload: Workload::App { app: app.id.clone(), version: app.version },
-        program: app.program.clone(),
-        user: app.user.clone(),
-        env: env.into(),
-        resources: app.resources.clone(),
-        kill_grace: app.kill_grace.unwrap_or(KILL_GRACE_DEFAULT),
-        run_time_max: None,
-        properties: app.properties.clone(),
-        lease: None,
-        checks: checks.of_instance(ports),
-        volumes: Vec::new(),
-        executor: None,
-        image: None,
-    }
-    .in_container(container.as_deref(), matches!(app.program, Program::Shell(_)))
+    TaskSpec { env: env.into(), checks: spec.checks.of_instance(ports), ..spec }
 }
 
 /// Whether a label is part of the environment.
@@ -135,7 +121,7 @@ fn variable_part(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::app::PortDefinition;
+    use crate::app::{KILL_GRACE_DEFAULT, PortDefinition, Program};
     use crate::ids::AppId;
     use crate::time::Timestamp;
 

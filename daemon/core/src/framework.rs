@@ -16,6 +16,7 @@ use crate::image::TaskImage;
 use crate::reservation::{NamedResources, ReservationAction};
 use crate::resources::{Allocation, Scalars};
 use crate::task::{Program, Reason, TaskSpec, TaskState};
+use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
 use crate::variables::Variables;
 use serde::{Deserialize, Serialize};
@@ -111,7 +112,7 @@ pub struct StatusUpdates {
     pub task: FrameworkTaskId,
     /// The agent that runs the task.
     pub agent: AgentId,
-    /// The framework's own id of the executor that runs the task, if there is one. Since cluster version 8.
+    /// The framework's own id of the executor that runs the task, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub executor: Option<FrameworkTaskId>,
     /// Number of updates so far, including acknowledged ones.
@@ -136,7 +137,7 @@ pub struct StatusUpdate {
     /// Whether the task passes its health checks. `None`: it has none, or no result yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healthy: Option<bool>,
-    /// Data of the task's executor, in base64. Since cluster version 8.
+    /// Data of the task's executor, in base64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<String>,
 }
@@ -199,6 +200,8 @@ pub struct TaskInfo {
     pub executor: Option<Box<ExecutorInfo>>,
     /// The image that it runs in. Then `program` is empty and `user` is `None`.
     pub image: Option<Box<TaskImage>>,
+    /// Newer fields that go to the task.
+    pub options: TaskOptions,
 }
 
 /// Tasks that a framework wants to launch together (Mesos `TaskGroupInfo`).

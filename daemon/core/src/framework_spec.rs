@@ -5,7 +5,7 @@ use crate::framework::{ExecutorInfo, Framework, TaskInfo};
 use crate::ids::{FrameworkId, Role, TaskId};
 use crate::permissions::Privilege;
 use crate::task::{ExecutorPart, Program, TaskSpec, Workload};
-use crate::variables::Variables;
+use crate::template::Template;
 use std::collections::BTreeMap;
 
 /// SIGCONT, which has no effect on a running program. An executor is asked to stop by its agent, over Mesos' executor API. With
@@ -31,25 +31,13 @@ pub fn task_spec(info: &TaskInfo, framework: &FrameworkId, role: &Role, user: &s
             && !user.is_empty()
             && agent.permissions.as_ref().is_some_and(|permissions| permissions.grant(&privilege))
     };
-    let mut checks = info.checks.clone();
+    let workload = Workload::Framework { framework: framework.clone(), task: info.task.clone(), role: role.clone() };
+    let template = Template { user: info.user.as_deref().or(Some(user).filter(is_allowed)), ..info.template() };
+    let mut spec = template.spec(workload, env.into());
     if let Some(image) = &info.image {
-        image.options.network.map_checks(&mut checks);
+        image.options.network.map_checks(&mut spec.checks);
     }
-    TaskSpec {
-        workload: Workload::Framework { framework: framework.clone(), task: info.task.clone(), role: role.clone() },
-        program: info.program.clone(),
-        user: info.user.clone().or_else(|| Some(user).filter(is_allowed).map(str::to_owned)),
-        env: env.into(),
-        resources: info.resources.clone(),
-        kill_grace: info.kill_grace,
-        run_time_max: info.run_time_max,
-        properties: BTreeMap::new(),
-        lease: None,
-        checks,
-        volumes: Vec::new(),
-        executor: None,
-        image: info.image.clone(),
-    }
+    spec
 }
 
 /// Describes the executor of a task, which is a task of its own. It gets the variables of Mesos, except those that depend on
@@ -93,18 +81,12 @@ pub fn spec_in_executor(
         group: None,
     };
     TaskSpec {
-        workload: Workload::Framework { framework: framework.clone(), task: info.task.clone(), role: role.clone() },
-        program: Program::Argv(Vec::new()),
-        user: None,
-        env: Variables::default(),
         resources: info.resources.clone(),
         kill_grace: info.kill_grace,
-        run_time_max: None,
-        properties: BTreeMap::new(),
-        lease: None,
-        checks: Default::default(),
-        volumes: Vec::new(),
         executor: Some(Box::new(task)),
-        image: None,
+        ..TaskSpec::new(
+            Workload::Framework { framework: framework.clone(), task: info.task.clone(), role: role.clone() },
+            Program::Argv(Vec::new()),
+        )
     }
 }

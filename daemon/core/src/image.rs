@@ -27,7 +27,7 @@ pub struct Container {
     pub source: ImageSource,
     /// Only stored for the API: both types run in the same way.
     pub kind: ContainerKind,
-    /// Its network, volumes and rights. Since cluster version 11.
+    /// Its network, volumes and rights.
     #[serde(default, skip_serializing_if = "ContainerOptions::is_default")]
     pub options: ContainerOptions,
 }
@@ -56,7 +56,7 @@ pub struct TaskImage {
     pub replaces_entrypoint: bool,
     /// `USER` or `USER:GROUP` in the image, by name or number; `None`: the one that the image names.
     pub user: Option<String>,
-    /// Its network with all ports filled in, its volumes and its rights. Since cluster version 11.
+    /// Its network with all ports filled in, its volumes and its rights.
     #[serde(default, skip_serializing_if = "ContainerOptions::is_default")]
     pub options: ContainerOptions,
 }

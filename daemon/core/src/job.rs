@@ -9,6 +9,7 @@ use crate::ownership::Ownership;
 use crate::resources::{CustomResources, Scalars};
 use crate::schedule::Schedule;
 use crate::task::{Exit, Program, TaskState};
+use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +56,7 @@ pub struct Job {
     pub high_priority: bool,
     /// The user account; `None`: a dynamic user.
     pub user: Option<String>,
-    /// The image in which the program runs; then `user` is one of the image. Since cluster version 10.
+    /// The image in which the program runs; then `user` is one of the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<Box<Container>>,
     /// Environment variables. Built-in variables take precedence.
@@ -76,14 +77,51 @@ pub struct Job {
     /// Only stored for the API.
     pub description: String,
     /// How long a run continues on a node that has lost contact with the masters, if the job is not `concurrent`; `None`:
-    /// [`LEASE_DEFAULT`]. Since cluster version 2.
+    /// [`LEASE_DEFAULT`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<Millis>,
+    /// Time between SIGTERM and SIGKILL; `None`: [`KILL_GRACE_DEFAULT`](crate::task::KILL_GRACE_DEFAULT).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kill_grace: Option<Millis>,
+    /// Newer fields that go to its tasks.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub options: TaskOptions,
     /// Time of the last change of the definition, which is also its version.
     pub changed_at: Timestamp,
 }
 
 impl Job {
+    /// A job without resources and retries.
+    pub fn new(name: JobName, trigger: Trigger, program: Program) -> Self {
+        Self {
+            name,
+            trigger,
+            program,
+            arguments: Vec::new(),
+            retries: 0,
+            retry_delay: Millis(0),
+            epsilon: Millis(0),
+            resources: Scalars::default(),
+            disabled: false,
+            concurrent: false,
+            soft_error: false,
+            high_priority: false,
+            user: None,
+            container: None,
+            env: BTreeMap::new(),
+            constraints: Vec::new(),
+            run_time_max: None,
+            properties: BTreeMap::new(),
+            contact: String::new(),
+            contact_name: String::new(),
+            description: String::new(),
+            lease: None,
+            kill_grace: None,
+            options: TaskOptions::default(),
+            changed_at: Timestamp(0),
+        }
+    }
+
     /// Whether a shell runs its command.
     pub fn is_shell(&self) -> bool {
         match &self.program {
@@ -122,11 +160,10 @@ pub struct JobRecord {
     pub last_error: Option<Timestamp>,
     /// The last finished runs, oldest first.
     pub history: Vec<Run>,
-    /// The agents where attempts of its current definition have failed recently. Replicated since
-    /// [version](crate::state::ClusterVersion) 2.
+    /// The agents where attempts of its current definition have failed recently.
     #[serde(default, rename = "failed_on", skip_serializing_if = "FailuresByAgent::is_empty")]
     pub failures_by_agent: FailuresByAgent,
-    /// Its owner, if it has one. Replicated since version 5.
+    /// Its owner, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ownership: Option<Ownership>,
 }
@@ -217,7 +254,7 @@ pub struct Run {
     pub arguments: Vec<String>,
     /// Number of the current attempt, starting with 0.
     pub attempt: u32,
-    /// How many of the attempts before the current one were never executed. Replicated since version 6.
+    /// How many of the attempts before the current one were never executed.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub unexecuted: u32,
     /// Its state.
@@ -226,7 +263,7 @@ pub struct Run {
     pub queued_at: Timestamp,
     /// When its last attempt started to run, by the clock of its node.
     pub started_at: Option<Timestamp>,
-    /// When the process of its last attempt exited, by the clock of its node. `None` for runs from before version 2.
+    /// When the process of its last attempt exited, by the clock of its node. `None` for runs of the first release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_at: Option<Timestamp>,
     /// Host name of the node of its last attempt.

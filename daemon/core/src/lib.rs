@@ -6,6 +6,7 @@
 //! Reading order: ids and numbers, types, state, then the decision modules. `allocator`, `matcher`, `scaling`, `runs`
 //! and `liveness` do not import each other. `leader` and `node` come last: they run the others on masters and agents.
 
+pub mod feature;
 pub mod ids;
 pub mod json;
 mod resource_sum;
@@ -13,6 +14,7 @@ pub mod resources;
 pub mod table;
 pub mod time;
 
+pub mod ability;
 pub mod agent;
 pub mod app;
 pub mod container;
@@ -29,11 +31,13 @@ pub mod principal;
 pub mod quota;
 pub mod reservation;
 pub mod task;
+pub mod task_options;
 pub mod variables;
 
 pub mod exec;
 pub mod graph_layout;
 pub mod sandbox;
+pub mod template;
 pub mod unit;
 pub mod written_paths;
 

@@ -1,10 +1,9 @@
 //! Whether an agent can take a task, with every reason why not, and which agent takes it best.
 
+use crate::ability::Ability;
 use crate::agent::Agent;
-use crate::agent::AgentInfo;
 use crate::app::{App, Failures, PortDefinition};
 use crate::constraint::{CompiledConstraint, TaskCounts};
-use crate::container::{ContainerOptions, Network};
 use crate::data_nodes::DataNodes;
 use crate::ids::{AgentId, AppId, Role};
 use crate::job::Job;
@@ -13,7 +12,7 @@ use crate::released_ports::ReleasedPorts;
 use crate::resources::{Allocation, Pools, Ports, Scalars};
 use crate::sandbox;
 use crate::store_paths::{self, StorePath};
-use serde::{Deserialize, Serialize};
+use crate::template::Template;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -57,10 +56,8 @@ pub struct Requirements {
     pub systemd_min: u32,
     /// Privileges that its node must grant.
     pub privileges: Vec<Privilege>,
-    /// Whether its agent must support health checks.
-    pub has_checks: bool,
-    /// What its agent must support of containers.
-    pub container: ContainerNeeds,
+    /// What its agent must support, sorted.
+    pub abilities: Vec<Ability>,
     /// Paths of the Nix store in its definition.
     pub store_paths: BTreeSet<StorePath>,
     /// Agents that probably have these paths, or its image. Others have to fetch them.
@@ -69,59 +66,31 @@ pub struct Requirements {
     pub data_nodes: Option<DataNodes>,
 }
 
-/// What a task needs of its agent's support for containers. Each includes those before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ContainerNeeds {
-    /// It has no container.
-    Nothing,
-    /// Images.
-    Images,
-    /// The [options of containers](crate::container).
-    Options,
-    /// A bridge.
-    Bridge,
-}
-
-impl ContainerNeeds {
-    /// The needs of a task whose container has these options; `None`: it has no container.
-    pub fn of(options: Option<&ContainerOptions>) -> Self {
-        match options {
-            None => Self::Nothing,
-            Some(options) if options.is_default() => Self::Images,
-            Some(ContainerOptions { network: Network::Bridge(_), .. }) => Self::Bridge,
-            Some(_) => Self::Options,
-        }
-    }
-
-    /// Why an agent cannot run the task; `None`: it can.
-    pub fn missing(self, agent: &AgentInfo) -> Option<NoMatchReason> {
-        let supported = [
-            (Self::Images, agent.runs_images, NoMatchReason::Images),
-            (Self::Options, agent.supports_container_options, NoMatchReason::ContainerOptions),
-            (Self::Bridge, agent.has_bridge, NoMatchReason::Bridge),
-        ];
-        supported.into_iter().find(|(level, is_supported, _)| self >= *level && !is_supported).map(|(.., reason)| reason)
-    }
-}
-
-/// The privileges of an app or a job. With a container, `user` is one of the image.
-fn privileges(
-    name: &str,
-    user: Option<&str>,
-    properties: &BTreeMap<String, String>,
-    container: Option<&ContainerOptions>,
-) -> Vec<Privilege> {
-    container.map_or_else(|| sandbox::privileges(name, user, properties), |options| options.privileges(name))
-}
-
 /// Added to the utilization of an agent, in thousandths, if it has to fetch store paths or an image that other agents have.
 const FETCH_PENALTY: u64 = 250;
 
 impl Requirements {
+    /// What every kind of task requires.
+    fn new(template: Template<'_>, store_paths: BTreeSet<StorePath>, released_ports: Arc<ReleasedPorts>) -> Self {
+        Self {
+            scalars: template.resources.clone(),
+            ports: Vec::new(),
+            app: None,
+            released_ports,
+            constraints: template.constraints.iter().map(CompiledConstraint::new).collect(),
+            accepted_roles: BTreeSet::new(),
+            systemd_min: sandbox::systemd_needed(template.properties),
+            privileges: template.privileges(),
+            abilities: template.abilities(),
+            store_paths,
+            preferred_agents: BTreeSet::new(),
+            data_nodes: None,
+        }
+    }
+
     /// The requirements of one more instance of an app.
     pub fn of_app(app: &App, data_nodes: Option<DataNodes>, released_ports: Arc<ReleasedPorts>) -> Self {
-        let container = app.container.as_ref().map(|container| &container.options);
-        let mappings = container.map_or(&[][..], |options| options.network.mappings());
+        let mappings = app.network().mappings();
         let request = |(index, port): (usize, &PortDefinition)| {
             let fixed = match mappings.get(index) {
                 Some(mapping) => Some(mapping.host_port).filter(|port| *port != 0),
@@ -131,41 +100,17 @@ impl Requirements {
             fixed.map_or(PortRequest::Dynamic, |port| PortRequest::Fixed { port, tcp: has("tcp"), udp: has("udp") })
         };
         Self {
-            scalars: app.resources.clone(),
             ports: app.ports.iter().enumerate().map(request).collect(),
             app: Some(app.id.clone()),
-            released_ports,
-            constraints: app.constraints.iter().map(CompiledConstraint::new).collect(),
             accepted_roles: app.accepted_roles.clone(),
-            systemd_min: sandbox::systemd_needed(&app.properties),
-            privileges: privileges(app.id.as_str(), app.user.as_deref(), &app.properties, container),
-            // Agents without support for health checks also reject units that may notify systemd.
-            has_checks: !app.checks.is_empty() || sandbox::may_notify(&app.properties),
-            container: ContainerNeeds::of(container),
-            store_paths: store_paths::of_app(app),
-            preferred_agents: BTreeSet::new(),
             data_nodes,
+            ..Self::new(app.template(), store_paths::of_app(app), released_ports)
         }
     }
 
     /// The requirements of a run. `arguments` are appended to those of the job.
     pub fn of_run(job: &Job, arguments: &[String], released_ports: Arc<ReleasedPorts>) -> Self {
-        let container = job.container.as_ref().map(|container| &container.options);
-        Self {
-            scalars: job.resources.clone(),
-            ports: Vec::new(),
-            app: None,
-            released_ports,
-            constraints: job.constraints.iter().map(CompiledConstraint::new).collect(),
-            accepted_roles: BTreeSet::new(),
-            systemd_min: sandbox::systemd_needed(&job.properties),
-            privileges: privileges(job.name.as_str(), job.user.as_deref(), &job.properties, container),
-            has_checks: false,
-            container: ContainerNeeds::of(container),
-            store_paths: store_paths::of_run(job, arguments),
-            preferred_agents: BTreeSet::new(),
-            data_nodes: None,
-        }
+        Self::new(job.template(), store_paths::of_run(job, arguments), released_ports)
     }
 
     fn data_allows(&self, agent: &Agent) -> bool {
@@ -183,8 +128,7 @@ impl Requirements {
 }
 
 /// Why a task cannot be placed on an agent (Marathon's `NoOfferMatchReason`).
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(tag = "kind", rename_all = "kebab-case")]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NoMatchReason {
     /// The agent is unreachable.
     Unreachable,
@@ -280,16 +224,10 @@ pub enum NoMatchReason {
         /// The privilege.
         needed: Privilege,
     },
-    /// The release of its agent does not support health checks.
-    HealthChecks,
+    /// Its agent does not support something that the task needs.
+    Lacks(Ability),
     /// The node has no Nix, so it cannot fetch store paths.
     Nix,
-    /// The node does not run images.
-    Images,
-    /// The release of its agent does not support the options of containers.
-    ContainerOptions,
-    /// The node cannot connect containers to a bridge.
-    Bridge,
     /// The agent has its maximum number of tasks.
     Tasks {
         /// The maximum.
@@ -392,13 +330,10 @@ fn missing_resources(requirements: &Requirements, agent: &Agent, free: &Pools) -
         let refused = requirements.privileges.iter().filter(|privilege| !permissions.grant(privilege));
         reasons.extend(refused.map(|needed| NoMatchReason::Privilege { needed: needed.clone() }));
     }
-    if requirements.has_checks && !agent.info.runs_checks {
-        reasons.push(NoMatchReason::HealthChecks);
-    }
+    reasons.extend(agent.info.lacks(&requirements.abilities).map(NoMatchReason::Lacks));
     if !requirements.store_paths.is_empty() && agent.info.has_nix == Some(false) {
         reasons.push(NoMatchReason::Nix);
     }
-    reasons.extend(requirements.container.missing(&agent.info));
     let accepted = accepted(requirements, free);
     let (total, wanted) = (accepted.total(), &requirements.scalars);
     if !total.contains(wanted) && free.total().contains(wanted) {
@@ -583,23 +518,10 @@ impl std::fmt::Display for NoMatchReason {
             ),
             Self::Systemd { wanted, is } => write!(f, "systemd: {wanted} needed, {is} there"),
             Self::Privilege { needed } => write!(f, "{needed}"),
-            Self::HealthChecks => write!(f, "health checks: its drover is too old for them, install the newer one there"),
+            Self::Lacks(ability) => write!(f, "{ability}"),
             Self::Nix => {
                 write!(f, "store paths: there is no nix with a daemon; install it there, and restart droverd-agent")
             }
-            Self::Images => write!(
-                f,
-                "images: it does not run them; it needs crun, a drover that supports images, and no `enable = false` in \
-                 [agent.images]; then restart droverd-agent"
-            ),
-            Self::ContainerOptions => {
-                write!(f, "container: its drover is too old for networks, volumes and parameters, install the newer one there")
-            }
-            Self::Bridge => write!(
-                f,
-                "bridge network: it needs the CNI plugins and iptables, and no `enable = false` in [agent.images.bridge]; then \
-                 restart droverd-agent"
-            ),
             Self::Tasks { most } => write!(f, "tasks: it has {most} already, the most it takes"),
             Self::Quota { why } => write!(f, "{why}"),
         }

@@ -27,10 +27,10 @@ pub struct Permissions {
     /// tasks. A directory does not include its subdirectories, because a task could replace one by a link to `/etc`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub writable: BTreeSet<String>,
-    /// Files and directory trees that tasks may read as credentials. Replicated since [version](crate::state::ClusterVersion) 5.
+    /// Files and directory trees that tasks may read as credentials.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub credentials: PathsByScope,
-    /// Files and directory trees that containers may read as volumes. Replicated since version 11, like the next two.
+    /// Files and directory trees that containers may read as volumes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub volumes: PathsByScope,
     /// Files and directory trees that containers may read and write as volumes.
@@ -58,7 +58,7 @@ pub enum Privilege {
     Credential {
         /// Path of the file.
         path: String,
-        /// The [name](crate::task::Workload::name) of the app or job.
+        /// The [scope](crate::template::Template::scope) of the app or job.
         #[serde(rename = "owner")]
         workload: String,
     },
@@ -119,11 +119,6 @@ impl Permissions {
         };
         let own = lists.iter().copied().flatten().filter(|(scope, _)| is_within(workload, scope));
         own.flat_map(|(_, trees)| trees).map(String::as_str).filter(|tree| is_within(path, tree)).min_by_key(|tree| tree.len())
-    }
-
-    /// Whether it has permissions for containers, which need cluster version 11.
-    pub(crate) fn concerns_containers(&self) -> bool {
-        !self.volumes.is_empty() || !self.writable_volumes.is_empty() || !self.privileged.is_empty()
     }
 }
 

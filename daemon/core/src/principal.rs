@@ -16,8 +16,8 @@ pub enum Grant {
     Deployer {
         /// The path; `/` also includes jobs.
         path: GroupId,
-        /// The roles that its frameworks, apps and jobs may have, with their subroles. Empty: all, but frameworks need the
-        /// path `/`. Since cluster version 9.
+        /// The roles that its frameworks, apps and jobs may have, with their subroles. Empty: all, but frameworks need the path
+        /// `/`.
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         resource_roles: BTreeSet<Role>,
     },

@@ -36,7 +36,7 @@ pub struct Limit {
     /// Number of GPUs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gpus: Option<u64>,
-    /// Custom resources in thousandths. Since cluster version 10.
+    /// Custom resources in thousandths.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub custom_milli: BTreeMap<ResourceName, u64>,
 }

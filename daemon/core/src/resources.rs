@@ -26,7 +26,7 @@ pub struct Scalars {
     pub disk_bytes: u64,
     /// Number of GPUs.
     pub gpus: u64,
-    /// Resources that operators define. Since cluster version 10.
+    /// Resources that operators define.
     #[serde(default, skip_serializing_if = "CustomResources::is_empty")]
     pub custom: CustomResources,
 }

@@ -2,11 +2,10 @@
 //! is launched; the description does not change afterwards.
 
 use crate::agent::HOST_BYTES_MAX;
-use crate::app::KILL_GRACE_DEFAULT;
-use crate::health::Checks;
 use crate::ids::{RunId, TaskId};
 use crate::job::{Cause, Job, Run};
 use crate::task::{Program, TaskSpec, Workload};
+use crate::template::Template;
 use crate::time::{Millis, Timestamp};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -37,22 +36,9 @@ pub fn task_spec(job: &Job, run: &Run, lease: Option<Millis>, host: &str) -> Tas
     set("CHRONOS_JOB_RUN_ATTEMPT", run.attempt.to_string());
     set("DROVER_JOB_SLOT", run.slot.to_string());
     set("DROVER_RUN", run.id.to_string());
-    TaskSpec {
-        workload: Workload::Run { job: job.name.clone(), run: run.id.clone(), attempt: run.attempt },
-        program: with_arguments(&job.program, &run.arguments),
-        user: job.user.clone(),
-        env: env.into(),
-        resources: job.resources.clone(),
-        kill_grace: KILL_GRACE_DEFAULT,
-        run_time_max: job.run_time_max,
-        properties: job.properties.clone(),
-        lease,
-        checks: Checks::default(),
-        volumes: Vec::new(),
-        executor: None,
-        image: None,
-    }
-    .in_container(job.container.as_deref(), job.is_shell())
+    let workload = Workload::Run { job: job.name.clone(), run: run.id.clone(), attempt: run.attempt };
+    let template = Template { program: &with_arguments(&job.program, &run.arguments), ..job.template() };
+    TaskSpec { lease, ..template.spec(workload, env.into()) }
 }
 
 /// The largest possible description of a run, for checking a definition.

@@ -24,6 +24,7 @@
 //! and uses up no retry, but only [`RELAUNCHES_MAX`] times per run. The job of a finite schedule is disabled when the runs of
 //! all its slots have finished and the one for the last slot has succeeded.
 
+use crate::feature::Feature;
 use crate::ids::{JobName, RunId};
 use crate::job::{Cause, Job, LEASE_DEFAULT, Run, RunState, Trigger};
 use crate::schedule::Schedule;
@@ -93,7 +94,7 @@ pub fn decide<'a, 'b>(state: &'a ClusterState, jobs: impl IntoIterator<Item = &'
 
 /// The [lease](crate::task::TaskSpec::lease) of a job's runs.
 pub fn lease(state: &ClusterState, job: &Job) -> Option<Millis> {
-    let is_leased = !job.concurrent && state.version >= ClusterVersion(2);
+    let is_leased = !job.concurrent && state.has(Feature::Leases);
     is_leased.then(|| job.lease.unwrap_or(LEASE_DEFAULT))
 }
 
@@ -248,7 +249,8 @@ fn advance(entry: &JobEntry, run: &Run, unfinished: &[&Run], version: ClusterVer
         | TaskState::GoneByOperator
         | TaskState::Unknown => {
             // `unexecuted` counts the earlier attempts that were `Dropped`.
-            let is_relaunch = state == TaskState::Dropped && version >= ClusterVersion(6) && run.unexecuted < RELAUNCHES_MAX;
+            let is_relaunch =
+                state == TaskState::Dropped && version.has(Feature::Relaunches) && run.unexecuted < RELAUNCHES_MAX;
             let retries_used = run.attempt.saturating_sub(run.unexecuted.min(RELAUNCHES_MAX));
             if is_cancelled || !(is_relaunch || retries_used < job.retries) {
                 return Some(finish(RunOutcome::Failed, job.soft_error, disable));

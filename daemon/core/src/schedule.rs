@@ -74,7 +74,7 @@ pub enum Zone {
 pub enum Rule {
     /// A repeating interval.
     Repeat(Repeat),
-    /// All matching wall times: cron lines and `OnCalendar=`. Replicated since cluster version 2.
+    /// All matching wall times: cron lines and `OnCalendar=`.
     Calendar(Calendar),
 }
 

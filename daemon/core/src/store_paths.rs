@@ -10,6 +10,7 @@ use crate::app_spec;
 use crate::health::{Checks, Probe};
 use crate::job::Job;
 use crate::task::{Program, TaskSpec};
+use crate::template::Template;
 use crate::time::Millis;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -68,32 +69,29 @@ fn is_path(name: &str) -> bool {
     is_hash && (2..=NAME_BYTES_MAX + 1).contains(&name.len()) && name[0] == b'-' && !name.ends_with(b".drv")
 }
 
-/// Returns the store paths that a task names. A task with an image has none: its paths are those of the image.
+/// Returns the store paths that a task names.
 pub fn of_task(spec: &TaskSpec) -> BTreeSet<StorePath> {
-    if spec.image.is_some() {
-        return BTreeSet::new();
-    }
-    let texts = of_program(&spec.program).chain(of_checks(&spec.checks));
-    collect(texts.chain(spec.properties.values()).map(String::as_str).chain(spec.env.iter().map(|(_, value)| value)))
+    of(spec.template(), spec.env.iter().map(|(_, value)| value))
 }
 
 /// Returns the store paths that the instances of an app name. Its labels are part of their environment.
 pub fn of_app(app: &App) -> BTreeSet<StorePath> {
-    if app.container.is_some() {
-        return BTreeSet::new();
-    }
     let labels = app.labels.iter().filter(|(key, value)| app_spec::reaches_instances(key, value)).map(|(_, value)| value);
-    let texts = of_program(&app.program).chain(of_checks(&app.checks));
-    collect(texts.chain(app.env.values()).chain(labels).chain(app.properties.values()).map(String::as_str))
+    of(app.template(), app.env.values().chain(labels).map(String::as_str))
 }
 
 /// Returns the store paths that a run of a job with these additional `arguments` names.
 pub fn of_run(job: &Job, arguments: &[String]) -> BTreeSet<StorePath> {
-    if job.container.is_some() {
+    of(job.template(), job.env.values().chain(arguments).chain([&job.contact]).map(String::as_str))
+}
+
+/// The paths in a template and in `more` texts. A task with an image has none: its paths are those of the image.
+fn of<'a>(template: Template<'a>, more: impl Iterator<Item = &'a str>) -> BTreeSet<StorePath> {
+    if template.image.is_some() {
         return BTreeSet::new();
     }
-    let texts = of_program(&job.program).chain(arguments).chain([&job.contact]);
-    collect(texts.chain(job.env.values()).chain(job.properties.values()).map(String::as_str))
+    let own = of_program(template.program).chain(of_checks(template.checks)).chain(template.properties.values());
+    collect(own.map(String::as_str).chain(more))
 }
 
 /// Additional time that a task may take to start, to fetch its store paths or to pull its image.

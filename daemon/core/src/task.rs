@@ -9,9 +9,10 @@
 
 use crate::health::{Checks, Health, Verdict};
 use crate::ids::{AgentId, AppId, FrameworkId, FrameworkTaskId, JobName, Role, RunId, TaskId};
-use crate::image::{Container, TaskImage};
+use crate::image::TaskImage;
 use crate::reservation::VolumeKey;
 use crate::resources::{Allocation, Scalars};
+use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
 use crate::variables::Variables;
 use serde::{Deserialize, Serialize};
@@ -132,7 +133,7 @@ pub enum Reason {
     AgentUnreachable,
     /// Its agent was removed from the cluster.
     AgentGone,
-    /// Its agent is drained: it was killed so that it runs on another one. Since cluster version 8.
+    /// Its agent is drained: it was killed so that it runs on another one.
     AgentDraining,
 }
 
@@ -170,10 +171,10 @@ pub struct TaskStatus {
     /// The resources that the task used, after it has terminated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<Usage>,
-    /// The results of its checks. Since cluster version 4.
+    /// The results of its checks.
     #[serde(default, skip_serializing_if = "Health::is_empty")]
     pub health: Health,
-    /// What the executor of the task has sent with the status. Since cluster version 8.
+    /// What the executor of the task has sent with the status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update: Option<Box<ExecutorUpdate>>,
 }
@@ -228,7 +229,7 @@ pub enum Workload {
         /// Number of the attempt, starting with 0.
         attempt: u32,
     },
-    /// A task of a registered framework. Since cluster version 7.
+    /// A task of a registered framework.
     Framework {
         /// The framework.
         framework: FrameworkId,
@@ -247,12 +248,6 @@ impl Workload {
             Workload::Run { job, .. } => job.as_str(),
             Workload::Framework { task, .. } => task.as_str(),
         }
-    }
-
-    /// The name under which the [permissions](crate::permissions) of a node are looked up for its container. A framework chooses
-    /// the ids of its tasks, so they must not count: one could be the name of a job.
-    pub fn scope(&self) -> &str {
-        if matches!(self, Workload::Framework { .. }) { "a framework" } else { self.name() }
     }
 
     /// The framework that launched it.
@@ -297,22 +292,28 @@ pub struct TaskSpec {
     /// Requested unit properties, which add to drover's defaults or replace them; checked by [`crate::sandbox`].
     pub properties: BTreeMap<String, String>,
     /// How long it may run while its agent has no contact with a leader. Then the agent kills it, so that the masters can start
-    /// the next run on another node ([`crate::liveness`]). `None`: no limit. Since cluster version 2.
+    /// the next run on another node ([`crate::liveness`]). `None`: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease: Option<Millis>,
-    /// Its health and readiness checks, with its port numbers filled in. Since cluster version 4.
+    /// Its health and readiness checks, with its port numbers filled in.
     #[serde(default, skip_serializing_if = "Checks::is_empty")]
     pub checks: Checks,
-    /// The persistent volumes that it uses. Since cluster version 8.
+    /// The persistent volumes that it uses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<VolumeMount>,
-    /// Set if it is an executor, or if one runs it. Since cluster version 8.
+    /// Set if it is an executor, or if one runs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub executor: Option<Box<ExecutorPart>>,
-    /// Set if it runs in an image. Then `program` is empty and `user` is `None`. Since cluster version 10.
+    /// Set if it runs in an image. Then `program` is empty and `user` is `None`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<Box<TaskImage>>,
+    /// Newer fields of its definition.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub options: TaskOptions,
 }
+
+/// Default time between SIGTERM and SIGKILL (`taskKillGracePeriodSeconds`).
+pub const KILL_GRACE_DEFAULT: Millis = Millis::from_secs(10);
 
 /// What a task has to do with an executor. An executor is a program that runs tasks of its framework itself (Mesos). It has a
 /// unit, like other tasks. The tasks in it have none.
@@ -336,7 +337,7 @@ pub enum ExecutorPart {
         executor: FrameworkTaskId,
         /// Mesos' `TaskInfo`, as the framework has sent it: protobuf in base64.
         info: String,
-        /// Set if the executor gets it together with other tasks. Since cluster version 10.
+        /// Set if the executor gets it together with other tasks.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         group: Option<GroupMember>,
     },
@@ -354,17 +355,24 @@ pub struct GroupMember {
 }
 
 impl TaskSpec {
-    /// Moves its program and its user into the image of `container`, if there is one. `is_shell`: the program is a shell
-    /// command, with or without arguments.
-    pub(crate) fn in_container(mut self, container: Option<&Container>, is_shell: bool) -> Self {
-        let Some(Container { source, options, .. }) = container else { return self };
-        let arguments = match std::mem::replace(&mut self.program, Program::Argv(Vec::new())) {
-            Program::Shell(line) => vec!["/bin/sh".to_owned(), "-c".to_owned(), line],
-            Program::Argv(words) => words,
-        };
-        let (source, options) = (source.clone(), options.clone());
-        let image = TaskImage { source, arguments, replaces_entrypoint: is_shell, user: self.user.take(), options };
-        Self { image: Some(Box::new(image)), ..self }
+    /// A task that only has a program.
+    pub fn new(workload: Workload, program: Program) -> Self {
+        Self {
+            workload,
+            program,
+            user: None,
+            env: Variables::default(),
+            resources: Scalars::default(),
+            kill_grace: KILL_GRACE_DEFAULT,
+            run_time_max: None,
+            properties: BTreeMap::new(),
+            lease: None,
+            checks: Checks::default(),
+            volumes: Vec::new(),
+            executor: None,
+            image: None,
+            options: TaskOptions::default(),
+        }
     }
 
     /// Whether it is an executor.
@@ -405,10 +413,10 @@ pub struct KillRequest {
     pub at: Timestamp,
     /// The reason, for messages and logs.
     pub why: String,
-    /// Whether failed health checks are the reason. Since cluster version 4.
+    /// Whether failed health checks are the reason.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_for_health: bool,
-    /// Whether the reason is that its agent is drained. Since cluster version 8.
+    /// Whether the reason is that its agent is drained.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_for_drain: bool,
 }
@@ -431,7 +439,7 @@ pub struct Task {
     pub agent: AgentId,
     /// The agent's host name at launch.
     pub host: String,
-    /// The agent's address. Since cluster version 4.
+    /// The agent's address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
     /// Its description.
@@ -462,17 +470,16 @@ pub struct Task {
     pub unreachable_since: Option<Timestamp>,
     /// Exit status of its main process, after it has exited.
     pub exit: Option<Exit>,
-    /// The later version of its app that it has become an instance of, because nothing changed that concerns instances. Since
-    /// cluster version 4.
+    /// The later version of its app that it has become an instance of, because nothing changed that concerns instances.
     #[serde(default, rename = "kept_by", skip_serializing_if = "Option::is_none")]
     pub moved_to_version: Option<Timestamp>,
-    /// The role of its app when it was launched, if the app has a role of its own. Since cluster version 8.
+    /// The role of its app when it was launched, if the app has a role of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_role: Option<Role>,
-    /// The group in which it was launched, unless an executor runs that. Since cluster version 9.
+    /// The group in which it was launched, unless an executor runs that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Box<TaskGroup>>,
-    /// The results of its checks at the last change of a verdict. Since cluster version 4.
+    /// The results of its checks at the last change of a verdict.
     #[serde(default, skip_serializing_if = "Health::is_empty")]
     pub health: Health,
 }

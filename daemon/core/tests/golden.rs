@@ -20,3 +20,12 @@ fn golden_replicated_state() {
 fn golden_ledger() {
     drover_golden::check::<Record>("golden/ledger.json");
 }
+
+#[test]
+fn golden_members_need_their_cluster_version() {
+    drover_golden::check_versions("golden/replicated.json", "golden/members.txt", |replicated: &Replicated| match replicated {
+        Replicated::Command(command) => Some(command.since()),
+        // `apply` sets what only the state has.
+        Replicated::State(_) => None,
+    });
+}

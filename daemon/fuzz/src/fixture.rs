@@ -1,6 +1,6 @@
 //! The small cluster that processes the inputs: one agent, two apps with their tasks, a scheduled job and a dependent job.
 
-use drover_core::agent::{AgentInfo, TASKS_MAX, UsedPorts, unreserved};
+use drover_core::agent::{AgentInfo, TASKS_MAX, unreserved};
 use drover_core::ids::AgentId;
 use drover_core::leader::Scheduler;
 use drover_core::resources::{Ports, Scalars};
@@ -8,7 +8,7 @@ use drover_core::state::{ClusterState, Command};
 use drover_core::time::{Millis, Now, Timestamp};
 use drover_core::unit::NodeFacts;
 use drover_master::inputs::{FuzzRequest, respond};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -29,28 +29,17 @@ pub(crate) fn after(millis: u64) -> Now {
 pub(crate) fn info() -> AgentInfo {
     let total = Scalars { cpus_milli: 64_000, mem_bytes: 64 << 30, disk_bytes: 64 << 30, ..Scalars::default() };
     AgentInfo {
-        id: agent(),
-        host: "n1".into(),
-        boot_id: "boot".into(),
         resources: unreserved(total, Ports::from_ranges([(31000, 32000)])),
         attributes: BTreeMap::from([("zone".into(), "z1".into())]),
         systemd: 257,
         version: "0.1.0".into(),
-        enforces: BTreeSet::new(),
         tasks_max: TASKS_MAX,
-        used_ports: UsedPorts::default(),
-        permissions: None,
         runs_checks: true,
-        is_edge: false,
-        has_nix: None,
         runs_framework_tasks: true,
         supports_volumes: true,
         runs_executors: true,
         runs_executor_groups: true,
-        runs_images: false,
-        supports_container_options: false,
-        has_bridge: false,
-        address: None,
+        ..AgentInfo::new(agent(), "n1".into())
     }
 }
 

@@ -11,19 +11,24 @@ use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-/// Whether there is an example, per type and per field or variant.
-type Examples = RefCell<BTreeMap<(String, &'static str), bool>>;
+/// For each type and each of its fields or variants, the JSON values that are examples of it.
+type Examples<'a> = RefCell<BTreeMap<(String, &'static str), Vec<&'a Value>>>;
+
+/// All fields and variants of `T`, and of the types in it that `values` reach, each with its examples: the value of a field, or that of an
+/// enum.
+pub(crate) fn examples<T: DeserializeOwned>(values: &[Value]) -> BTreeMap<(String, &'static str), Vec<&Value>> {
+    let examples = Examples::default();
+    for value in values {
+        T::deserialize(Json { value, examples: &examples }).unwrap_or_else(|error| panic!("{error}: {value}"));
+    }
+    examples.into_inner()
+}
 
 /// Names of fields and variants of `T`, and of all types in it, of which an array of values has no example.
 pub(crate) fn missing<T: DeserializeOwned>(array: &str) -> Vec<String> {
     let values: Vec<Value> = serde_json::from_str(array).expect("it was read before");
-    let examples = Examples::default();
-    for value in &values {
-        T::deserialize(Json { value, examples: &examples }).unwrap_or_else(|error| panic!("{error}: {value}"));
-    }
-    let examples = examples.into_inner();
-    let nested = examples.iter().filter(|(_, has_example)| !**has_example).map(|((owner, name), _)| format!("{owner}.{name}"));
-    nested.chain(missing_tags::<T>(&values)).collect()
+    let nested = examples::<T>(&values).into_iter().filter(|(_, examples)| examples.is_empty());
+    nested.map(|((owner, name), _)| format!("{owner}.{name}")).chain(missing_tags::<T>(&values)).collect()
 }
 
 fn missing_tags<T: DeserializeOwned>(values: &[Value]) -> Vec<String> {
@@ -38,31 +43,31 @@ fn missing_tags<T: DeserializeOwned>(values: &[Value]) -> Vec<String> {
 
 /// A JSON value that notes what is asked of it.
 #[derive(Clone, Copy)]
-struct Json<'a> {
+struct Json<'a, 'e> {
     value: &'a Value,
-    examples: &'a Examples,
+    examples: &'e Examples<'a>,
 }
 
-impl<'a> Json<'a> {
+impl<'a> Json<'a, '_> {
     fn with(self, value: &'a Value) -> Self {
         Self { value, ..self }
     }
 
-    fn note(self, owner: &str, names: &[&'static str], has_example: impl Fn(&str) -> bool) {
+    fn note(self, owner: &str, names: &[&'static str], example: impl Fn(&str) -> Option<&'a Value>) {
         let mut examples = self.examples.borrow_mut();
         for name in names {
-            *examples.entry((owner.to_owned(), name)).or_default() |= has_example(name);
+            examples.entry((owner.to_owned(), name)).or_default().extend(example(name));
         }
     }
 
     fn deserialize_fields<V: Visitor<'a>>(self, owner: &str, fields: &[&'static str], visitor: V) -> Result<V::Value, Error> {
         let empty = [Value::Null, json!([]), json!({})];
-        self.note(owner, fields, |field| self.value.get(field).is_some_and(|value| !empty.contains(value)));
+        self.note(owner, fields, |field| self.value.get(field).filter(|value| !empty.contains(value)));
         self.deserialize_any(visitor)
     }
 }
 
-impl<'de> Deserializer<'de> for Json<'de> {
+impl<'de> Deserializer<'de> for Json<'de, '_> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -109,7 +114,7 @@ impl<'de> Deserializer<'de> for Json<'de> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        self.note(name, variants, |variant| self.value == variant || self.value.get(variant).is_some());
+        self.note(name, variants, |variant| Some(self.value).filter(|value| *value == variant || value.get(variant).is_some()));
         visitor.visit_enum(self)
     }
 
@@ -119,7 +124,7 @@ impl<'de> Deserializer<'de> for Json<'de> {
     }
 }
 
-impl<'de> IntoDeserializer<'de> for Json<'de> {
+impl<'de> IntoDeserializer<'de> for Json<'de, '_> {
     type Deserializer = Self;
 
     fn into_deserializer(self) -> Self {
@@ -127,11 +132,11 @@ impl<'de> IntoDeserializer<'de> for Json<'de> {
     }
 }
 
-impl<'de> de::EnumAccess<'de> for Json<'de> {
+impl<'de, 'e> de::EnumAccess<'de> for Json<'de, 'e> {
     type Error = Error;
-    type Variant = Variant<'de>;
+    type Variant = Variant<'de, 'e>;
 
-    fn variant_seed<S: de::DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Variant<'de>), Error> {
+    fn variant_seed<S: de::DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Variant<'de, 'e>), Error> {
         let (name, content) = match self.value {
             Value::Object(members) => members.iter().next().ok_or_else(|| de::Error::custom("no variant"))?,
             Value::String(name) => (name, &Value::Null),
@@ -141,12 +146,12 @@ impl<'de> de::EnumAccess<'de> for Json<'de> {
     }
 }
 
-struct Variant<'a> {
+struct Variant<'a, 'e> {
     name: &'a str,
-    content: Json<'a>,
+    content: Json<'a, 'e>,
 }
 
-impl<'de> de::VariantAccess<'de> for Variant<'de> {
+impl<'de> de::VariantAccess<'de> for Variant<'de, '_> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<(), Error> {

@@ -8,6 +8,9 @@
 //! defaults. Examples of new variants are written by hand.
 
 mod coverage;
+mod versions;
+
+pub use versions::check_versions;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

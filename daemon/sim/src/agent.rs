@@ -7,7 +7,7 @@ mod units;
 use crate::Mutant;
 use crate::plan::{Crash, Ms};
 use crate::systemd::{CallId, Systemd};
-use drover_core::agent::{AgentInfo, UsedPorts, unreserved};
+use drover_core::agent::{AgentInfo, unreserved};
 use drover_core::app::KILL_GRACE_DEFAULT;
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::node::{AgentState, Effect, Keepalive, MasterDetector, ProbeSchedule};
@@ -150,28 +150,13 @@ impl Machine {
     pub(crate) fn info(&self) -> AgentInfo {
         let scalars = Scalars { cpus_milli: 2000, mem_bytes: 4 << 30, disk_bytes: 10 << 30, ..Scalars::default() };
         AgentInfo {
-            id: self.id(),
-            host: format!("n{}", self.number),
             boot_id: self.boot_id(),
             resources: unreserved(scalars, Ports::from_ranges([(31000, 31005)])),
-            attributes: BTreeMap::new(),
-            systemd: 252,
-            version: String::new(),
-            enforces: BTreeSet::new(),
             tasks_max: 12,
-            used_ports: UsedPorts::default(),
-            permissions: None,
             runs_checks: true,
-            is_edge: false,
-            has_nix: None,
             runs_framework_tasks: true,
             supports_volumes: true,
-            runs_executors: false,
-            runs_executor_groups: false,
-            runs_images: false,
-            supports_container_options: false,
-            has_bridge: false,
-            address: None,
+            ..AgentInfo::new(self.id(), format!("n{}", self.number))
         }
     }
 

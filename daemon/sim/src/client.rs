@@ -208,28 +208,15 @@ fn define_job(request: &Request, now: Timestamp) -> Job {
         Trigger::Parents(parents.iter().map(|parent| job_name(*parent)).collect())
     };
     Job {
-        name: job_name(*job),
-        trigger,
-        program: task_program(*program),
-        arguments: Vec::new(),
         retries: *retries,
         retry_delay: RETRY_DELAY,
         epsilon: if *epsilon_s == 60 { EPSILON_DEFAULT } else { Millis::from_secs(*epsilon_s) },
         resources: JOB_RESOURCES_DEFAULT,
         disabled: *disabled,
         concurrent: *concurrent,
-        soft_error: false,
-        high_priority: false,
-        user: None,
         env: store_path_of(*job),
-        constraints: Vec::new(),
-        run_time_max: None,
-        properties: BTreeMap::new(),
-        contact: String::new(),
-        contact_name: String::new(),
-        container: None,
-        description: String::new(),
         lease: Some(LEASE),
         changed_at: now,
+        ..Job::new(job_name(*job), trigger, task_program(*program))
     }
 }

@@ -4,7 +4,6 @@ use super::Prober;
 use drover_core::health::{AddressKind, Checks, Endpoint, Health, HealthCheck, HttpRequest, PortRef, Probe};
 use drover_core::ids::{AppId, TaskId};
 use drover_core::permissions::Permissions;
-use drover_core::resources::Scalars;
 use drover_core::task::{Program, Reason, TaskSpec, TaskState, TaskStatus, Workload};
 use drover_core::time::{Millis, Timestamp};
 use drover_core::unit::{Ledger, LedgerTask, NodeFacts, Phase};
@@ -33,19 +32,12 @@ pub(crate) fn facts() -> NodeFacts {
 
 pub(crate) fn spec() -> TaskSpec {
     TaskSpec {
-        workload: Workload::App { app: AppId::parse("/web").expect("a valid id"), version: Timestamp(0) },
-        program: Program::Argv(vec!["/usr/bin/web".into()]),
-        user: None,
         env: [("PORT0".to_owned(), "31000".to_owned())].into(),
-        resources: Scalars::default(),
         kill_grace: Millis(3000),
-        run_time_max: None,
-        properties: BTreeMap::new(),
-        lease: None,
-        checks: Checks::default(),
-        volumes: Vec::new(),
-        executor: None,
-        image: None,
+        ..TaskSpec::new(
+            Workload::App { app: AppId::parse("/web").expect("a valid id"), version: Timestamp(0) },
+            Program::Argv(vec!["/usr/bin/web".into()]),
+        )
     }
 }
 

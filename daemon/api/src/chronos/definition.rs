@@ -157,6 +157,8 @@ impl<'a> Reader<'a, '_> {
             contact_name: owner_name,
             description,
             lease,
+            kill_grace: None,
+            options: Default::default(),
             changed_at: Timestamp(0),
         };
         self.check_size(&job);

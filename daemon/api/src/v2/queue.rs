@@ -176,10 +176,7 @@ fn reasons(why: &[NoMatchReason]) -> Vec<&'static str> {
         | NoMatchReason::OldInstance { .. }
         | NoMatchReason::Systemd { .. }
         | NoMatchReason::Privilege { .. }
-        | NoMatchReason::HealthChecks
-        | NoMatchReason::Images
-        | NoMatchReason::ContainerOptions
-        | NoMatchReason::Bridge
+        | NoMatchReason::Lacks(_)
         | NoMatchReason::Nix => "UnfulfilledConstraint",
         NoMatchReason::Cpus { .. } => "InsufficientCpus",
         NoMatchReason::Memory { .. } => "InsufficientMemory",

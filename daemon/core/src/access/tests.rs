@@ -14,6 +14,10 @@ fn app(id: &str) -> AppId {
     AppId::parse(id).unwrap()
 }
 
+fn group(path: &str) -> GroupId {
+    GroupId::parse(path).unwrap()
+}
+
 fn deployer(path: &str) -> Grant {
     Grant::Deployer { path: GroupId::parse(path).unwrap(), resource_roles: BTreeSet::new() }
 }
@@ -37,8 +41,11 @@ fn each_grant_allows_its_verbs_and_objects() {
         (Write, App(&web), [false, true, true, true]),
         (Write, App(&shop), [false, true, true, true]),
         (Write, App(&shopping), [false, false, true, true]),
-        (Write, AnyJob, [false, false, true, true]),
-        (Write, Job(&job), [false, false, true, true]),
+        (Write, AnyJob, [false, true, true, true]),
+        (Write, Job(&job, None), [false, false, true, true]),
+        (Write, Job(&job, Some(&group("/shop"))), [false, true, true, true]),
+        (Write, Job(&job, Some(&group("/shop/db"))), [false, true, true, true]),
+        (Write, Job(&job, Some(&group("/shopping"))), [false, false, true, true]),
         (Write, State, [false, false, false, true]),
         (Write, Cluster, [false, false, false, true]),
     ] {
@@ -181,4 +188,38 @@ fn events_name_the_client_that_requested_a_command() {
     assert_eq!((command.since(), command.at()), (3, Timestamp(2)));
     let events = state.apply(&command).events;
     assert!(!events.is_empty() && events.iter().all(|event| event.by.as_deref() == Some("ci")), "{events:?}");
+}
+
+#[test]
+fn a_deployer_takes_no_job_of_another_group_and_starts_none() {
+    let (name, at) = (|name: &str| JobName::parse(name).unwrap(), Timestamp(1));
+    let put = |job: &str, path: Option<&str>, parent: &str| {
+        let mut job = Job::new(name(job), crate::job::Trigger::Parents([name(parent)].into()), Program::Shell("true".into()));
+        job.options.group = path.map(group);
+        Command::PutJob { job: Box::new(job), next: None, remaining: None, based_on: None, ownership: None, at }
+    };
+    let mut state = ClusterState::at_newest_version();
+    for command in [put("own", Some("/shop"), "a"), put("pay", Some("/bank"), "audit"), put("plain", None, "pay")] {
+        state.apply(&command).result.unwrap();
+    }
+    let remove = |job| Command::RemoveJob { name: name(job), children: Vec::new(), owner: None, at };
+    for (command, forbidden) in [
+        (put("new", Some("/shop/db"), "own"), ""),
+        (put("own", Some("/shop/db"), "a"), ""),
+        (remove("own"), ""),
+        (Command::MarkJobSuccess { job: name("own"), at }, ""),
+        (put("new", None, "own"), "job new"),
+        (put("own", None, "a"), "job own"),
+        (put("own", Some("/bank"), "a"), "job own"),
+        (put("pay", Some("/shop"), "a"), "job pay"),
+        (put("pay", Some("/mail"), "a"), "job pay"),
+        (put("plain", Some("/shop"), "a"), "job plain"),
+        (put("audit", Some("/shop"), "a"), "job pay"),
+        (remove("pay"), "job pay"),
+        (Command::MarkJobSuccess { job: name("pay"), at }, "job pay"),
+    ] {
+        let objects = check_all(&deployer("/shop"), [&command], &state).err().map(|error| error.objects.join(", "));
+        assert_eq!(objects.unwrap_or_default(), forbidden, "{command:?}");
+        assert_eq!(check_all(&deployer("/"), [&command], &state), Ok(()));
+    }
 }

@@ -15,10 +15,9 @@ use crate::framework_spec;
 use crate::health::Verdict;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
 use crate::json::json_bytes;
-use crate::matcher::ContainerNeeds;
 use crate::reservation::{RESERVATIONS_MAX, ReservationChange, Transfer, VOLUMES_MAX};
 use crate::resources::Scalars;
-use crate::state::{ClusterState, ClusterVersion, Command};
+use crate::state::{ClusterState, Command};
 use crate::task::{ExecutorPart, Task, TaskSpec, Workload};
 use crate::time::{Millis, Now, Timestamp};
 use std::borrow::Cow;
@@ -488,9 +487,6 @@ fn sum(offers: &[Arc<Offer>]) -> Option<Offer> {
     Some(sum)
 }
 
-/// The cluster version from which the tasks of frameworks can have images.
-const IMAGES_SINCE: ClusterVersion = ClusterVersion(11);
-
 /// The launch of a framework's task with the resources of accepted offers. Before it, that of its executor, if the agent does
 /// not run that yet.
 fn plan_launches(
@@ -510,13 +506,14 @@ fn plan_launches(
     if state.framework_task(&offer.framework, &info.task).is_some() {
         return invalid(format!("the framework has a task with the id {} already", info.task));
     }
-    if let Some(image) = &info.image {
-        if state.version < IMAGES_SINCE {
-            return invalid(format!("an image needs cluster version {}: drover cluster raise-version", IMAGES_SINCE.0));
-        }
-        if let Some(why) = ContainerNeeds::of(Some(&image.options)).missing(&agent.info) {
-            return invalid(format!("node {} cannot run its container: {why}", agent.info.host));
-        }
+    let template = info.template();
+    if !state.has(template.feature()) {
+        let (subject, version) = (if info.image.is_some() { "an image" } else { "the task" }, template.feature().version());
+        return invalid(format!("{subject} needs cluster version {version}: drover cluster raise-version"));
+    }
+    if let Some(why) = agent.info.lacks(&template.abilities()).next() {
+        let subject = if info.image.is_some() { "its container" } else { "it" };
+        return invalid(format!("node {} cannot run {subject}: {why}", agent.info.host));
     }
     let Some(executor) = executor else {
         let spec = framework_spec::task_spec(info, &offer.framework, &offer.role, &framework.info.user, &agent.info);

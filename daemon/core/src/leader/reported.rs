@@ -14,7 +14,7 @@ const MESSAGE_BYTES_MAX: usize = 4096;
 /// Maximum length of a version, of an id from the kernel or systemd, and of the name of a cgroup controller or capability.
 const NAME_BYTES_MAX: usize = 64;
 
-/// Maximum number of cgroup controllers and of capabilities.
+/// Maximum number of cgroup controllers, of capabilities and of abilities.
 const NAMES_MAX: usize = 64;
 
 /// Maximum length of a path and of the name of a role or a user.
@@ -40,6 +40,7 @@ pub(super) fn limit_info(info: &mut AgentInfo) {
     info.attributes.retain(|name, _| name.len() <= ATTRIBUTE_BYTES_MAX);
     keep_first(&mut info.attributes, ATTRIBUTES_MAX);
     limit_set(&mut info.enforces, NAMES_MAX, NAME_BYTES_MAX);
+    limit_set(&mut info.abilities, NAMES_MAX, NAME_BYTES_MAX);
     // Only the masters know dynamic reservations.
     let is_valid = |pool: &Pool| pool.reservation().is_none() && pool.role().as_str().len() <= PATH_BYTES_MAX;
     info.resources.scalars.retain(|pool, _| is_valid(pool));
@@ -174,28 +175,15 @@ mod tests {
     fn info() -> AgentInfo {
         let ports = Ports::from_ranges([(31000, 32000)]);
         AgentInfo {
-            id: AgentId::new("a"),
-            host: "n1".into(),
             boot_id: "b".into(),
             resources: unreserved(Scalars::default(), ports),
             attributes: [("zone".to_owned(), "z1".to_owned())].into(),
-            systemd: 252,
             version: "1".into(),
             enforces: ["cpu".to_owned()].into(),
             tasks_max: 10,
-            used_ports: UsedPorts::default(),
             permissions: Some(Permissions::default()),
             runs_checks: true,
-            address: None,
-            is_edge: false,
-            has_nix: None,
-            runs_framework_tasks: false,
-            supports_volumes: false,
-            runs_executors: false,
-            runs_executor_groups: false,
-            runs_images: false,
-            supports_container_options: false,
-            has_bridge: false,
+            ..AgentInfo::new(AgentId::new("a"), "n1".into())
         }
     }
 

@@ -6,11 +6,11 @@
 
 use super::edges::{Drain, Edges};
 use super::reported::{limit_info, limit_status};
-use crate::agent::{ABSENCE_MAX, AgentInfo, Reachability, UsedPorts};
+use crate::agent::{ABSENCE_MAX, AgentInfo, Reachability};
+use crate::feature::Feature;
 use crate::health::Health;
 use crate::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
 use crate::reservation::volume_keys;
-use crate::resources::CustomResources;
 use crate::state::{ClusterState, ClusterVersion, Command, supported_version};
 use crate::task::{Task, TaskState, TaskStatus, Workload};
 use crate::time::{Millis, Now};
@@ -156,45 +156,7 @@ impl Session {
             SessionInput::Hello(mut info) => {
                 limit_info(&mut info);
                 self.hello = (state.version < ClusterVersion(supported_version())).then(|| (state.version, info.clone()));
-                // Masters of a previous release would ignore fields that they do not know, and their state would differ.
-                if state.version < ClusterVersion(2) {
-                    info.used_ports = UsedPorts::default();
-                }
-                if state.version < ClusterVersion(3) {
-                    info.permissions = None;
-                }
-                if state.version < ClusterVersion(4) {
-                    info.runs_checks = false;
-                    info.address = None;
-                    info.is_edge = false;
-                }
-                if state.version < ClusterVersion(5) {
-                    info.has_nix = None;
-                    if let Some(permissions) = &mut info.permissions {
-                        permissions.credentials.clear();
-                    }
-                }
-                if state.version < ClusterVersion(7) {
-                    info.runs_framework_tasks = false;
-                }
-                if state.version < ClusterVersion(8) {
-                    info.supports_volumes = false;
-                    info.runs_executors = false;
-                }
-                if state.version < ClusterVersion(10) {
-                    info.runs_executor_groups = false;
-                    info.runs_images = false;
-                    info.resources.scalars.iter_mut().for_each(|(_, part)| part.custom = CustomResources::NONE);
-                }
-                if state.version < ClusterVersion(11) {
-                    info.supports_container_options = false;
-                    info.has_bridge = false;
-                    if let Some(permissions) = &mut info.permissions {
-                        permissions.volumes.clear();
-                        permissions.writable_volumes.clear();
-                        permissions.privileged.clear();
-                    }
-                }
+                info.limit_to(state.version);
                 let is_known = state.agents.get(&info.id).is_some_and(|agent| agent.is_up() && *agent.info == *info);
                 if is_known || self.is_removed(state) {
                     (Pending::Admission, Vec::new())
@@ -232,14 +194,14 @@ impl Session {
                 let is_removed = self.is_removed(state);
                 let updates =
                     statuses.into_iter().filter(|status| !is_removed && is_new(state, status) && may_exist(&status.task));
-                let supports_health = state.version >= ClusterVersion(4);
+                let supports_health = state.has(Feature::HealthChecks);
                 let record = |mut status: TaskStatus| {
                     let checks = state.tasks.get(&status.task).map_or(0, |task| task.spec.checks.health.len());
                     limit_status(&mut status, checks);
                     if !supports_health {
                         status.health = Health::default();
                     }
-                    if state.version < ClusterVersion(8) {
+                    if !state.has(Feature::Executors) {
                         status.update = None;
                     }
                     Command::RecordStatus { agent: self.agent.clone(), status: Box::new(status), at }

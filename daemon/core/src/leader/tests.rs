@@ -10,7 +10,6 @@ use crate::app::{
 };
 use crate::change::{self, Edit};
 use crate::event::EventKind;
-use crate::health::Checks;
 use crate::ids::DeploymentId;
 use crate::job::{Job, Trigger};
 use crate::matcher::NoMatchReason;
@@ -370,59 +369,27 @@ fn address_of(host: &str) -> IpAddr {
 
 fn web(id: &AppId) -> App {
     App {
-        container: None,
-        id: id.clone(),
-        program: Program::Shell("exec web".into()),
-        user: None,
         instances: 3,
         resources: Scalars { cpus_milli: 500, mem_bytes: 128 << 20, ..Scalars::default() },
-        env: BTreeMap::new(),
-        labels: BTreeMap::new(),
         ports: vec![PortDefinition { port: 0, protocol: "tcp".into(), name: None, labels: BTreeMap::new() }],
-        require_ports: false,
-        constraints: vec![],
         backoff: Backoff { initial: Millis(1000), factor_milli: 2000, max: Millis::from_secs(300) },
-        kill_grace: None,
         settling: Some(Millis(0)),
-        checks: Checks::default(),
-        kill_selection: KillSelection::YoungestFirst,
-        upgrade: UpgradeStrategy { min_health_milli: 1000, max_over_milli: 1000 },
-        unreachable: UnreachableStrategy::After { inactive: Millis(0), expunge: Millis(0) },
-        accepted_roles: BTreeSet::new(),
-        role: Role::any(),
-        dependencies: BTreeSet::new(),
-        properties: BTreeMap::new(),
-        version: Timestamp(0),
-        last_scaling_at: Timestamp(0),
-        last_config_change_at: Timestamp(0),
+        ..App::new(id.clone(), Program::Shell("exec web".into()))
     }
 }
 
 fn job(name: &str, schedule_text: &str, now: Timestamp) -> Job {
     Job {
-        name: crate::ids::JobName::parse(name).unwrap(),
-        trigger: Trigger::Schedule(schedule::parse(schedule_text, "", now).unwrap()),
-        program: Program::Shell("true".into()),
-        arguments: vec![],
         retries: 2,
         retry_delay: Millis::from_secs(60),
         epsilon: Millis::from_secs(60),
         resources: crate::job::JOB_RESOURCES_DEFAULT,
-        disabled: false,
-        concurrent: false,
-        soft_error: false,
-        high_priority: false,
-        user: None,
-        env: BTreeMap::new(),
-        constraints: vec![],
-        run_time_max: None,
-        properties: BTreeMap::new(),
-        contact: String::new(),
-        contact_name: String::new(),
-        container: None,
-        description: String::new(),
-        lease: None,
         changed_at: now,
+        ..Job::new(
+            crate::ids::JobName::parse(name).unwrap(),
+            Trigger::Schedule(schedule::parse(schedule_text, "", now).unwrap()),
+            Program::Shell("true".into()),
+        )
     }
 }
 

@@ -12,28 +12,11 @@ fn agent(host: &str, rack: Option<&str>) -> Agent {
     let scalars = Scalars { cpus_milli: 1000, mem_bytes: 1 << 30, ..Scalars::default() };
     Agent {
         info: Arc::new(AgentInfo {
-            id: AgentId::new(host),
-            host: host.into(),
             boot_id: "b".into(),
             resources: unreserved(scalars, Ports::from_ranges([(31000, 31003)])),
             attributes: rack.map(|rack| ("rack".to_owned(), rack.to_owned())).into_iter().collect(),
-            systemd: 252,
-            version: String::new(),
-            enforces: BTreeSet::new(),
             tasks_max: 7,
-            used_ports: UsedPorts::default(),
-            permissions: None,
-            runs_checks: false,
-            is_edge: false,
-            has_nix: None,
-            runs_framework_tasks: false,
-            supports_volumes: false,
-            runs_executors: false,
-            runs_executor_groups: false,
-            runs_images: false,
-            supports_container_options: false,
-            has_bridge: false,
-            address: None,
+            ..AgentInfo::new(AgentId::new(host), host.into())
         }),
         reachability: Reachability::Up,
         absence: Millis(0),
@@ -58,8 +41,7 @@ fn needs(constraints: Vec<CompiledConstraint>) -> Requirements {
         accepted_roles: BTreeSet::new(),
         systemd_min: 252,
         privileges: vec![],
-        has_checks: false,
-        container: ContainerNeeds::Nothing,
+        abilities: Vec::new(),
         store_paths: BTreeSet::new(),
         preferred_agents: BTreeSet::new(),
         data_nodes: None,
@@ -168,7 +150,6 @@ fn every_reason_is_told_at_once() {
     Arc::make_mut(&mut node.info).has_nix = Some(false);
     Arc::make_mut(&mut node.info).permissions = Some(Permissions { users: ["backup".into()].into(), ..Permissions::default() });
     let needs = Requirements {
-        container: ContainerNeeds::Nothing,
         scalars: Scalars { cpus_milli: 1500, mem_bytes: 2 << 30, disk_bytes: 1 << 20, ..Scalars::default() },
         ports: vec![PortRequest::Fixed { port: 80, tcp: true, udp: false }, PortRequest::Dynamic],
         app: None,
@@ -185,7 +166,7 @@ fn every_reason_is_told_at_once() {
             Privilege::User("backup".into()),
             Privilege::Credential { path: "/run/secrets/db".into(), workload: "/web".into() },
         ],
-        has_checks: true,
+        abilities: vec![Ability::HealthChecks],
         store_paths: store_path(),
         preferred_agents: BTreeSet::new(),
         data_nodes: None,
@@ -394,9 +375,14 @@ fn the_host_name_is_also_the_address() {
 
 #[test]
 fn a_task_with_an_image_only_fits_a_node_that_runs_images() {
-    let (needs, mut node) = (Requirements { container: ContainerNeeds::Images, ..needs(vec![]) }, agent("a", None));
-    for (runs_images, expect) in [(false, vec![NoMatchReason::Images]), (true, Vec::new())] {
+    let (needs, mut node) =
+        (Requirements { abilities: vec![Ability::Images, Ability::Bridge], ..needs(vec![]) }, agent("a", None));
+    for (runs_images, expect) in
+        [(false, [NoMatchReason::Lacks(Ability::Images)]), (true, [NoMatchReason::Lacks(Ability::Bridge)])]
+    {
         Arc::make_mut(&mut node.info).runs_images = runs_images;
         assert_eq!(no_match_reasons(&needs, &TaskCounts::default(), &node, &node.info.resources, 1), expect);
     }
+    Arc::make_mut(&mut node.info).has_bridge = true;
+    assert_eq!(no_match_reasons(&needs, &TaskCounts::default(), &node, &node.info.resources, 1), []);
 }

@@ -2,7 +2,7 @@
 //! tasks terminate.
 
 use super::*;
-use crate::agent::{AgentInfo, UsedPorts, unreserved};
+use crate::agent::{AgentInfo, unreserved};
 use crate::framework::Launch;
 use crate::ids::{AgentId, TaskId};
 use crate::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, JobRecord};
@@ -28,29 +28,11 @@ fn name(text: &str) -> JobName {
 
 fn job(text: &str, trigger: Trigger) -> Job {
     Job {
-        name: name(text),
-        trigger,
-        program: Program::Shell("true".into()),
-        arguments: Vec::new(),
         retries: 2,
         retry_delay: Millis::from_secs(60),
         epsilon: EPSILON_DEFAULT,
         resources: JOB_RESOURCES_DEFAULT,
-        disabled: false,
-        concurrent: false,
-        soft_error: false,
-        high_priority: false,
-        user: None,
-        env: BTreeMap::new(),
-        constraints: Vec::new(),
-        run_time_max: None,
-        properties: BTreeMap::new(),
-        contact: String::new(),
-        contact_name: String::new(),
-        container: None,
-        description: String::new(),
-        lease: None,
-        changed_at: Timestamp(0),
+        ..Job::new(name(text), trigger, Program::Shell("true".into()))
     }
 }
 
@@ -82,28 +64,9 @@ impl TestCluster {
         let mut cluster = Self { state: ClusterState::at_newest_version(), now: at(START) };
         let unlimited = Scalars { cpus_milli: 1 << 40, mem_bytes: 1 << 60, disk_bytes: 1 << 60, ..Scalars::default() };
         let info = AgentInfo {
-            id: AgentId::new("a1"),
-            host: "n1".into(),
-            boot_id: "boot".into(),
             resources: unreserved(unlimited, Ports::default()),
-            attributes: BTreeMap::new(),
-            systemd: 252,
-            version: String::new(),
-            enforces: BTreeSet::new(),
             tasks_max: 1_000_000,
-            used_ports: UsedPorts::default(),
-            permissions: None,
-            runs_checks: false,
-            is_edge: false,
-            has_nix: None,
-            runs_framework_tasks: false,
-            supports_volumes: false,
-            runs_executors: false,
-            runs_executor_groups: false,
-            runs_images: false,
-            supports_container_options: false,
-            has_bridge: false,
-            address: None,
+            ..AgentInfo::new(AgentId::new("a1"), "n1".into())
         };
         cluster.apply(Command::AdmitAgent { info: Box::new(info), at: cluster.now });
         cluster

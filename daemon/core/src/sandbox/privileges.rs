@@ -26,7 +26,7 @@ const PROTECTIONS: &[(&str, &str)] = &[
 ];
 
 /// Returns the privileges that a task needs. `workload` is the name of its app or job
-/// ([`Workload::name`](crate::task::Workload::name)). Most tasks need none.
+/// ([`Template::scope`](crate::template::Template::scope)). Most tasks need none.
 pub fn privileges(workload: &str, user: Option<&str>, properties: &BTreeMap<String, String>) -> Vec<Privilege> {
     let credential = |(_, path)| Privilege::Credential { path, workload: workload.to_owned() };
     let credentials: BTreeSet<Privilege> = credentials(properties).into_iter().map(credential).collect();

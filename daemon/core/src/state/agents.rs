@@ -1,9 +1,10 @@
 //! Commands about agents.
 
 use super::byte_counts::bytes_of_reservations;
-use super::{ClusterState, ClusterVersion, EventSink, Rejection};
+use super::{ClusterState, EventSink, Rejection};
 use crate::agent::{Agent, AgentInfo, Cordon, Drain, Reachability};
 use crate::event::EventKind;
+use crate::feature::Feature;
 use crate::ids::{AgentId, TaskId};
 use crate::task::{Reason, Task, TaskState};
 use crate::time::{Millis, Timestamp};
@@ -47,9 +48,12 @@ impl ClusterState {
                     info.has_bridge,
                 ]
             };
-            let has_changed = agent.info.used_ports != info.used_ports || supported(&agent.info) != supported(info);
+            let has_changed = agent.info.used_ports != info.used_ports
+                || supported(&agent.info) != supported(info)
+                || agent.info.abilities != info.abilities;
             let known = Arc::make_mut(&mut agent.info);
             known.used_ports.clone_from(&info.used_ports);
+            known.abilities.clone_from(&info.abilities);
             [
                 known.runs_framework_tasks,
                 known.supports_volumes,
@@ -227,7 +231,7 @@ impl ClusterState {
         self.index.move_host(id, Some(&agent.info.host), None);
         self.index.byte_counts.change_reservations(bytes_of_reservations(&agent.reservations), 0);
         // Masters of previous releases have no list of removed nodes, and all masters must have the same state.
-        if self.version >= ClusterVersion(3) {
+        if self.has(Feature::Revocations) {
             self.revoke_node(id.as_str(), at);
         }
         events.push(EventKind::AgentChanged { agent: id.clone(), host: agent.info.host.clone(), reachability: None });

@@ -1,11 +1,12 @@
 //! Commands about apps and their deployments.
 
 use super::owners::may_change;
-use super::{AppChange, AppRecord, ClusterState, ClusterVersion, EventSink, Rejection};
+use super::{AppChange, AppRecord, ClusterState, EventSink, Rejection};
 use crate::app::{App, Failures};
 use crate::deployment::Deployment;
 use crate::event::EventKind;
 use crate::failures_by_agent::FailuresByAgent;
+use crate::feature::Feature;
 use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::table::Table;
 use crate::task::Task;
@@ -113,7 +114,7 @@ impl ClusterState {
             return Vec::new();
         };
         // The app was only scaled or restarted. A restart replaces all instances although their configuration is the same.
-        if self.version < ClusterVersion(4) || record.app.same_config(app) {
+        if !self.has(Feature::KeptInstances) || record.app.same_config(app) {
             return Vec::new();
         }
         // Only instances of the last version with this configuration: if that was a restart, older ones still have to be

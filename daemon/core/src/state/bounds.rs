@@ -2,6 +2,7 @@
 //! proposes those of its configuration.
 
 use super::ClusterVersion;
+use crate::feature::Feature;
 use serde::{Deserialize, Serialize};
 
 /// The replicated limits.
@@ -15,8 +16,8 @@ pub struct Bounds {
     pub run_history: u32,
     /// Maximum number of queued and active runs of one job.
     pub runs_live: u32,
-    /// Maximum size of the state in bytes of JSON, as measured by [`ClusterState::size`](super::ClusterState::size); `None`: no limit. Since cluster
-    /// version 4.
+    /// Maximum size of the state in bytes of JSON, as measured by [`ClusterState::size`](super::ClusterState::size); `None`: no
+    /// limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_bytes: Option<u64>,
 }
@@ -31,6 +32,6 @@ impl Bounds {
     /// Without the limits that a cluster version does not support.
     #[must_use]
     pub fn known_to(self, version: ClusterVersion) -> Self {
-        Self { state_bytes: self.state_bytes.filter(|_| version >= ClusterVersion(4)), ..self }
+        Self { state_bytes: self.state_bytes.filter(|_| version.has(Feature::StateSizeLimit)), ..self }
     }
 }

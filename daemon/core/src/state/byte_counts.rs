@@ -14,6 +14,7 @@ use crate::job::{Job, Run};
 use crate::json::json_bytes;
 use crate::reservation::Reservation;
 use crate::task::{Task, Workload};
+use crate::task_options::TaskOptions;
 use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
 
@@ -213,11 +214,16 @@ fn container_bytes(container: Option<&Container>) -> u64 {
     container.map_or(0, json_bytes)
 }
 
+/// What a copy of the options takes. Without any it is nothing, as in earlier releases.
+fn options_bytes(options: &TaskOptions) -> u64 {
+    if crate::is_default(options) { 0 } else { json_bytes(options) }
+}
+
 impl JobBytes {
     pub(super) fn of(job: &Job) -> Self {
         let per_task =
             json_bytes(&(&job.program, &job.env, &job.properties)) + container_bytes(job.container.as_deref()) + RECORD_BYTES;
-        Self { total: json_bytes(job), per_task }
+        Self { total: json_bytes(job), per_task: per_task + options_bytes(&job.options) }
     }
 }
 
@@ -258,7 +264,8 @@ impl Size {
         let labels: BTreeMap<&String, &String> = app.labels.iter().filter(is_copied).collect();
         let copied = (&app.program, &app.env, &app.properties, &app.checks, &app.ports, labels);
         self.definition = json_bytes(app);
-        self.per_task = json_bytes(&copied) + 2 * container_bytes(app.container.as_deref()) + RECORD_BYTES;
+        self.per_task =
+            json_bytes(&copied) + 2 * container_bytes(app.container.as_deref()) + options_bytes(&app.options) + RECORD_BYTES;
         self.tasks_min = app.instances.into();
     }
 

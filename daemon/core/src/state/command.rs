@@ -5,20 +5,16 @@
 use super::{Bounds, ClusterVersion};
 use crate::agent::{AgentInfo, Cordon};
 use crate::app::App;
-use crate::container::ContainerOptions;
 use crate::deployment::Deployment;
 use crate::framework::{FrameworkInfo, Launch};
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, OwnerName, PrincipalName, Role, RunId, TaskId};
-use crate::image::Container;
-use crate::job::{Job, Run, Trigger};
+use crate::job::{Job, Run};
 use crate::join_token::{JoinToken, NodeRole};
 use crate::ownership::Ownership;
-use crate::permissions::Permissions;
 use crate::principal::Principal;
 use crate::quota::Quota;
 use crate::reservation::ReservationChange;
-use crate::sandbox;
-use crate::task::{TaskGroup, TaskState, TaskStatus, Workload};
+use crate::task::{TaskGroup, TaskState, TaskStatus};
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -37,7 +33,7 @@ pub enum Command {
     /// An operator removes an agent permanently. Its tasks become `TASK_GONE_BY_OPERATOR`.
     RemoveAgent { agent: AgentId, at: Timestamp },
     /// Masters reject the certificate of a removed node from now on. `id` is the one in the certificate. `master` is the node's
-    /// name if it was a master (since version 4).
+    /// name if it was a master.
     RevokeNode {
         id: String,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -96,8 +92,8 @@ pub enum Command {
         ownership: Option<Ownership>,
         at: Timestamp,
     },
-    /// Removes a job, kills its tasks and updates the jobs that depend on it. `owner`: rejected unless the job has
-    /// this owner; `None`: the owner is not checked (since cluster version 5).
+    /// Removes a job, kills its tasks and updates the jobs that depend on it. `owner`: rejected unless the job has this owner;
+    /// `None`: the owner is not checked.
     RemoveJob {
         name: JobName,
         children: Vec<JobChange>,
@@ -130,8 +126,8 @@ pub enum Command {
     PutPrincipal { name: PrincipalName, principal: Box<Principal>, at: Timestamp },
     /// Removes a principal. Its token is rejected from now on.
     RemovePrincipal { name: PrincipalName, at: Timestamp },
-    /// A command that an API client has requested. The events contain the `principal`. `planned_on`: rejected if definitions of apps or
-    /// jobs have changed since this time (since cluster version 7).
+    /// A command that an API client has requested. The events contain the `principal`. `planned_on`: rejected if definitions of
+    /// apps or jobs have changed since this time.
     By {
         principal: String,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -150,7 +146,7 @@ pub struct AppChange {
     /// The new definition; `None` removes the app.
     pub to: Option<App>,
     /// The owner that the change is made for: rejected if the app exists and has another owner or none. `None`: the owner is
-    /// neither checked nor changed. Since cluster version 5.
+    /// neither checked nor changed.
     #[serde(default, rename = "owner", skip_serializing_if = "Option::is_none")]
     pub ownership: Option<Ownership>,
 }
@@ -249,119 +245,6 @@ impl Command {
             Self::LaunchTask { launch, .. } => std::slice::from_ref(launch),
             Self::LaunchGroup { launches, .. } => launches,
             _ => &[],
-        }
-    }
-
-    /// The first cluster version that supports this command. An older cluster must not have it in its log.
-    pub fn since(&self) -> u32 {
-        // Not recursive: Rust 1.95 to 1.97 (LLVM) compiles `inner.since().max(3)` to a loop that returns 3 for every command,
-        // in optimised builds that are not incremental.
-        match self.parts() {
-            (None, command) => command.introduced_in(),
-            (Some(_), command) if matches!(self, Self::By { planned_on: Some(_), .. }) => command.introduced_in().max(7),
-            (Some(_), command) => command.introduced_in().max(3),
-        }
-    }
-
-    fn introduced_in(&self) -> u32 {
-        let has_calendar = |job: &Job| matches!(&job.trigger, Trigger::Schedule(schedule) if schedule.start().is_none());
-        // A program that may notify systemd can send a `STATUS=` text, which is part of the health of its task.
-        let has_health = |app: &App| !app.checks.is_empty() || sandbox::may_notify(&app.properties);
-        let has_image = |app: &App| app.container.is_some();
-        let has_credentials =
-            |info: &AgentInfo| info.permissions.as_ref().is_some_and(|granted| !granted.credentials.is_empty());
-        let needs_version_2 = |job: &Job| has_calendar(job) || job.lease.is_some();
-        let has_options = |container: Option<&Container>| container.is_some_and(|container| !container.options.is_default());
-        let app_has_options = |app: &App| has_options(app.container.as_deref());
-        // Tasks of frameworks have no images before version 11.
-        let needs_version_11 = |Launch { spec, .. }: &Launch| {
-            let is_of_framework = matches!(spec.workload, Workload::Framework { .. });
-            spec.image.as_ref().is_some_and(|image| is_of_framework || !image.options.is_default())
-        };
-        // Earlier masters and agents reject this parameter.
-        let names_init = |options: &ContainerOptions| options.parameters.iter().any(|parameter| parameter.key == "init");
-        let has_init = |container: Option<&Container>| container.is_some_and(|container| names_init(&container.options));
-        let task_has_init = |launch: &Launch| launch.spec.image.as_ref().is_some_and(|image| names_init(&image.options));
-        let app_has_init = |app: &App| has_init(app.container.as_deref());
-        match self {
-            Self::ChangeApps { changes, .. } if changes.iter().filter_map(|change| change.to.as_ref()).any(app_has_init) => 12,
-            Self::PutJob { job, .. } if has_init(job.container.as_deref()) => 12,
-            Self::LaunchTask { launch, .. } if task_has_init(launch) => 12,
-            Self::LaunchGroup { launches, .. } if launches.iter().any(task_has_init) => 12,
-            Self::AdmitAgent { info, .. } if info.supports_container_options || info.has_bridge => 11,
-            Self::AdmitAgent { info, .. } if info.permissions.as_ref().is_some_and(Permissions::concerns_containers) => 11,
-            Self::ChangeApps { changes, .. } if changes.iter().filter_map(|change| change.to.as_ref()).any(app_has_options) => {
-                11
-            }
-            Self::PutJob { job, .. } if has_options(job.container.as_deref()) => 11,
-            Self::LaunchTask { launch, .. } if needs_version_11(launch) => 11,
-            Self::LaunchGroup { launches, .. } if launches.iter().any(needs_version_11) => 11,
-            Self::LaunchGroup { launches, .. } if launches.iter().any(|launch| launch.spec.executor.is_some()) => 10,
-            Self::AdmitAgent { info, .. } if info.runs_executor_groups => 10,
-            Self::AdmitAgent { info, .. } if info.runs_images => 10,
-            Self::ChangeApps { changes, .. } if changes.iter().filter_map(|change| change.to.as_ref()).any(has_image) => 10,
-            Self::PutJob { job, .. } if job.container.is_some() => 10,
-            Self::LaunchTask { launch, .. } if launch.spec.image.is_some() => 10,
-            // The leader only launches tasks with custom resources that an agent has. Operators may try to reserve any.
-            Self::ChangeReservation { changes, .. } if changes.iter().any(ReservationChange::has_custom_resources) => 10,
-            Self::AdmitAgent { info, .. } if !info.resources.custom().is_empty() => 10,
-            Self::SetQuotas { quotas, .. } if quotas.values().flatten().any(|quota| !quota.custom_names().is_empty()) => 10,
-            Self::LaunchGroup { .. } => 9,
-            Self::SetQuotas { .. } | Self::CordonAgent { .. } | Self::KillDrained { .. } | Self::ChangeReservation { .. } => 8,
-            Self::SubscribeFramework { .. }
-            | Self::DisconnectFramework { .. }
-            | Self::RemoveFramework { .. }
-            | Self::AcknowledgeUpdate { .. } => 7,
-            Self::LaunchTask { launch, .. } if !launch.spec.volumes.is_empty() || launch.spec.executor.is_some() => 8,
-            Self::RecordStatus { status, .. } if status.update.is_some() => 8,
-            Self::LaunchTask { launch, .. } if matches!(launch.spec.workload, Workload::Framework { .. }) => 7,
-            Self::AdmitAgent { info, .. } if info.supports_volumes || info.runs_executors => 8,
-            Self::AdmitAgent { info, .. } if info.runs_framework_tasks => 7,
-            Self::SetOwners { .. } | Self::PutJob { ownership: Some(_), .. } | Self::RemoveJob { owner: Some(_), .. } => 5,
-            Self::ChangeApps { changes, .. } if changes.iter().any(|change| change.ownership.is_some()) => 5,
-            Self::AdmitAgent { info, .. } if info.has_nix.is_some() || has_credentials(info) => 5,
-            Self::AdmitAgent { info, .. } if info.runs_checks || info.is_edge || info.address.is_some() => 4,
-            Self::AdmitAgent { info, .. } if info.permissions.is_some() => 3,
-            Self::AdmitAgent { info, .. } if !info.used_ports.is_empty() => 2,
-            Self::ChangeApps { changes, .. } if changes.iter().filter_map(|change| change.to.as_ref()).any(has_health) => 4,
-            Self::LaunchTask { launch, .. } if !launch.spec.checks.is_empty() => 4,
-            Self::RecordStatus { status, .. } if !status.health.is_empty() => 4,
-            Self::KillUnhealthy { .. } | Self::RevokeNode { master: Some(_), .. } => 4,
-            Self::SetBounds { bounds, .. } if bounds.state_bytes.is_some() => 4,
-            Self::ChangeApps { changes, .. }
-                if changes.iter().filter_map(|change| change.to.as_ref()).any(|app| app.settling.is_some()) =>
-            {
-                2
-            }
-            Self::PutJob { job, .. } if needs_version_2(job) => 2,
-            Self::RemoveJob { children, .. } if children.iter().any(|child| needs_version_2(&child.job)) => 2,
-            Self::LaunchTask { launch, .. } if launch.spec.lease.is_some() => 2,
-            Self::RevokeNode { .. } | Self::RecoverCluster { .. } | Self::MarkAgentAbsent { .. } => 3,
-            Self::AdmitAgent { .. }
-            | Self::MarkAgentUnreachable { .. }
-            | Self::RemoveAgent { .. }
-            | Self::SetRoleWeight { .. }
-            | Self::SetBounds { .. }
-            | Self::RaiseVersion { .. }
-            | Self::ChangeApps { .. }
-            | Self::AdvanceDeployment { .. }
-            | Self::CancelDeployment { .. }
-            | Self::ResetFailures { .. }
-            | Self::LaunchTask { .. }
-            | Self::KillTask { .. }
-            | Self::RecordStatus { .. }
-            | Self::ExpungeTask { .. }
-            | Self::PutJob { .. }
-            | Self::RemoveJob { .. }
-            | Self::StartRun { .. }
-            | Self::RetryRun { .. }
-            | Self::FinishRun { .. }
-            | Self::MarkJobSuccess { .. }
-            | Self::PutJoinToken { .. }
-            | Self::UseJoinToken { .. } => 1,
-            Self::PutPrincipal { principal, .. } if principal.grant.resource_roles().next().is_some() => 9,
-            Self::PutPrincipal { .. } | Self::RemovePrincipal { .. } => 3,
-            Self::By { .. } => 3,
         }
     }
 }

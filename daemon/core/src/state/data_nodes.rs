@@ -1,12 +1,10 @@
 //! Records on which agents the instances of an app have left data, and keeps a second writer from being launched.
 
-use super::{ClusterState, ClusterVersion, Rejection};
+use super::{ClusterState, Rejection};
+use crate::feature::Feature;
 use crate::framework::Launch;
 use crate::task::{Reason, Task, TaskState, Workload};
 use crate::written_paths::WrittenPaths;
-
-/// From this version on, the state has [`AppRecord::data_nodes`](super::AppRecord::data_nodes).
-pub const DATA_NODES_SINCE: ClusterVersion = ClusterVersion(12);
 
 impl ClusterState {
     /// Rejects an instance of an exclusive app on an agent where another one writes: it was planned before that was launched.
@@ -16,7 +14,7 @@ impl ClusterState {
             matches!(&task.spec.workload, Workload::App { app: other, .. } if other == app)
                 && !WrittenPaths::of_task(&task.spec).is_empty()
         };
-        let is_second = self.version >= DATA_NODES_SINCE
+        let is_second = self.has(Feature::DataNodes)
             && self.apps.get(app).is_some_and(|record| record.app.is_exclusive())
             && self.tasks_of_agent(&launch.agent).any(is_writer);
         if is_second { Err(Rejection::Stale(format!("app {app}"))) } else { Ok(()) }
@@ -25,7 +23,7 @@ impl ClusterState {
     /// Must be called when the kill of a task is requested, and when it has terminated.
     pub(super) fn record_data_node(&mut self, task: &Task) {
         let Workload::App { app, .. } = &task.spec.workload else { return };
-        if self.version < DATA_NODES_SINCE || !may_have_run(task) || WrittenPaths::of_task(&task.spec).is_empty() {
+        if !self.has(Feature::DataNodes) || !may_have_run(task) || WrittenPaths::of_task(&task.spec).is_empty() {
             return;
         }
         let Some(record) = self.apps.get_mut(app) else { return };

@@ -1,7 +1,8 @@
 //! Old versions of apps and finished runs of jobs, and when they are removed.
 
-use super::{AppRecord, Bounds, ClusterState, ClusterVersion, JobEntry};
+use super::{AppRecord, Bounds, ClusterState, JobEntry};
 use crate::app::App;
+use crate::feature::Feature;
 use crate::ids::{AppId, JobName};
 use crate::job::{JobRecord, Run};
 use crate::time::Timestamp;
@@ -31,7 +32,7 @@ impl ClusterState {
     /// Removes an old version of an app: one that was only scaled or restarted, else the oldest. Returns whether there was one.
     pub(super) fn remove_least_useful_version(&mut self, app: &AppId) -> bool {
         let Some(record) = self.apps.get_mut(app).filter(|record| record.versions.len() > 1) else { return false };
-        let superseded = if self.version >= ClusterVersion(2) { record.oldest_superseded() } else { None };
+        let superseded = if self.version.has(Feature::SupersededVersions) { record.oldest_superseded() } else { None };
         let removed = match superseded {
             Some(at) => record.versions.remove(&at),
             None => record.versions.pop_first(),

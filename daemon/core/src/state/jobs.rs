@@ -2,9 +2,10 @@
 
 use super::byte_counts::JobBytes;
 use super::owners::may_change;
-use super::{ClusterState, ClusterVersion, EventSink, JobChange, JobEntry, Rejection, RunOutcome};
+use super::{ClusterState, EventSink, JobChange, JobEntry, Rejection, RunOutcome};
 use crate::event::EventKind;
 use crate::failures_by_agent::FailuresByAgent;
+use crate::feature::Feature;
 use crate::ids::{JobName, OwnerName, RunId, TaskId};
 use crate::job::{Cause, Job, JobRecord, Run, RunState, Trigger};
 use crate::ownership::Ownership;
@@ -150,7 +151,7 @@ impl ClusterState {
         }
         // Earlier successes no longer count for dependent jobs. Otherwise a job with several parents would start after the fast
         // parents of this cycle and the slow ones of the last.
-        if self.version >= ClusterVersion(2) {
+        if self.has(Feature::ParentCycles) {
             self.update_parent_successes(&run.job, |_| 0);
         }
         events.push(EventKind::RunChanged(Box::new(run.clone())));
@@ -171,7 +172,7 @@ impl ClusterState {
             RunState::AttemptEnded { state, .. } if run.attempt + 1 == attempt => state,
             _ => return Err(Rejection::Stale(format!("run {id}"))),
         };
-        if self.version >= ClusterVersion(6) && ended == TaskState::Dropped {
+        if self.version.has(Feature::Relaunches) && ended == TaskState::Dropped {
             run.unexecuted += 1;
         }
         run.attempt = attempt;

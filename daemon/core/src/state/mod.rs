@@ -10,6 +10,7 @@ mod byte_counts;
 mod command;
 mod consumption;
 mod data_nodes;
+mod features;
 mod frameworks;
 mod groups;
 mod history;
@@ -46,7 +47,6 @@ mod tests_size;
 
 pub use bounds::Bounds;
 pub use command::{AppChange, Command, JobChange, OwnerChange, RunOutcome};
-pub use data_nodes::DATA_NODES_SINCE;
 pub use frameworks::REMOVED_FRAMEWORKS_KEPT;
 pub use owners::DECLARED_KEPT;
 pub use quotas::WEIGHT_DEFAULT;
@@ -59,6 +59,7 @@ use crate::app::{App, Failures};
 use crate::deployment::Deployment;
 use crate::event::{Event, EventKind};
 use crate::failures_by_agent::FailuresByAgent;
+use crate::feature::Feature;
 use crate::framework::{Framework, StatusUpdates};
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, OwnerName, PrincipalName, Role, RunId, TaskId};
 use crate::job::{Job, JobRecord, Run};
@@ -86,14 +87,14 @@ pub struct AppRecord {
     pub failures: Failures,
     /// The last failure, for the API.
     pub last_failure: Option<TaskFailure>,
-    /// The agents where its current configuration has failed recently. Replicated since [version](ClusterVersion) 2.
+    /// The agents where its current configuration has failed recently.
     #[serde(default, rename = "failed_on", skip_serializing_if = "FailuresByAgent::is_empty")]
     pub failures_by_agent: FailuresByAgent,
-    /// Its owner, if it has one. Replicated since version 5.
+    /// Its owner, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ownership: Option<Ownership>,
     /// The agents on which instances have written [paths](crate::written_paths), by the time when these were killed or failed,
-    /// the latest first. Replicated since version 12.
+    /// the latest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub data_nodes: Vec<AgentId>,
 }
@@ -112,7 +113,7 @@ pub struct JobEntry {
 pub struct RoleRecord {
     /// Weight in thousandths: a role with 2000 gets twice the share of one with 1000.
     pub weight_milli: u64,
-    /// Its quota. Since cluster version 8.
+    /// Its quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub quota: Option<Quota>,
 }
@@ -141,7 +142,7 @@ pub struct ClusterState {
     pub runs: Table<RunId, Run>,
     /// Join tokens that are not used up, by the SHA-256 of their secret in hex.
     pub tokens: Table<String, JoinToken>,
-    /// Principals with an API token. Replicated since [version](ClusterVersion) 3.
+    /// Principals with an API token.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub principals: Table<PrincipalName, Principal>,
     /// Time of the last change of any app or job. The version of the next change must be later.
@@ -151,22 +152,19 @@ pub struct ClusterState {
     #[serde(default)]
     pub bounds: Bounds,
     /// Removed nodes by the id in their certificate, with the time of the removal. Masters reject their certificates.
-    /// Replicated since [version](ClusterVersion) 3.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub removed: Table<String, Timestamp>,
-    /// When the files of each owner were last applied with a change; shows that an older set of files is outdated. Replicated
-    /// since [version](ClusterVersion) 5, for at most [`DECLARED_KEPT`] owners.
+    /// When the files of each owner were last applied with a change; shows that an older set of files is outdated. Kept for at
+    /// most [`DECLARED_KEPT`] owners.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub declared: Table<OwnerName, Timestamp>,
-    /// The status updates of the frameworks' tasks. Replicated since [version](ClusterVersion) 7.
+    /// The status updates of the frameworks' tasks.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub status_updates: Table<TaskId, StatusUpdates>,
-    /// The frameworks that were removed last, the newest at the end. They cannot subscribe again. Replicated since
-    /// [version](ClusterVersion) 7.
+    /// The frameworks that were removed last, the newest at the end. They cannot subscribe again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removed_frameworks: Vec<FrameworkId>,
     /// The generation with which the assignment of a new agent starts. Zero until the masters are recovered from a loss.
-    /// Replicated since [version](ClusterVersion) 8.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub first_generation: u64,
     #[serde(skip)]
@@ -228,11 +226,6 @@ impl ClusterState {
     /// The empty state of a new cluster, at the newest version.
     pub fn at_newest_version() -> Self {
         Self { version: ClusterVersion(STATE_VERSION), ..Self::default() }
-    }
-
-    /// Whether the cluster's version supports the command.
-    pub fn supports(&self, command: &Command) -> bool {
-        command.since() <= self.version.0
     }
 
     /// The cluster's version after these commands.
@@ -333,7 +326,7 @@ impl ClusterState {
         if to <= self.version {
             return Err(Rejection::Stale(format!("the cluster's version, {} now,", self.version.0)));
         }
-        if self.version < ClusterVersion(8) && to >= ClusterVersion(8) {
+        if !self.has(Feature::Quotas) && to.has(Feature::Quotas) {
             self.record_roles_of_tasks();
             self.remove_unset_roles();
         }

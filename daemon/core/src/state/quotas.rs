@@ -1,6 +1,7 @@
 //! Weights and quotas of roles.
 
-use super::{ClusterState, ClusterVersion, Rejection, RoleRecord};
+use super::{ClusterState, Rejection, RoleRecord};
+use crate::feature::Feature;
 use crate::ids::{AppId, Role, TaskId};
 use crate::quota::{Quota, unreserved_part};
 use crate::resources::Scalars;
@@ -29,7 +30,7 @@ impl ClusterState {
     fn change_role(&mut self, role: &Role, change: impl FnOnce(&mut RoleRecord)) {
         let mut record = self.roles.get(role).cloned().unwrap_or(UNSET);
         change(&mut record);
-        if record == UNSET && self.version >= ClusterVersion(8) {
+        if record == UNSET && self.has(Feature::Quotas) {
             self.roles.remove(role);
         } else {
             self.roles.insert(role.clone(), record);

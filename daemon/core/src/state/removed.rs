@@ -1,7 +1,8 @@
 //! Permanently removed nodes. Their certificates would be valid for years, so the masters reject them by this list.
 
+use super::ClusterState;
 use super::index::take_first;
-use super::{ClusterState, ClusterVersion};
+use crate::feature::Feature;
 use crate::ids::AgentId;
 use crate::time::{Millis, Timestamp};
 use crate::unit::GENERATIONS_LOST;
@@ -46,11 +47,11 @@ impl ClusterState {
         for id in lost {
             self.revoke_node(id, at);
         }
-        if self.version >= ClusterVersion(4) {
+        if self.has(Feature::TokenUpkeep) {
             self.tokens.clear();
             self.index.tokens = OrdSet::new();
         }
-        if self.version >= ClusterVersion(8) {
+        if self.has(Feature::FirstGeneration) {
             let by_time = u64::try_from(at.0).unwrap_or_default().min(RECOVERED_AT_MAX) * GENERATIONS_PER_MS;
             self.first_generation = self.first_generation.saturating_add(GENERATIONS_LOST).max(by_time);
         }
@@ -67,6 +68,7 @@ mod tests {
     use super::*;
     use crate::agent::test_agent;
     use crate::join_token::{JoinToken, NodeRole};
+    use crate::state::ClusterVersion;
     use crate::state::Command;
 
     fn revoke(state: &mut ClusterState, id: &str, at: i64) {

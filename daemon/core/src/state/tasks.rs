@@ -1,8 +1,9 @@
 //! Commands about tasks.
 
-use super::{ClusterState, ClusterVersion, EventSink, Rejection};
+use super::{ClusterState, EventSink, Rejection};
 use crate::app::{Failures, UnreachableStrategy};
 use crate::event::EventKind;
+use crate::feature::Feature;
 use crate::framework::Launch;
 use crate::health::{Health, Verdict};
 use crate::ids::{AgentId, TaskId};
@@ -55,7 +56,7 @@ impl ClusterState {
         self.check_needed(launch)?;
         self.check_only_writer(launch)?;
         let app_role = match &launch.spec.workload {
-            Workload::App { app, .. } if self.version >= ClusterVersion(8) => self.role_of_its_own(app),
+            Workload::App { app, .. } if self.has(Feature::Quotas) => self.role_of_its_own(app),
             _ => None,
         };
         let task = Task {
@@ -215,7 +216,7 @@ impl ClusterState {
         status: &TaskStatus,
         events: &mut EventSink,
     ) -> Result<(), Rejection> {
-        let is_at_least_version_2 = self.version >= ClusterVersion(2);
+        let has_task_times = self.has(Feature::TaskTimes);
         // A status of an unknown task, with an old number or from the wrong agent has no effect. It still counts as applied, so
         // that the agent gets its acknowledgement and stops sending it.
         let Some(task) = self.tasks.get_mut(&status.task).filter(|task| task.agent == *agent) else { return Ok(()) };
@@ -240,7 +241,7 @@ impl ClusterState {
         }
         if status.state == TaskState::Running && task.started_at.is_none() {
             task.started_at = Some(status.at);
-            task.running_since = is_at_least_version_2.then_some(events.at);
+            task.running_since = has_task_times.then_some(events.at);
         }
         let is_same_state = (task.state, task.reason) == (status.state, reason);
         // A task that is being killed is not checked any more and keeps its last results.
@@ -277,7 +278,7 @@ impl ClusterState {
         }
         // The kill request was already an event. That its agent has received it is not another one.
         let is_known_kill =
-            is_at_least_version_2 && previous_state == TaskState::Killing && task.visible_state() == TaskState::Killing;
+            has_task_times && previous_state == TaskState::Killing && task.visible_state() == TaskState::Killing;
         if !is_known_kill {
             events.push(EventKind::TaskChanged(Box::new(task)));
         }
@@ -320,8 +321,8 @@ impl ClusterState {
         task.message = message.to_owned();
         task.exit = status.and_then(|status| status.exit);
         let at = status.map_or(events.at, |status| status.at);
-        let is_at_least_version_2 = self.version >= ClusterVersion(2);
-        let implicates_agent = is_at_least_version_2 && implicates_agent(&task);
+        let counts_by_agent = self.has(Feature::FailuresByAgent);
+        let implicates_agent = counts_by_agent && implicates_agent(&task);
         self.raise_generation(&task.agent);
         self.record_data_node(&task);
         match &task.spec.workload {
@@ -334,7 +335,7 @@ impl ClusterState {
                     if version >= record.app.last_config_change_at {
                         let backoff_max = record.app.backoff.max;
                         let consecutive_within =
-                            if is_at_least_version_2 { backoff_max.max(CONSECUTIVE_WITHIN_MIN) } else { backoff_max };
+                            if counts_by_agent { backoff_max.max(CONSECUTIVE_WITHIN_MIN) } else { backoff_max };
                         record.failures = after_failure(record.failures, events.at, consecutive_within);
                         if implicates_agent {
                             record.failures_by_agent.record(&task.agent, events.at, backoff_max);
@@ -363,7 +364,7 @@ impl ClusterState {
                     let state = if is_lost { TaskState::Lost } else { state };
                     run.state = RunState::AttemptEnded { state, at: events.at };
                     run.exit = status.and_then(|status| status.exit);
-                    run.ended_at = status.filter(|_| self.version >= ClusterVersion(2)).map(|status| status.at);
+                    run.ended_at = status.filter(|_| self.version.has(Feature::TaskTimes)).map(|status| status.at);
                     run.message = message.to_owned();
                     events.push(EventKind::RunChanged(Box::new(run.clone())));
                 }

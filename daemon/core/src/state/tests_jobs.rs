@@ -8,7 +8,7 @@ use crate::runs;
 use crate::schedule;
 use crate::task::{Program, TaskState};
 use crate::time::{Millis, Timestamp};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 const NOW: Timestamp = Timestamp(1_714_564_800_000);
 
@@ -24,29 +24,11 @@ pub(crate) fn job(text: &str) -> Job {
         false => Trigger::Parents(trigger.split('+').map(name).collect()),
     };
     Job {
-        name: name(job),
-        trigger,
-        program: Program::Shell("true".into()),
-        arguments: Vec::new(),
         retries: 2,
         retry_delay: Millis::from_secs(60),
         epsilon: EPSILON_DEFAULT,
         resources: JOB_RESOURCES_DEFAULT,
-        disabled: false,
-        concurrent: false,
-        soft_error: false,
-        high_priority: false,
-        user: None,
-        env: BTreeMap::new(),
-        constraints: Vec::new(),
-        run_time_max: None,
-        properties: BTreeMap::new(),
-        contact: String::new(),
-        contact_name: String::new(),
-        container: None,
-        description: String::new(),
-        lease: None,
-        changed_at: Timestamp(0),
+        ..Job::new(name(job), trigger, Program::Shell("true".into()))
     }
 }
 

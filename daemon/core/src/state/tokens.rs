@@ -1,7 +1,8 @@
 //! Commands about join tokens.
 
 use super::index::take_first;
-use super::{ClusterState, ClusterVersion, Rejection};
+use super::{ClusterState, Rejection};
+use crate::feature::Feature;
 use crate::join_token::{JoinToken, NodeRole};
 use crate::time::Timestamp;
 
@@ -15,9 +16,9 @@ impl ClusterState {
     }
 
     /// Number of entries below which expired ones are kept. A leader whose clock is years ahead would otherwise remove all of
-    /// them at once. Before version 4 all expired entries are removed.
+    /// them at once. Without [`Feature::TokenUpkeep`] all expired entries are removed.
     pub(super) fn expired_kept(&self) -> usize {
-        if self.version >= ClusterVersion(4) { EXPIRED_KEPT } else { 0 }
+        if self.has(Feature::TokenUpkeep) { EXPIRED_KEPT } else { 0 }
     }
 
     pub(super) fn put_join_token(&mut self, hash: &str, token: &JoinToken, at: Timestamp) -> Result<(), Rejection> {

@@ -12,10 +12,10 @@
 //! Masters write the log and snapshots in the format of the *cluster's* version, even if they support a newer one. Until an
 //! operator raises the version, each master can therefore be replaced by the previous release.
 //!
-//! To add a command or a replicated field: raise [`STATE_VERSION`], name the commands that need the new version in
-//! [`Command::since`](super::Command::since), and omit the field from a state of an older version (`skip_serializing_if`, `default`). `apply` may use
-//! the field only if the cluster's version supports it.
+//! To add a command or a replicated field: add a [`Feature`], name the commands that need it in `state/features.rs`, and omit the field while it
+//! is not set (`skip_serializing_if`, `default`). `apply` may set it only if the cluster has the feature.
 
+use crate::feature::Feature;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -40,6 +40,13 @@ pub fn supported_version() -> u32 {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ClusterVersion(pub u32);
+
+impl ClusterVersion {
+    /// Whether a cluster of this version has a feature.
+    pub fn has(self, feature: Feature) -> bool {
+        self.0 >= feature.version()
+    }
+}
 
 impl Default for ClusterVersion {
     /// The version of a log before its first `RaiseVersion`, and of a snapshot without a version. The first leader of a new
@@ -70,7 +77,6 @@ pub fn check_supported(version: u32) -> Result<(), TooNew> {
 mod tests {
     use super::*;
     use crate::event::{Event, EventKind};
-    use crate::ids::Role;
     use crate::state::{Applied, ClusterState, Command, Rejection};
     use crate::time::Timestamp;
 
@@ -103,10 +109,10 @@ mod tests {
 
     #[test]
     fn a_command_needs_a_version_that_supports_it() {
-        let command = Command::SetRoleWeight { role: Role::any(), weight_milli: 1, at: Timestamp(0) };
+        let command = Command::RecoverCluster { lost: Vec::new(), at: Timestamp(0) };
         let state_at = |version| ClusterState { version: ClusterVersion(version), ..ClusterState::default() };
-        assert!(state_at(1).supports(&command) && state_at(2).supports(&command));
-        assert!(!state_at(0).supports(&command));
+        assert!(state_at(3).supports(&command) && state_at(STATE_VERSION).supports(&command));
+        assert!(!state_at(2).supports(&command));
     }
 
     #[test]

@@ -85,8 +85,8 @@ pub(super) fn run_image(
         env.entry("DROVER_ADDR".to_owned()).or_insert_with(|| format!("http://{address}"));
         env.entry("MESOS_MASTER".to_owned()).or_insert_with(|| address.clone());
     }
-    let tree =
-        |volume: &HostVolume| Some(facts.permissions.granted_tree(&volume.privilege(spec.workload.scope())?)?.to_owned());
+    let scope = spec.template().scope();
+    let tree = |volume: &HostVolume| Some(facts.permissions.granted_tree(&volume.privilege(&scope)?)?.to_owned());
     let trees = image.options.volumes.iter().map(tree).collect();
     let of_tasks = ["drover", "private/drover"].map(|name| format!("{}/{name}", facts.state_root));
     let own = [&facts.runtime, &facts.data_dir, &images.directory].into_iter().cloned();

@@ -65,11 +65,7 @@ pub fn plan(
     } else if matches!(&spec.program, Program::Argv(argv) if argv.first().is_none_or(|program| program.is_empty())) {
         errors.push(PropertyError { property: "args".into(), why: "the program is missing".into() });
     }
-    let needed = match &spec.image {
-        Some(image) => image.options.privileges(spec.workload.scope()),
-        None => sandbox::privileges(spec.workload.name(), spec.user.as_deref(), &spec.properties),
-    };
-    let missing = needed.into_iter().filter(|privilege| !facts.permissions.grant(privilege));
+    let missing = spec.template().privileges().into_iter().filter(|privilege| !facts.permissions.grant(privilege));
     errors.extend(missing.map(|privilege| PropertyError { property: privilege.key().to_owned(), why: privilege.to_string() }));
     let images = facts.images.as_ref().map(|images| &images.directory);
     let own: Vec<&str> = [&facts.runtime, &facts.data_dir].into_iter().chain(images).map(String::as_str).collect();
@@ -325,19 +321,10 @@ pub(super) mod tests {
 
     fn spec(program: Program) -> TaskSpec {
         TaskSpec {
-            workload: Workload::App { app: AppId::parse("/prod/web").unwrap(), version: Timestamp(1) },
-            program,
-            user: None,
             env: [("PORT0".to_owned(), "31000".to_owned())].into(),
             resources: Scalars { cpus_milli: 250, mem_bytes: 64 << 20, ..Scalars::default() },
             kill_grace: Millis::from_secs(3),
-            run_time_max: None,
-            properties: BTreeMap::new(),
-            lease: None,
-            checks: Default::default(),
-            volumes: Vec::new(),
-            executor: None,
-            image: None,
+            ..TaskSpec::new(Workload::App { app: AppId::parse("/prod/web").unwrap(), version: Timestamp(1) }, program)
         }
     }
 

@@ -33,6 +33,7 @@ use crate::config::Anonymous;
 use authenticate::token_in_headers;
 use drover_api::drover::NDJSON;
 use drover_core::access::check;
+use drover_core::feature::Feature;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 use drover_pki::client::Body;
@@ -44,9 +45,6 @@ use rejection::Rejection;
 use site::SiteCheck;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The cluster version that introduced access control. From then on every master sends [`CALLER_HEADER`].
-const SINCE_VERSION: u32 = 3;
 
 /// How often a stream checks that the token of its caller is still valid.
 const STREAM_CHECK: Duration = Duration::from_secs(2);
@@ -91,7 +89,8 @@ fn forwarded_caller(headers: &HeaderMap, state: &ClusterState, now: Timestamp) -
             Caller::from_header(value, state, now).ok_or(Rejection::Unauthenticated("this token is unknown or has expired"))
         }
         // The forwarding master runs a release without access control.
-        None if state.version.0 < SINCE_VERSION => Ok(Caller::at_socket("unknown")),
+        // With this feature, every master names the caller.
+        None if !state.has(Feature::Principals) => Ok(Caller::at_socket("unknown")),
         None | Some(Err(_)) => Err(Rejection::Unauthenticated("the master that forwarded this does not say whose it is")),
     }
 }

@@ -13,7 +13,8 @@ use super::api::Api;
 use super::request::is_read;
 use super::response::ApiResponse;
 use drover_consensus::ProposeError;
-use drover_core::state::{ClusterState, ClusterVersion, Command, Rejection};
+use drover_core::feature::Feature;
+use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::{data_nodes, declaration};
 use hyper::Method;
 
@@ -24,9 +25,6 @@ const ATTEMPTS: usize = 10;
 
 /// Number of attempts on a predicted state, before those with exclusive access.
 const PREDICTED_ATTEMPTS: usize = 3;
-
-/// The first cluster version that rejects changes that were planned on a wrong prediction.
-const PREDICTED_SINCE: ClusterVersion = ClusterVersion(7);
 
 /// The result of a decision on a predicted state.
 enum Prediction<R> {
@@ -76,7 +74,7 @@ impl Api {
     ) -> Result<(R, Option<String>), DecisionError<E>> {
         // The router has confirmed the leadership for reads.
         let mut is_confirmed = is_read(method);
-        let may_predict = !is_confirmed && self.consensus.read(|state| state.version >= PREDICTED_SINCE);
+        let may_predict = !is_confirmed && self.consensus.read(|state| state.has(Feature::PredictedPlans));
         for _ in 0..if may_predict { PREDICTED_ATTEMPTS } else { 0 } {
             match self.propose_predicted(caller, &decide).await.map_err(DecisionError::Propose)? {
                 Prediction::Applied(response, warning) => return Ok((response, warning)),
@@ -215,7 +213,7 @@ mod tests {
     #[tokio::test]
     async fn a_change_is_planned_on_those_of_clients_that_have_disconnected() {
         let master = Machine::bootstrap("n1", SETTINGS).await;
-        // Before `PREDICTED_SINCE`, no change is planned on a predicted state.
+        // Without `Feature::PredictedPlans`, no change is planned on a predicted state.
         master.consensus().raise_version(None, None, Timestamp(0)).await.unwrap();
         let (api, caller) = api_of(&master);
         // The response is the number of weights that the change is planned on.

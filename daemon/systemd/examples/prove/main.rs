@@ -12,7 +12,6 @@ use drover_core::sandbox::Manager;
 use drover_core::task::{Exit, Program, Reason, TaskSpec, TaskState, Workload};
 use drover_core::time::{Millis, Timestamp};
 use drover_core::unit::{self, JournalResult, NodeFacts, ObservedUnit, UnitPlan, UnitsPerSlice};
-use drover_core::variables::Variables;
 use drover_systemd::journal::Item;
 use drover_systemd::{StartResult, Systemd, UnitChangeReceiver, journal};
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,19 +70,12 @@ fn leading_number(text: &str) -> u32 {
 
 fn spec(program: Program) -> TaskSpec {
     TaskSpec {
-        workload: Workload::App { app: AppId::parse("/prove/it-all").expect("a valid id"), version: Timestamp(1) },
-        program,
-        user: None,
-        env: Variables::default(),
         resources: Scalars { cpus_milli: 500, mem_bytes: 128 << 20, ..Scalars::default() },
         kill_grace: Millis(2000),
-        run_time_max: None,
-        properties: BTreeMap::new(),
-        lease: None,
-        checks: Default::default(),
-        volumes: Vec::new(),
-        executor: None,
-        image: None,
+        ..TaskSpec::new(
+            Workload::App { app: AppId::parse("/prove/it-all").expect("a valid id"), version: Timestamp(1) },
+            program,
+        )
     }
 }
 

@@ -3,6 +3,7 @@
 use super::*;
 use crate::agent::{Agent, Cordon, Drain};
 use crate::framework::{Capability, ExecutorInfo, FrameworkInfo, Operation, TaskInfo};
+use crate::health::Checks;
 use crate::health::{CheckResult, Health, Verdict};
 use crate::ids::{FrameworkTaskId, OfferId};
 use crate::leader::frameworks::{FrameworkCall, NamedTask};
@@ -281,6 +282,7 @@ pub(super) fn task(name: &str, agent: &str, cpus_milli: u64, gib: u64) -> TaskIn
         checks: Checks::default(),
         executor: None,
         image: None,
+        options: Default::default(),
     }
 }
 

@@ -6,7 +6,6 @@ use crate::node::{AgentState, Completion, Effect, Input};
 use crate::task::{ExecutorPart, GroupMember, Program, TaskSpec};
 use crate::time::{Millis, Timestamp};
 use crate::unit::{Assignment, NodeFacts, Record, TaskAssignment};
-use crate::variables::Variables;
 use std::convert::Infallible;
 
 const SECOND: u64 = 1000;
@@ -22,19 +21,13 @@ fn assignment(id: &str, kill: bool) -> TaskAssignment {
         _ => ExecutorPart::Task { process: TaskId::new("e.1"), executor: name("e"), info: String::new(), group: None },
     };
     let spec = TaskSpec {
-        workload: Workload::Framework { framework: FrameworkId::new("f"), task: name(id), role: Role::any() },
-        program: Program::Shell("true".into()),
-        user: None,
-        env: Variables::default(),
         resources: Scalars { cpus_milli: 100, ..Scalars::default() },
         kill_grace: Millis(3000),
-        run_time_max: None,
-        properties: BTreeMap::new(),
-        lease: None,
-        checks: Default::default(),
-        volumes: Vec::new(),
         executor: Some(Box::new(executor)),
-        image: None,
+        ..TaskSpec::new(
+            Workload::Framework { framework: FrameworkId::new("f"), task: name(id), role: Role::any() },
+            Program::Shell("true".into()),
+        )
     };
     let (id, kill) = (TaskId::new(format!("{id}.1")), kill.then(|| "why".to_owned()));
     TaskAssignment { id, spec: spec.into(), kill, committed_seq: 0, ports: vec![] }

@@ -4,7 +4,6 @@ use crate::ids::AppId;
 use crate::task::{Program, Reason, TaskSpec, TaskStatus, Workload};
 use crate::time::Timestamp;
 use crate::unit::Phase;
-use crate::variables::Variables;
 
 fn at(millis: u64) -> Now {
     Now { time: Timestamp(1_000_000) + Millis(millis), monotonic: Duration::from_millis(millis) }
@@ -30,19 +29,10 @@ fn ledger_of(app: &str, tasks: usize, check: &HealthCheck) -> Ledger {
     let task = |n: usize| {
         let id = TaskId::of_app(&app, &n.to_string());
         let spec = TaskSpec {
-            workload: Workload::App { app: app.clone(), version: Timestamp(0) },
-            program: Program::Shell("web".into()),
-            user: None,
-            env: Variables::default(),
             resources: crate::resources::Scalars::default(),
             kill_grace: Millis(3000),
-            run_time_max: None,
-            properties: BTreeMap::new(),
-            lease: None,
             checks: Checks { health: vec![check.clone()], readiness: None },
-            volumes: Vec::new(),
-            executor: None,
-            image: None,
+            ..TaskSpec::new(Workload::App { app: app.clone(), version: Timestamp(0) }, Program::Shell("web".into()))
         };
         let status = TaskStatus {
             task: id.clone(),

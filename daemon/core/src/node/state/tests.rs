@@ -6,7 +6,6 @@ use super::*;
 use crate::health::{CheckResult, Verdict};
 use crate::task::{Program, TaskSpec, TaskState, VolumeMount, Workload};
 use crate::unit::{ActiveState, FetchPlan, ListedUnit, UnitPatch, unit_name};
-use crate::variables::Variables;
 use std::convert::Infallible;
 
 fn at(millis: u64) -> Now {
@@ -15,19 +14,12 @@ fn at(millis: u64) -> Now {
 
 fn spec() -> TaskSpec {
     TaskSpec {
-        workload: Workload::App { app: crate::ids::AppId::parse("/web").unwrap(), version: Timestamp(1) },
-        program: Program::Shell("true".into()),
-        user: None,
-        env: Variables::default(),
         resources: crate::resources::Scalars::default(),
         kill_grace: Millis(3000),
-        run_time_max: None,
-        properties: BTreeMap::new(),
-        lease: None,
-        checks: Default::default(),
-        volumes: Vec::new(),
-        executor: None,
-        image: None,
+        ..TaskSpec::new(
+            Workload::App { app: crate::ids::AppId::parse("/web").unwrap(), version: Timestamp(1) },
+            Program::Shell("true".into()),
+        )
     }
 }
 

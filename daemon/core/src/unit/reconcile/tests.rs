@@ -3,29 +3,19 @@
 use super::*;
 use crate::ids::AppId;
 use crate::reservation::VolumeKey;
-use crate::resources::Scalars;
 use crate::task::{Exit, Program, TaskSpec, VolumeMount, Workload};
 use crate::time::Millis;
 use crate::unit::{Record, TaskAssignment};
-use crate::variables::Variables;
 use proptest::prelude::*;
 use std::sync::Arc;
 
 fn spec() -> TaskSpec {
     TaskSpec {
-        workload: Workload::App { app: AppId::parse("/web").unwrap(), version: Timestamp(1) },
-        program: Program::Shell("true".into()),
-        user: None,
-        env: Variables::default(),
-        resources: Scalars::default(),
         kill_grace: Millis(3000),
-        run_time_max: None,
-        properties: BTreeMap::new(),
-        lease: None,
-        checks: Default::default(),
-        volumes: Vec::new(),
-        executor: None,
-        image: None,
+        ..TaskSpec::new(
+            Workload::App { app: AppId::parse("/web").unwrap(), version: Timestamp(1) },
+            Program::Shell("true".into()),
+        )
     }
 }
 

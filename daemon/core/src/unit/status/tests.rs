@@ -5,24 +5,15 @@ use crate::task::{Program, Workload};
 use crate::time::Timestamp;
 use crate::unit::NodeFacts;
 use crate::unit::missing_program::message_with_hint;
-use crate::variables::Variables;
-use std::collections::BTreeMap;
 
 fn spec() -> TaskSpec {
     TaskSpec {
-        workload: Workload::App { app: AppId::parse("/web").unwrap(), version: Timestamp(1) },
-        program: Program::Shell("true".into()),
-        user: None,
-        env: Variables::default(),
         resources: Scalars { mem_bytes: 128 << 20, ..Scalars::default() },
         kill_grace: Millis(3000),
-        run_time_max: None,
-        properties: BTreeMap::new(),
-        lease: None,
-        checks: Default::default(),
-        volumes: Vec::new(),
-        executor: None,
-        image: None,
+        ..TaskSpec::new(
+            Workload::App { app: AppId::parse("/web").unwrap(), version: Timestamp(1) },
+            Program::Shell("true".into()),
+        )
     }
 }
 

@@ -11,12 +11,13 @@ use bytes::Bytes;
 use drover_api::drover::{ApiVersion, DrainPreview, DrainRequest, DrainedApp, ValidationError};
 use drover_core::agent::{Agent, Cordon, Drain};
 use drover_core::data_nodes::with_data;
+use drover_core::feature::Feature;
 use drover_core::ids::{AgentId, AppId};
 use drover_core::leader::drains::{for_drain, waits_for};
 use drover_core::leader::placement_preview;
 use drover_core::scaling::ReplacementLimits;
 use drover_core::settling::Settling;
-use drover_core::state::{ClusterState, Command, DATA_NODES_SINCE};
+use drover_core::state::{ClusterState, Command};
 use drover_core::task::{Task, Workload};
 use drover_core::time::{Millis, Timestamp};
 use drover_core::written_paths::WrittenPaths;
@@ -188,7 +189,7 @@ fn instances_up(state: &ClusterState, app: &AppId, now: Timestamp) -> (u32, u32)
 fn why_immovable(drained: &ClusterState, app: &str) -> String {
     let Some(record) = drained.apps.get(app) else { return String::new() };
     if record.app.is_exclusive() {
-        let then = match drained.version >= DATA_NODES_SINCE {
+        let then = match drained.has(Feature::DataNodes) {
             true => "so it waits for the node",
             false => "but before cluster version 12 it then starts on another node, without the data",
         };

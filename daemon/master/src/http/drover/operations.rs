@@ -10,15 +10,13 @@ use crate::http::response::json;
 use bytes::Bytes;
 use drover_api::drover::{self as api, ApiVersion, Stopped, ValidationError, code};
 use drover_consensus::{ProposeError, RaiseError};
+use drover_core::feature::Feature;
 use drover_core::ids::{AgentId, FrameworkId, JobName, TaskId};
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::Timestamp;
 use drover_pki::client::Body;
 use hyper::{Response, StatusCode};
 use std::sync::Arc;
-
-/// The cluster version that introduced the removal of nodes.
-const NODE_REMOVAL_SINCE: u32 = 3;
 
 pub(super) async fn stop_task(api: &Arc<Api>, caller: &Caller, id: &str) -> Result<Response<Body>, ProblemResponse> {
     let task = TaskId::new(id);
@@ -67,15 +65,13 @@ pub(super) async fn remove_node(
     let agent = AgentId::new(id);
     let find = |state: &ClusterState| {
         let record = state.agents.get(&agent)?;
-        Some((record.info.host.clone(), record.is_up(), state.tasks_of_agent(&agent).count(), state.version.0))
+        Some((record.info.host.clone(), record.is_up(), state.tasks_of_agent(&agent).count(), state.version))
     };
     let (host, is_up, tasks, version) = api.read(find).ok_or_else(|| {
         ProblemResponse::not_found(format!("node {id}")).remedy("drover nodes list -o wide   # with their ids")
     })?;
     // Older masters do not store the ids of removed nodes, so the node would register again.
-    if version < NODE_REMOVAL_SINCE {
-        return Err(ProposeError::TooNew { needs: NODE_REMOVAL_SINCE, version }.into());
-    }
+    ProposeError::require(version, Feature::Revocations)?;
     if is_up && !request.force {
         return Err(ProblemResponse::conflict(format!("node {host} answers"))
             .because(format!("it has {tasks} tasks, which would be ended"))

@@ -341,10 +341,8 @@ fn to_node_reason(reason: &NoMatchReason) -> NodeReason {
         | NoMatchReason::PortsReleased { .. } => "ports",
         NoMatchReason::Systemd { .. } => "systemd",
         NoMatchReason::Privilege { .. } => "permission",
-        NoMatchReason::HealthChecks => "health-checks",
+        NoMatchReason::Lacks(ability) => ability.as_str(),
         NoMatchReason::Nix => "nix",
-        NoMatchReason::Images | NoMatchReason::ContainerOptions => "images",
-        NoMatchReason::Bridge => "bridge",
         NoMatchReason::Tasks { .. } => "tasks",
         NoMatchReason::Quota { .. } => "quota",
     };

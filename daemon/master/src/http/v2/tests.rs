@@ -9,7 +9,7 @@ use crate::config::Limits;
 use crate::http::access::rules;
 use crate::http::decision::Decision;
 use crate::http::dialect::Dialect;
-use drover_core::agent::{AgentInfo, UsedPorts, unreserved};
+use drover_core::agent::{AgentInfo, unreserved};
 use drover_core::app::{App, Failures};
 use drover_core::change::{self, Edit};
 use drover_core::framework::Launch;
@@ -62,28 +62,13 @@ impl Cluster {
         let mut state = ClusterState::at_newest_version();
         let total = Scalars { cpus_milli: 64_000, mem_bytes: 64 << 30, disk_bytes: 64 << 30, ..Scalars::default() };
         let info = AgentInfo {
-            id: AgentId::new("agent-1"),
-            host: "n1".into(),
-            boot_id: "boot".into(),
             resources: unreserved(total, Ports::from_ranges([(31000, 32000)])),
             attributes: BTreeMap::from([("zone".into(), "z1".into())]),
             systemd: 257,
             version: "0.1.0".into(),
-            enforces: BTreeSet::new(),
             tasks_max: drover_core::agent::TASKS_MAX,
-            used_ports: UsedPorts::default(),
-            permissions: None,
             runs_checks: true,
-            is_edge: false,
-            has_nix: None,
-            runs_framework_tasks: false,
-            supports_volumes: false,
-            runs_executors: false,
-            runs_executor_groups: false,
-            runs_images: false,
-            supports_container_options: false,
-            has_bridge: false,
-            address: None,
+            ..AgentInfo::new(AgentId::new("agent-1"), "n1".into())
         };
         assert_eq!(state.apply(&Command::AdmitAgent { info: Box::new(info), at: T0 }).result, Ok(()));
         Self {

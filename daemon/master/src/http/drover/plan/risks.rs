@@ -4,11 +4,12 @@
 use super::other_writers::Writers;
 use drover_core::app::{App, PortDefinition};
 use drover_core::data_nodes::{allowed_by_name, names, warn_if_shared, with_data};
+use drover_core::feature::Feature;
 use drover_core::ids::AppId;
 use drover_core::leader::placement_preview;
 use drover_core::matcher::NoMatchReason;
 use drover_core::services::renamed_port;
-use drover_core::state::{AppChange, ClusterState, DATA_NODES_SINCE};
+use drover_core::state::{AppChange, ClusterState};
 use drover_core::written_paths::{SHARED_LABEL, WrittenPaths};
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -120,11 +121,11 @@ fn stays_down(state: &ClusterState, app: &App) -> Option<String> {
 fn unprotected(state: &ClusterState, app: &App) -> Option<String> {
     let (id, paths) = (&app.id, WrittenPaths::of_app(app));
     warn_if_shared(app).or_else(|| {
-        (!paths.is_empty() && state.version < DATA_NODES_SINCE).then(|| {
+        (!paths.is_empty() && !state.has(Feature::DataNodes)).then(|| {
             format!(
                 "{id} may start on a node without its data in {paths}, unless a constraint prevents that: drover remembers its node \
                  from cluster version {} on",
-                DATA_NODES_SINCE.0
+                Feature::DataNodes.version()
             )
         })
     })

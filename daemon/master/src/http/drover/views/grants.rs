@@ -4,22 +4,18 @@
 use super::warnings::{Warnings, warning};
 use drover_api::drover::{Severity, SubjectKind, Warning};
 use drover_core::agent::Agent;
-use drover_core::image::Container;
+use drover_core::feature::Feature;
 use drover_core::leader::placement_preview;
 use drover_core::permissions::Privilege;
-use drover_core::sandbox;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
-use std::collections::BTreeMap;
+use drover_core::template::Template;
 
 /// Maximum number of apps, and of jobs, that are compared with all nodes.
 const COMPARED_MAX: usize = 50;
 
-/// The cluster version from which the state has what nodes grant. Agents enforce it at any version.
-const GRANTS_SINCE: u32 = 3;
-
 pub(super) fn add_warnings(state: &ClusterState, warnings: &mut Warnings) {
     let apps = state.apps.values().filter_map(|AppRecord { app, .. }| {
-        let needed = privileges(app.id.as_str(), app.user.as_deref(), &app.properties, app.container.as_deref())?;
+        let needed = privileges(app.template())?;
         let mut running = state.tasks_of_app(&app.id).filter(|task| task.is_running());
         let missing = running.find_map(|task| not_granted(state, state.agents.get(&task.agent)?, &needed))?;
         Some((app, missing))
@@ -33,9 +29,7 @@ pub(super) fn add_warnings(state: &ClusterState, warnings: &mut Warnings) {
     let is_idle = |JobEntry { job, record }: &&JobEntry| {
         !job.disabled && record.success_count > 0 && state.runs_of_job(&job.name).next().is_none()
     };
-    let jobs = state.jobs.values().filter(is_idle).filter_map(|JobEntry { job, .. }| {
-        Some((job, privileges(job.name.as_str(), job.user.as_deref(), &job.properties, job.container.as_deref())?))
-    });
+    let jobs = state.jobs.values().filter(is_idle).filter_map(|JobEntry { job, .. }| Some((job, privileges(job.template())?)));
     let jobs = jobs.take(COMPARED_MAX).filter_map(|(job, needed)| {
         let by_node: Option<Vec<_>> = state.agents.values().map(|agent| not_granted(state, agent, &needed)).collect();
         Some((job, by_node?.into_iter().next()?))
@@ -43,20 +37,14 @@ pub(super) fn add_warnings(state: &ClusterState, warnings: &mut Warnings) {
     warnings.add(jobs.collect(), |(job, missing)| Some(describe(state, SubjectKind::Job, job.name.as_str(), missing)));
 }
 
+/// Agents enforce their grants at any version.
 fn are_grants_known(state: &ClusterState) -> bool {
-    state.version.0 >= GRANTS_SINCE
+    state.has(Feature::Grants)
 }
 
 /// What a definition needs from its node; `None` if that is nothing.
-fn privileges(
-    name: &str,
-    user: Option<&str>,
-    properties: &BTreeMap<String, String>,
-    container: Option<&Container>,
-) -> Option<Vec<Privilege>> {
-    let needed =
-        container.map_or_else(|| sandbox::privileges(name, user, properties), |container| container.options.privileges(name));
-    (!needed.is_empty()).then_some(needed)
+fn privileges(template: Template<'_>) -> Option<Vec<Privilege>> {
+    Some(template.privileges()).filter(|needed| !needed.is_empty())
 }
 
 /// The first privilege that the agent does not grant, or may not grant.

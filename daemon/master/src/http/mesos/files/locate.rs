@@ -87,7 +87,7 @@ pub(super) fn locate(state: &ClusterState, grant: &Grant, path: &str) -> Result<
     let may_write = |object| check(grant, Verb::Write, object);
     let allowed = match &task.spec.workload {
         Workload::App { app, .. } => may_write(Object::App(app)),
-        Workload::Run { job, .. } => may_write(Object::Job(job)),
+        Workload::Run { job, .. } => may_write(Object::Job(job, task.spec.options.group.as_ref())),
         Workload::Framework { role, .. } => may_write(Object::Frameworks).and(may_write(Object::Role(role))),
     };
     allowed.map_err(|missing| forbidden(grant, "the files of this task", &missing))?;
@@ -97,8 +97,8 @@ pub(super) fn locate(state: &ClusterState, grant: &Grant, path: &str) -> Result<
 
 /// The masters do not know what a terminated task belonged to.
 fn of_terminated(grant: &Grant, agent: &Agent, task: &str, names: &[&str]) -> Result<Location, Rejected> {
-    // Jobs need the path `/`.
-    let may_write_all = check(grant, Verb::Write, Object::AnyJob).is_ok() && grant.resource_roles().next().is_none();
+    // Without resource roles, frameworks need the path `/`.
+    let may_write_all = check(grant, Verb::Write, Object::Frameworks).is_ok() && grant.resource_roles().next().is_none();
     if !may_write_all {
         return Err(forbidden(grant, "the files of terminated tasks", &"this takes the path / without resource roles"));
     }

@@ -18,6 +18,7 @@ use crate::http::response::empty;
 use drover_api::mesos::messages::call::Subscribe;
 use drover_api::mesos::{Encoding, convert};
 use drover_consensus::ProposeError;
+use drover_core::feature::Feature;
 use drover_core::framework::{Framework, FrameworkInfo};
 use drover_core::ids::{FrameworkId, Role};
 use drover_core::leader::frameworks::FrameworkCall;
@@ -28,9 +29,6 @@ use hyper::{Response, StatusCode};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use tracing::Instrument;
-
-/// The cluster version that introduced frameworks.
-const SINCE_VERSION: u32 = 7;
 
 /// Maximum length of the part of an id that comes from the name of the framework.
 const NAME_MAX: usize = 32;
@@ -112,10 +110,8 @@ pub(super) async fn subscribe(
     subscribe: &Subscribe,
     encoding: Encoding,
 ) -> Result<Response<Body>, CallError> {
-    let version = api.consensus.read(|state| state.version.0);
-    if version < SINCE_VERSION {
-        return Err(CallError::unavailable(ProposeError::TooNew { needs: SINCE_VERSION, version }.to_string()));
-    }
+    let version = api.consensus.read(|state| state.version);
+    ProposeError::require(version, Feature::Frameworks).map_err(|error| CallError::unavailable(error.to_string()))?;
     let permit = Arc::clone(&api.frameworks.proposals).acquire_owned().await.expect("the semaphore is never closed");
     let registration = match api.read(|state| Registration::read(state, subscribe, &clock::new_id())) {
         Ok(registration) => registration,

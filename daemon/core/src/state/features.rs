@@ -1,0 +1,179 @@
+//! Which [features](Feature) a cluster has, and which a command needs. A cluster must not have a command in its log that its version does
+//! not support: masters of an earlier release would ignore what they do not know, and their state would differ.
+//!
+//! `golden/members.txt` has the version of every replicated field and variant. A test fails if one is missing there, or has no gate here.
+
+use super::version::{ClusterVersion, STATE_VERSION};
+use super::{ClusterState, Command};
+use crate::agent::{AgentInfo, UsedPorts};
+use crate::feature::{Feature, Newest};
+use crate::framework::Launch;
+use crate::job::{Job, Trigger};
+use crate::resources::CustomResources;
+use crate::task::{Reason, Workload};
+
+impl ClusterState {
+    /// Whether the cluster's version has a feature.
+    pub fn has(&self, feature: Feature) -> bool {
+        self.version.has(feature)
+    }
+
+    /// Whether the cluster's version supports the command.
+    pub fn supports(&self, command: &Command) -> bool {
+        self.version.0 >= STATE_VERSION || command.since() <= self.version.0
+    }
+}
+
+impl Command {
+    /// The first cluster version that supports this command.
+    pub fn since(&self) -> u32 {
+        let mut newest = Newest::default();
+        // Not a recursion over results: Rust 1.95 to 1.97 (LLVM) compiles `inner.since().max(3)` to a loop that returns 3 for every
+        // command, in optimised builds that are not incremental.
+        self.add_features(&mut newest);
+        newest.0.version()
+    }
+
+    fn add_features(&self, used: &mut Newest) {
+        match self {
+            Self::AdmitAgent { info, .. } => used.add(info.feature()),
+            Self::MarkAgentAbsent { .. } => used.add(Feature::Absences),
+            Self::RevokeNode { master: Some(_), .. } => used.add(Feature::RemovedMasters),
+            Self::RevokeNode { .. } | Self::RecoverCluster { .. } => used.add(Feature::Revocations),
+            Self::SetQuotas { quotas, .. } => {
+                used.add(Feature::Quotas);
+                used.add_if(quotas.values().flatten().any(|quota| !quota.custom_names().is_empty()), Feature::CustomResources);
+            }
+            Self::CordonAgent { .. } | Self::KillDrained { .. } => used.add(Feature::Drains),
+            Self::ChangeReservation { changes, .. } => {
+                used.add(Feature::Reservations);
+                used.add_if(changes.iter().any(|change| change.has_custom_resources()), Feature::CustomResources);
+            }
+            Self::SetBounds { bounds, .. } => used.add_if(bounds.state_bytes.is_some(), Feature::StateSizeLimit),
+            Self::ChangeApps { changes, deployment, .. } => {
+                used.add_if(changes.iter().any(|change| change.ownership.is_some()), Feature::Owners);
+                for app in changes.iter().filter_map(|change| change.to.as_ref()).chain(deployment.originals.values().flatten())
+                {
+                    used.add(app.template().feature());
+                    used.add_if(app.settling.is_some(), Feature::SettlingTimes);
+                }
+            }
+            Self::LaunchTask { launch, .. } => add_launch(launch, used),
+            Self::LaunchGroup { launches, .. } => {
+                used.add(Feature::TaskGroups);
+                used.add_if(launches.iter().any(|launch| launch.spec.executor.is_some()), Feature::ExecutorGroups);
+                launches.iter().for_each(|launch| add_launch(launch, used));
+            }
+            Self::KillUnhealthy { .. } => used.add(Feature::HealthChecks),
+            Self::RecordStatus { status, .. } => {
+                used.add_if(!status.health.is_empty(), Feature::HealthChecks);
+                used.add_if(status.update.is_some(), Feature::Executors);
+                used.add_if(status.reason == Reason::AgentDraining, Feature::Drains);
+            }
+            Self::SetOwners { .. } => used.add(Feature::Owners),
+            Self::PutJob { job, ownership, .. } => {
+                used.add_if(ownership.is_some(), Feature::Owners);
+                add_job(job, used);
+            }
+            Self::RemoveJob { children, owner, .. } => {
+                used.add_if(owner.is_some(), Feature::Owners);
+                children.iter().for_each(|child| add_job(&child.job, used));
+            }
+            Self::StartRun { run, .. } => {
+                used.add_if(run.ended_at.is_some(), Feature::TaskTimes);
+                used.add_if(run.unexecuted > 0, Feature::Relaunches);
+            }
+            Self::SubscribeFramework { .. }
+            | Self::DisconnectFramework { .. }
+            | Self::RemoveFramework { .. }
+            | Self::AcknowledgeUpdate { .. } => used.add(Feature::Frameworks),
+            Self::PutPrincipal { principal, .. } => {
+                used.add(Feature::Principals);
+                used.add_if(principal.grant.resource_roles().next().is_some(), Feature::ResourceRoles);
+            }
+            Self::RemovePrincipal { .. } => used.add(Feature::Principals),
+            Self::By { planned_on, command, .. } => {
+                command.add_features(used);
+                used.add(if planned_on.is_some() { Feature::PredictedPlans } else { Feature::Principals });
+            }
+            Self::MarkAgentUnreachable { .. }
+            | Self::RemoveAgent { .. }
+            | Self::SetRoleWeight { .. }
+            | Self::RaiseVersion { .. }
+            | Self::AdvanceDeployment { .. }
+            | Self::CancelDeployment { .. }
+            | Self::ResetFailures { .. }
+            | Self::KillTask { .. }
+            | Self::ExpungeTask { .. }
+            | Self::RetryRun { .. }
+            | Self::FinishRun { .. }
+            | Self::MarkJobSuccess { .. }
+            | Self::PutJoinToken { .. }
+            | Self::UseJoinToken { .. } => {}
+        }
+    }
+}
+
+fn add_job(job: &Job, used: &mut Newest) {
+    used.add(job.template().feature());
+    used.add_if(matches!(&job.trigger, Trigger::Schedule(schedule) if schedule.start().is_none()), Feature::Calendars);
+    used.add_if(job.lease.is_some(), Feature::Leases);
+    used.add_if(job.kill_grace.is_some(), Feature::JobKillGrace);
+}
+
+fn add_launch(Launch { spec, allocation, .. }: &Launch, used: &mut Newest) {
+    used.add(spec.template().feature());
+    used.add_if(!allocation.total().custom.is_empty(), Feature::CustomResources);
+    used.add_if(spec.lease.is_some(), Feature::Leases);
+    used.add_if(matches!(spec.workload, Workload::Framework { .. }), Feature::Frameworks);
+    used.add_if(!spec.volumes.is_empty(), Feature::Reservations);
+    used.add_if(spec.executor.is_some(), Feature::Executors);
+    used.add_if(spec.group_member().is_some(), Feature::ExecutorGroups);
+}
+
+/// Removes a part of what an agent reports.
+type Remove = fn(&mut AgentInfo);
+
+/// The parts of what an agent reports that need a feature, the newest first.
+const AGENT_PARTS: [(Feature, Remove); 14] = [
+    (Feature::Abilities, |info| info.abilities.clear()),
+    (Feature::ContainerOptions, |info| {
+        (info.supports_container_options, info.has_bridge) = (false, false);
+        if let Some(granted) = &mut info.permissions {
+            granted.volumes.clear();
+            granted.writable_volumes.clear();
+            granted.privileged.clear();
+        }
+    }),
+    (Feature::Images, |info| info.runs_images = false),
+    (Feature::CustomResources, |info| {
+        info.resources.scalars.iter_mut().for_each(|(_, part)| part.custom = CustomResources::NONE)
+    }),
+    (Feature::ExecutorGroups, |info| info.runs_executor_groups = false),
+    (Feature::Executors, |info| info.runs_executors = false),
+    (Feature::Reservations, |info| info.supports_volumes = false),
+    (Feature::Frameworks, |info| info.runs_framework_tasks = false),
+    (Feature::Credentials, |info| info.permissions.iter_mut().for_each(|granted| granted.credentials.clear())),
+    (Feature::NixStore, |info| info.has_nix = None),
+    (Feature::Addresses, |info| (info.address, info.is_edge) = (None, false)),
+    (Feature::HealthChecks, |info| info.runs_checks = false),
+    (Feature::Grants, |info| info.permissions = None),
+    (Feature::UsedPorts, |info| info.used_ports = UsedPorts::default()),
+];
+
+impl AgentInfo {
+    /// Removes what a cluster of this version cannot replicate.
+    pub fn limit_to(&mut self, version: ClusterVersion) {
+        AGENT_PARTS.iter().filter(|(feature, _)| !version.has(*feature)).for_each(|(_, remove)| remove(self));
+    }
+
+    /// The newest feature that it needs.
+    fn feature(&self) -> Feature {
+        let mut rest = self.clone();
+        let used = AGENT_PARTS.iter().find(|(_, remove)| {
+            remove(&mut rest);
+            rest != *self
+        });
+        used.map_or(Feature::Base, |(feature, _)| *feature)
+    }
+}

@@ -1,0 +1,101 @@
+use super::*;
+use crate::agent::AgentInfo;
+use crate::container::{HostVolume, Parameter};
+use crate::ids::{AgentId, AppId, GroupId, JobName};
+use crate::image::{ContainerKind, ImageSource};
+use crate::job::Trigger;
+use crate::permissions::Permissions;
+use crate::state::{ClusterState, ClusterVersion, Command};
+use crate::time::Timestamp;
+use crate::{app_spec, run_spec};
+
+fn job(group: Option<&str>) -> Job {
+    let parents = Trigger::Parents([JobName::parse("dump").unwrap()].into());
+    let job = Job::new(JobName::parse("backup").unwrap(), parents, Program::Shell("true".into()));
+    Job { options: TaskOptions { group: group.map(|group| GroupId::parse(group).unwrap()) }, ..job }
+}
+
+fn container(options: ContainerOptions) -> Option<Box<Container>> {
+    let source = ImageSource { reference: "postgres".into(), force_pull: false };
+    Some(Box::new(Container { source, kind: ContainerKind::Docker, options }))
+}
+
+#[test]
+fn apps_jobs_and_their_tasks_need_the_same() {
+    use Ability::{Bridge, ContainerOptions as Options, HealthChecks, Images, Init};
+    let none = ContainerOptions::default;
+    let init = ContainerOptions { parameters: vec![Parameter { key: "init".into(), value: "true".into() }], ..none() };
+    let bridge = ContainerOptions { network: Network::Bridge(Vec::new()), ..none() };
+    for (container, property, version, abilities) in [
+        (None, None, 1, vec![]),
+        (None, Some(("Type", "notify")), 4, vec![HealthChecks]),
+        (container(none()), None, 10, vec![Images]),
+        (container(bridge), None, 11, vec![Images, Options, Bridge]),
+        (container(init), None, 12, vec![Images, Options, Init]),
+    ] {
+        let properties: BTreeMap<String, String> =
+            property.map(|(key, value)| (key.into(), value.into())).into_iter().collect();
+        let app = App::new(AppId::parse("/db").unwrap(), Program::Shell("true".into()));
+        let app = App { container: container.clone(), properties: properties.clone(), ..app };
+        let job = Job { container, properties, ..job(None) };
+        let (instance, run) = (app_spec::largest_spec(&app), run_spec::largest_spec(&job));
+        for template in [app.template(), job.template(), instance.template(), run.template()] {
+            assert_eq!((template.feature().version(), template.abilities()), (version, abilities.clone()), "{template:?}");
+        }
+        let put = Command::PutJob {
+            job: Box::new(job),
+            next: None,
+            remaining: None,
+            based_on: None,
+            ownership: None,
+            at: Timestamp(0),
+        };
+        let state_at = |version| {
+            let mut state = ClusterState::default();
+            state.version = ClusterVersion(version);
+            state
+        };
+        assert!(state_at(version).supports(&put) && !state_at(version - 1).supports(&put), "{put:?}");
+    }
+}
+
+#[test]
+fn a_job_has_the_grants_of_its_group_and_no_longer_those_of_its_name() {
+    let volume = HostVolume { container_path: "/dumps".into(), host_path: "/srv/dumps".into(), is_writable: true };
+    for (group, scope, expect) in [
+        (None, "backup", true),
+        (None, "/shop", false),
+        (Some("/shop"), "/shop", true),
+        (Some("/shop/db"), "/shop", true),
+        (Some("/shop"), "/shop/backup", true),
+        (Some("/shop"), "/", true),
+        (Some("/shop"), "backup", false),
+        (Some("/shop"), "/shop/db", false),
+        (Some("/shopping"), "/shop", false),
+    ] {
+        let paths = || [(scope.to_owned(), ["/srv/dumps".to_owned()].into())].into();
+        let granted = Permissions { credentials: paths(), writable_volumes: paths(), ..Permissions::default() };
+        let with_volume = container(ContainerOptions { volumes: vec![volume.clone()], ..ContainerOptions::default() });
+        let with_credential = [("LoadCredential".to_owned(), "key:/srv/dumps/key".to_owned())].into();
+        for job in [Job { container: with_volume, ..job(group) }, Job { properties: with_credential, ..job(group) }] {
+            let needed = job.template().privileges();
+            assert_eq!(needed, run_spec::largest_spec(&job).template().privileges(), "masters and agents agree");
+            assert_eq!((needed.len(), granted.grant(&needed[0])), (1, expect), "{group:?} with a grant for {scope}");
+        }
+    }
+}
+
+#[test]
+fn a_job_with_a_group_needs_an_agent_that_knows_groups() {
+    let needed = job(Some("/shop")).template().abilities();
+    let earlier = AgentInfo::new(AgentId::new("a"), "a".into());
+    assert_eq!(earlier.lacks(&needed).collect::<Vec<_>>(), [Ability::JobGroups]);
+    let current = AgentInfo { abilities: Ability::OF_THIS_RELEASE.map(|one| one.as_str().to_owned()).into(), ..earlier };
+    assert_eq!(current.lacks(&needed).count(), 0);
+}
+
+#[test]
+fn a_run_has_the_kill_grace_of_its_job() {
+    assert_eq!(run_spec::largest_spec(&job(None)).kill_grace, KILL_GRACE_DEFAULT);
+    assert_eq!(run_spec::largest_spec(&Job { kill_grace: Some(Millis(90_000)), ..job(None) }).kill_grace, Millis(90_000));
+}
