@@ -214,6 +214,10 @@ impl Reader {
     }
 
     fn object(&mut self, source: &str, mut map: Map<String, Value>, list: Option<Kind>) -> Result<(), String> {
+        // Editors read it. The schema itself is often kept beside the files.
+        if map.remove("$schema").is_some() && map.contains_key("$defs") {
+            return Ok(());
+        }
         let text = |key: &str| match map.get(key) {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(text)) => Ok(Some(text.clone())),
@@ -222,9 +226,7 @@ impl Reader {
         let has = |keys: [&str; 2]| keys.iter().any(|key| map.contains_key(*key));
         match (text("id")?, text("name")?) {
             (Some(id), None) if list == Some(Kind::Job) => {
-                return Err(format!(
-                    "{id:?} is in \"jobs\", but has an \"id\" as an app has; a job has a \"name\" and a \"command\""
-                ));
+                return Err(format!("{id:?} is in \"jobs\", but has an \"id\" as an app has; a job has a \"name\""));
             }
             (Some(_), _) if has(["apps", "groups"]) => {
                 return Err("groups are not supported here; list the apps themselves".to_owned());
@@ -298,8 +300,13 @@ fn has_definitions(value: &Value) -> bool {
     let has = |keys: &[&str]| keys.iter().any(|key| value.get(key).is_some());
     match value {
         Value::Array(items) => items.iter().any(has_definitions),
-        // The workflows of several CI systems have a table `jobs`.
-        _ => has(&["apps", "app"]) || value["jobs"].is_array() || (has(&["id", "name"]) && has(&OWN_KEYS)),
+        // The workflows of several CI systems have a table `jobs`, and many programs have a `name` with an `image`.
+        _ => {
+            has(&["apps", "app"])
+                || value["jobs"].is_array()
+                || (has(&["id", "name"]) && has(&OWN_KEYS))
+                || (has(&["id"]) && has(&["image"]))
+        }
     }
 }
 

@@ -44,6 +44,7 @@ mod recover;
 mod retry;
 mod roles;
 mod schedule;
+mod schema;
 mod screen;
 mod secrets;
 mod service;
@@ -135,6 +136,9 @@ enum Command {
     Plan(plan::PlanArgs),
     /// Check files without a cluster
     Validate(validate::ValidateArgs),
+    /// Print a JSON Schema of the files, for editors
+    #[command(after_help = schema::AFTER_HELP)]
+    Schema,
     /// Apply app and job definitions from files and wait until they are deployed
     Apply(apply::ApplyArgs),
     /// Frameworks: programs that launch tasks themselves, with offered resources
@@ -196,6 +200,7 @@ impl Command {
             Self::Cluster(cluster::ClusterCommand::Init(_) | cluster::ClusterCommand::Secrets { .. })
                 | Self::Nodes(nodes::NodesCommand::Join(_))
                 | Self::Validate(_)
+                | Self::Schema
                 | Self::ExitCodes
                 | Self::Completion(_)
                 | Self::ManPages(_)
@@ -240,6 +245,7 @@ async fn run(cli: Cli, screen: Screen) -> Result<Exit, Failure> {
         Some(Command::Why(args)) => why::run(context, args).await,
         Some(Command::Plan(args)) => plan::run(context, args).await,
         Some(Command::Validate(args)) => validate::run(context, args).await,
+        Some(Command::Schema) => schema::run(context),
         Some(Command::Apply(args)) => apply::run(context, args).await,
         Some(Command::Frameworks(args)) => frameworks::run(context, args).await,
         Some(Command::Roles(args)) => roles::run(context, args).await,

@@ -211,6 +211,21 @@ fn a_yaml_file_that_has_lost_its_id_or_its_content_lets_nothing_be_removed() {
 }
 
 #[test]
+fn a_file_may_name_its_schema_and_stand_beside_it() {
+    let schema = drover_api::schema::file().to_string();
+    let files = [
+        ("a.json", r#"{"$schema": "schema.json", "id": "/a", "cmd": "x"}"#),
+        ("b.json", r#"{"$schema": "schema.json", "apps": [{"id": "/b"}]}"#),
+        ("c.yaml", "id: c\nimage: 7"),
+        ("schema.json", &schema),
+        ("values.yaml", "name: chart\nimage: nginx"),
+    ];
+    let (documents, errors) = read_files(&files, false);
+    let expect = json!({"/a": {"id": "/a", "cmd": "x"}, "/b": {"id": "/b"}, "/c": {"id": "/c", "image": "7"}});
+    assert_eq!((errors, json!(documents.apps)), (vec![], expect));
+}
+
+#[test]
 fn the_errors_are_limited() {
     let (_, errors) = read_files(&[("a.json", &json!(vec![1; 10 * ERRORS_MAX]).to_string())], false);
     assert_eq!(errors[ERRORS_MAX..], ["there are more than 500 errors"]);

@@ -7,7 +7,8 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Members that are one text.
-const WORDS: [&str; 9] = ["cmd", "command", "description", "id", "owner", "ownerName", "role", "runAsUser", "user"];
+const WORDS: [&str; 11] =
+    ["cmd", "command", "description", "group", "id", "image", "owner", "ownerName", "role", "runAsUser", "user"];
 
 /// Deepest nesting, as in JSON.
 const DEPTH_MAX: usize = 128;

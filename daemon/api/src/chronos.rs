@@ -8,9 +8,8 @@
 
 mod applied;
 mod container;
-mod definition;
+pub(crate) mod definition;
 mod error;
-mod read;
 mod report;
 mod shown;
 

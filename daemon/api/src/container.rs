@@ -1,7 +1,10 @@
 //! The parts of a container that Marathon and Chronos write in the same way.
 
 use crate::secret::Assignment;
-use drover_core::container::{HostVolume, Parameter};
+use crate::read::{Dialect, JsonField};
+use crate::validation::ValidationErrors;
+use drover_core::container::{ContainerOptions, HostVolume, Network, OptionPart, Parameter};
+use drover_core::image::{Container, ContainerKind, ImageSource, check_reference};
 use serde::Serialize;
 
 /// The error of a volume that is not a path of the node or of the sandbox.
@@ -14,6 +17,59 @@ pub(crate) fn is_writable(mode: &str) -> Result<bool, &'static str> {
         "RW" => Ok(true),
         "RO" => Ok(false),
         _ => Err("must be RO or RW"),
+    }
+}
+
+/// The container that `image` alone stands for.
+pub(crate) fn of_image(image: &JsonField<'_>, errors: &mut ValidationErrors) -> Container {
+    let reference = image.text(errors).map(|text| checked_reference(text, &image.path, errors)).unwrap_or_default();
+    let options =
+        ContainerOptions { network: Network::Host, volumes: Vec::new(), is_privileged: false, parameters: Vec::new() };
+    Container { source: ImageSource { reference, force_pull: false }, kind: ContainerKind::Docker, options }
+}
+
+/// Reads the image of the container `at`: `image` beside it, or `inner`, which is at `inner_path` in it.
+pub(crate) fn read_reference<'a>(
+    at: &JsonField<'a>,
+    image: Option<JsonField<'a>>,
+    inner: Option<JsonField<'a>>,
+    inner_path: &str,
+    errors: &mut ValidationErrors,
+) -> String {
+    let image = JsonField::either(image, inner, &format!("container.{}", inner_path.replace('/', ".")), errors);
+    let text = image.as_ref().and_then(|image| image.text(errors)).unwrap_or_default();
+    checked_reference(text, &image.map_or_else(|| format!("{}/{inner_path}", at.path), |image| image.path), errors)
+}
+
+fn checked_reference(text: &str, path: &str, errors: &mut ValidationErrors) -> String {
+    if let Err(why) = check_reference(text) {
+        errors.push(path, why);
+    }
+    text.to_owned()
+}
+
+/// Reads an option of `docker run`.
+pub(crate) fn read_parameter(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Parameter {
+    at.is_object(errors);
+    let [key, value] = ["key", "value"].map(|name| at.get(name).and_then(|at| at.word(errors)).unwrap_or_default());
+    Parameter { key, value }
+}
+
+/// Validates the options of the container at `path`, whose port mappings are at `mappings`.
+pub(crate) fn check(options: &ContainerOptions, dialect: Dialect, path: &str, mappings: &str, errors: &mut ValidationErrors) {
+    for (part, why) in options.check() {
+        let volumes = format!("{path}/volumes");
+        let parameters = format!("{path}{}/parameters", if dialect == Dialect::Marathon { "/docker" } else { "" });
+        let path = match part {
+            OptionPart::PortMappings => mappings.to_owned(),
+            OptionPart::PortMapping(index) => dialect.item_path(mappings, index),
+            OptionPart::Volumes => volumes,
+            OptionPart::ContainerPath(index) => format!("{}/containerPath", dialect.item_path(&volumes, index)),
+            OptionPart::HostPath(index) => format!("{}/hostPath", dialect.item_path(&volumes, index)),
+            OptionPart::Parameters => parameters,
+            OptionPart::Parameter(index) => dialect.item_path(&parameters, index),
+        };
+        errors.push(&path, why);
     }
 }
 

@@ -11,6 +11,7 @@ pub mod mesos;
 pub mod request_id;
 pub mod routes;
 pub mod secret;
+pub mod schema;
 pub mod units;
 pub mod v2;
 
@@ -18,6 +19,8 @@ mod container;
 #[cfg(test)]
 mod openapi;
 mod quota;
+mod read;
+mod template;
 mod validation;
 
 pub use drover_core::store_paths;

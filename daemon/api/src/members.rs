@@ -71,6 +71,13 @@ impl Asked {
         object.as_object().and_then(|members| Some(self.0.borrow().get(&address(members))?.read.iter().any(has))) == Some(true)
     }
 
+    /// All members of `object` that were asked for or ignored.
+    #[cfg(test)]
+    pub(crate) fn names(&self, object: &Map<String, Value>) -> std::collections::BTreeSet<&'static str> {
+        let asked = self.0.borrow();
+        asked.get(&address(object)).into_iter().flat_map(|names| names.read.iter().chain(names.ignored)).copied().collect()
+    }
+
     fn record(&self, object: &Value, change: impl FnOnce(&mut Names)) {
         if let Some(members) = object.as_object() {
             change(self.0.borrow_mut().entry(address(members)).or_default());
@@ -94,7 +101,7 @@ pub struct Search {
 impl Search {
     /// Returns the unknown members of a document that has been read, without those that are `null`. `item` appends an index to a
     /// path.
-    pub(crate) fn unknown_in(&mut self, document: &Value, asked: &Asked, item: fn(&str, usize) -> String) -> Vec<Unknown> {
+    pub(crate) fn unknown_in(&mut self, document: &Value, asked: &Asked, item: &dyn Fn(&str, usize) -> String) -> Vec<Unknown> {
         let asked = asked.0.borrow();
         let mut found = Vec::new();
         let mut objects = std::collections::VecDeque::from([(String::new(), document)]);
@@ -199,7 +206,7 @@ mod tests {
             asked.get(port, "name");
         }
         asked.get(document, "upgrade").and_then(|upgrade| asked.get(upgrade, "minimumHealthCapacity"));
-        search.unknown_in(document, &asked, |path, index| format!("{path}({index})"))
+        search.unknown_in(document, &asked, &|path, index| format!("{path}({index})"))
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Sizes and durations as people write them in `drover.toml` and in files of definitions.
 
 use jiff::{Span, SpanRelativeTo};
+use serde_json::Value;
 use std::time::Duration;
 
 /// Reads a size in bytes: `512M`, `512Mi`, `0.5 GB`, `8g`. All units are powers of 1024, as in systemd and Docker. A number
@@ -25,6 +26,30 @@ pub fn size(text: &str) -> Option<u64> {
 pub fn duration(text: &str) -> Option<Duration> {
     let span: Span = text.trim().parse().ok()?;
     span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
+}
+
+/// Converts the text in the member `name` of a definition to what the APIs of Marathon and Chronos have there: a number of MiB, CPUs
+/// or seconds, or a period of ISO 8601. `None` if the member has no unit, or the text is not a value of it.
+pub fn convert(name: &str, text: &str) -> Option<Value> {
+    let text = text.trim();
+    let with_unit = match name {
+        "mem" | "disk" => size(text).map(|bytes| bytes as f64 / f64::from(1 << 20)),
+        "cpus" => text.strip_suffix('m').and_then(|milli| milli.parse::<f64>().ok()).map(|milli| milli / 1000.0),
+        "epsilon" | "lease" | "retryDelay" if !text.starts_with(['P', 'p']) => {
+            return duration(text).map(|duration| format!("PT{}S", duration.as_secs_f64()).into());
+        }
+        _ if is_in_seconds(name) => duration(text).map(|duration| duration.as_secs_f64()),
+        "instances" => None,
+        _ => return None,
+    };
+    // A number in quotes has the unit of the member.
+    let number = text.parse().ok().or(with_unit).filter(|number: &f64| number.is_finite())?;
+    Some(if number == f64::from(number as u32) { (number as u32).into() } else { number.into() })
+}
+
+/// Whether a number in the member `name` of a definition is in seconds.
+pub(crate) fn is_in_seconds(name: &str) -> bool {
+    name.ends_with("Seconds") || name == "maxCompletionTime"
 }
 
 #[cfg(test)]

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 /// Most items of a list or map in a definition. systemd needs quadratic time for arguments and variables.
 pub(crate) const ITEMS_MAX: usize = 4096;
 
-/// Most constraints of an app or job. Each may be a regular expression, which takes milliseconds to compile.
-pub(crate) const CONSTRAINTS_MAX: usize = 100;
+/// Marathon's error for an app with no program or with two.
+pub(crate) const NO_PROGRAM: &str = "AppDefinition must either contain one of 'cmd' or 'args', and/or a 'container'.";
 
 /// Longest text in a definition, in bytes.
 const TEXT_BYTES_MAX: usize = 1 << 20;
@@ -70,15 +70,6 @@ impl ValidationErrors {
             self.push(path, format!("must be shorter: no text in a definition may have more than {TEXT_BYTES_MAX} bytes"));
         }
         text.len() <= TEXT_BYTES_MAX
-    }
-}
-
-/// What the number at `path` must be, with its unit.
-pub(crate) fn number_kind(path: &str) -> &'static str {
-    match path.rsplit('/').next().unwrap_or_default() {
-        "mem" | "disk" => "a number of MB",
-        name if name.ends_with("Seconds") || name == "maxCompletionTime" => "a number of seconds",
-        _ => "a number",
     }
 }
 

@@ -1,7 +1,9 @@
 //! Jobs in the files of `drover apply`.
 
-use super::{Error, Kind, ValidationErrors, read_job_with_search};
+use super::definition::{Kind, read_in};
+use super::error::{Error, ValidationErrors};
 use crate::members::Search;
+use crate::read::{Dialect, Reading};
 use drover_core::ids::JobName;
 use drover_core::job::Job;
 use drover_core::time::Timestamp;
@@ -36,7 +38,7 @@ pub fn read_applied(documents: &[Value], now: Timestamp) -> (Vec<AppliedJob>, Va
             Some(parents) if !parents.is_empty() || !has_schedule => Kind::Dependent,
             _ => Kind::Scheduled,
         };
-        let read = read_job_with_search(document, kind, now, &mut search);
+        let read = read_in(&Reading::new(Dialect::Chronos, true), document, kind, now, &mut search);
         for unknown in search.ignored.drain(..) {
             errors.push(&format!("{path}{}", unknown.path), unknown.why());
         }

@@ -1,16 +1,16 @@
 //! The `container` of a job, in requests and in responses.
 
 use super::error::ValidationErrors;
-use super::read::JsonField;
-use crate::container::{HOST_VOLUMES_ONLY, ParameterView, VolumeView, is_writable};
-use drover_core::container::{ContainerOptions, HostVolume, Network, OptionPart, Parameter};
-use drover_core::image::{Container, ContainerKind, ImageSource, check_reference};
+use crate::container::{HOST_VOLUMES_ONLY, ParameterView, VolumeView, check, is_writable, read_parameter, read_reference};
+use crate::read::JsonField;
+use drover_core::container::{ContainerOptions, HostVolume, Network};
+use drover_core::image::{Container, ContainerKind, ImageSource};
 use serde::Serialize;
 
 const NO_NAMED_NETWORKS: &str = "a job has no ports and no address that other nodes reach";
 
 /// Reads a container.
-pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Container> {
+pub(super) fn read<'a>(at: &JsonField<'a>, image: Option<JsonField<'a>>, errors: &mut ValidationErrors) -> Option<Container> {
     if !at.is_object(errors) {
         return None;
     }
@@ -18,7 +18,7 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     for value in ["networkInfos", "networkName"].into_iter().filter_map(get) {
         value.error(errors, format!("is not supported: {NO_NAMED_NETWORKS}; use the network HOST or BRIDGE"));
     }
-    let [kind, network, reference] = ["type", "network", "image"].map(|name| get(name).and_then(|at| at.text(errors)));
+    let [kind, network] = ["type", "network"].map(|name| get(name).and_then(|at| at.text(errors)));
     let kind = match kind.map(|kind| kind.to_ascii_uppercase()).as_deref() {
         None | Some("DOCKER") => ContainerKind::Docker,
         Some("MESOS") => ContainerKind::Mesos,
@@ -38,27 +38,14 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     };
     let force_pull = get("forcePullImage").and_then(|at| at.boolean(errors)).unwrap_or(false);
     // Chronos ignores a container without an image, and runs the command on the node.
-    let reference = reference.unwrap_or_default();
-    if let Err(why) = check_reference(&reference) {
-        errors.push("/container/image", why);
-    }
+    let reference = read_reference(at, image, get("image"), "image", errors);
     // Items with errors are kept, so that the positions of the others stay correct.
     let [volumes, parameters] =
         ["volumes", "parameters"].map(|name| get(name).and_then(|at| at.list(errors)).unwrap_or_default());
     let volumes = volumes.iter().map(|item| read_volume(item, errors)).collect();
     let parameters = parameters.iter().map(|item| read_parameter(item, errors)).collect();
     let options = ContainerOptions { network, volumes, is_privileged: false, parameters };
-    for (part, why) in options.check() {
-        let path = match part {
-            OptionPart::PortMappings | OptionPart::PortMapping(_) => "networkInfos".to_owned(),
-            OptionPart::Volumes => "volumes".to_owned(),
-            OptionPart::ContainerPath(index) => format!("volumes/{index}/containerPath"),
-            OptionPart::HostPath(index) => format!("volumes/{index}/hostPath"),
-            OptionPart::Parameters => "parameters".to_owned(),
-            OptionPart::Parameter(index) => format!("parameters/{index}"),
-        };
-        errors.push(&format!("/container/{path}"), why);
-    }
+    check(&options, at.dialect(), &at.path, "/container/networkInfos", errors);
     Some(Container { source: ImageSource { reference, force_pull }, kind, options })
 }
 
@@ -69,21 +56,15 @@ fn read_volume(at: &JsonField<'_>, errors: &mut ValidationErrors) -> HostVolume 
     if let Some(external) = get("external").filter(|external| !external.is_blank()) {
         external.error(errors, HOST_VOLUMES_ONLY);
         // Any valid path, so that there is no second error.
-        host_path = Some("/".to_owned());
+        host_path = Some("/");
     }
     // Without a mode it is writable, as in Docker.
     let is_writable = mode.map_or(Ok(true), |mode| is_writable(&mode.to_ascii_uppercase()));
     HostVolume {
-        container_path: container_path.unwrap_or_default(),
-        host_path: host_path.unwrap_or_default(),
+        container_path: container_path.unwrap_or_default().to_owned(),
+        host_path: host_path.unwrap_or_default().to_owned(),
         is_writable: is_writable.map_err(|why| errors.push(&format!("{}/mode", at.path), why)).unwrap_or(false),
     }
-}
-
-fn read_parameter(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Parameter {
-    at.is_object(errors);
-    let mut word = |name| at.get(name)?.word(errors);
-    Parameter { key: word("key").unwrap_or_default(), value: word("value").unwrap_or_default() }
 }
 
 /// A container as it is returned.

@@ -2,19 +2,19 @@
 
 use super::container;
 use super::error::{Error, ValidationErrors};
-use super::read::{JsonField, item_path};
-use crate::members::{Asked, Search};
-use crate::validation::CONSTRAINTS_MAX;
-use drover_core::app::{Constraint, Operator};
+use crate::members::Search;
+use crate::read::{Dialect, JsonField, Reading};
+use crate::template::{SECONDS_MAX, Template};
+use crate::units;
 use drover_core::exec::{self, TooLarge};
 use drover_core::ids::JobName;
 use drover_core::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger};
 use drover_core::resources::Scalars;
-use drover_core::run_spec::{largest_spec, with_arguments};
+use drover_core::run_spec::largest_spec;
 use drover_core::schedule::{self, Part};
 use drover_core::task::Program;
 use drover_core::time::{Millis, Timestamp};
-use drover_core::{constraint, sandbox, store_paths};
+use drover_core::{sandbox, store_paths};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,20 +24,8 @@ pub const SCHEDULE_WHEN_MISSING: &str = "R1//PT24H";
 /// Most retries of a run.
 const RETRIES_MAX: u32 = 10_000;
 
-/// Longest `maxCompletionTime`, in seconds.
-const COMPLETION_SECONDS_MAX: u32 = 3_153_600_000;
-
-/// Longest command in bytes: the kernel accepts 128 KiB for one argument, including the final zero byte.
-const COMMAND_BYTES_MAX: usize = 128 * 1024 - 1;
-
 /// What drover adds to a program with less text than this cannot exceed a limit of the kernel.
 const PROGRAM_BYTES_CHECKED: usize = 4 << 10;
-
-/// Most CPUs of a run.
-const CPUS_MAX: f64 = 1_000_000.0;
-
-/// Most memory or disk of a run, in MiB: one pebibyte.
-const MEBIBYTES_MAX: f64 = 1_073_741_824.0;
 
 /// The route that the job was posted to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,7 +37,7 @@ pub enum Kind {
 }
 
 /// Members of Chronos that drover does not support. They are accepted if they are blank.
-const UNSUPPORTED: [(&str, &str); 7] = [
+pub(crate) const UNSUPPORTED: [(&str, &str); 7] = [
     ("executor", "drover has no custom executors"),
     ("executorFlags", "drover has no custom executors"),
     ("taskInfoData", "drover has no custom executors"),
@@ -60,7 +48,7 @@ const UNSUPPORTED: [(&str, &str); 7] = [
 ];
 
 /// Members that the API adds to its responses, and ignores in requests. A dependent job has no use for a time zone.
-const READ_ONLY: [&str; 6] =
+pub(crate) const READ_ONLY: [&str; 6] =
     ["errorCount", "errorsSinceLastSuccess", "lastError", "lastSuccess", "successCount", "scheduleTimeZone"];
 
 /// Parses the body of a request.
@@ -84,13 +72,23 @@ pub fn read_job(document: &Value, kind: Kind, now: Timestamp) -> Result<Job, Err
 /// # Errors
 /// As [`read_job`].
 pub fn read_job_with_search(document: &Value, kind: Kind, now: Timestamp, search: &mut Search) -> Result<Job, Error> {
+    read_in(&Reading::new(Dialect::Chronos, false), document, kind, now, search)
+}
+
+/// As [`read_job_with_search`], also for drover's own API.
+pub(crate) fn read_in(
+    reading: &Reading,
+    document: &Value,
+    kind: Kind,
+    now: Timestamp,
+    search: &mut Search,
+) -> Result<Job, Error> {
     if !document.is_object() {
         return Err(Error::NotJson("it is another type of JSON".into()));
     }
-    let (asked, mut errors) = (Asked::default(), ValidationErrors::default());
-    let job = Reader { document: JsonField::root(document, &asked), errors: &mut errors }.job(kind, now);
-    asked.ignore(document, &READ_ONLY);
-    let unknown = search.unknown_in(document, &asked, item_path);
+    let mut errors = ValidationErrors::default();
+    let job = Reader { document: reading.root(document, String::new()), errors: &mut errors }.job(kind, now);
+    let unknown = reading.unknown_in(document, search);
     search.ignored.extend(unknown);
     match job {
         Some(job) if errors.is_empty() => Ok(job),
@@ -105,6 +103,7 @@ struct Reader<'a, 'f> {
 
 impl<'a> Reader<'a, '_> {
     fn job(&mut self, kind: Kind, now: Timestamp) -> Option<Job> {
+        self.document.ignore(&READ_ONLY);
         for (name, why) in UNSUPPORTED {
             if let Some(at) = self.member(name).filter(|at| !at.is_blank()) {
                 at.error(self.errors, format!("is not supported: {why}"));
@@ -115,21 +114,34 @@ impl<'a> Reader<'a, '_> {
             Kind::Scheduled => self.schedule(now),
             Kind::Dependent => self.parents(name.as_ref()),
         };
-        let arguments = self.member("arguments").and_then(|at| at.words(self.errors)).unwrap_or_default();
-        let container = self.member("container").filter(|at| !at.is_blank());
-        let container = container.and_then(|at| container::read(&at, self.errors)).map(Box::new);
-        let program = self.program(&arguments, container.is_some());
-        let user = self.text("runAsUser").filter(|user| !user.is_empty());
-        let properties = self.properties(user.as_deref(), container.is_some());
-        let retries = self.member("retries").and_then(|at| at.whole(self.errors, RETRIES_MAX)).unwrap_or(RETRIES_DEFAULT);
+        let Template {
+            program,
+            arguments,
+            user,
+            container,
+            cpus_milli,
+            mem_bytes,
+            disk_bytes,
+            env,
+            constraints,
+            kill_grace,
+            properties,
+        } = Template::read(&self.document, container::read, self.errors);
+        let (container, properties) = (container.flatten().map(Box::new), properties.unwrap_or_default());
+        self.check_sandbox(&properties, user.as_deref(), container.is_some());
+        let retries = self.member("retries").and_then(|at| at.whole(self.errors, 0..=RETRIES_MAX)).unwrap_or(RETRIES_DEFAULT);
         let retry_delay = self.duration("retryDelay").unwrap_or(RETRY_DELAY_DEFAULT);
         let epsilon = self.duration("epsilon").unwrap_or(EPSILON_DEFAULT);
         let lease = self.lease();
-        let resources = self.resources();
+        let default = JOB_RESOURCES_DEFAULT;
+        let resources = Scalars {
+            cpus_milli: cpus_milli.unwrap_or(default.cpus_milli),
+            mem_bytes: mem_bytes.unwrap_or(default.mem_bytes),
+            disk_bytes: disk_bytes.unwrap_or(default.disk_bytes),
+            ..default
+        };
         let [disabled, concurrent, soft_error, high_priority] =
-            ["disabled", "concurrent", "softError", "highPriority"].map(|name| self.boolean(name, false));
-        let env = self.env();
-        let constraints = self.constraints();
+            ["disabled", "concurrent", "softError", "highPriority"].map(|name| self.boolean(name));
         let run_time_max = self.run_time_max();
         let [owner, owner_name, description] =
             ["owner", "ownerName", "description"].map(|name| self.text(name).unwrap_or_default());
@@ -149,8 +161,8 @@ impl<'a> Reader<'a, '_> {
             high_priority,
             user,
             container,
-            env,
-            constraints,
+            env: env.unwrap_or_default(),
+            constraints: constraints.unwrap_or_default(),
             run_time_max,
             properties,
             contact: owner,
@@ -176,14 +188,18 @@ impl<'a> Reader<'a, '_> {
         }
         for too_large in exec::check(&largest_spec(job)) {
             match too_large {
-                // Already reported by `program` and `env`.
+                // Already reported by `Template::read`.
                 TooLarge::Argument => {}
                 TooLarge::Variable(name) if job.env.contains_key(&name) => {}
                 TooLarge::Variable(name) => {
                     self.errors.push("/owner", format!("makes {name} longer than 128 KiB, the limit of the kernel"));
                 }
-                TooLarge::Environment(why) => self.errors.push("/environmentVariables", format!("must be smaller: {why}")),
-                TooLarge::Arguments(why) => self.errors.push("/arguments", format!("must be smaller: {why}")),
+                TooLarge::Environment(why) => {
+                    self.errors.push(&self.path_of("env", "environmentVariables"), format!("must be smaller: {why}"))
+                }
+                TooLarge::Arguments(why) => {
+                    self.errors.push(&self.path_of("args", "arguments"), format!("must be smaller: {why}"))
+                }
             }
         }
     }
@@ -193,11 +209,11 @@ impl<'a> Reader<'a, '_> {
     }
 
     fn text(&mut self, name: &'static str) -> Option<String> {
-        self.member(name).and_then(|at| at.text(self.errors))
+        self.member(name).and_then(|at| at.text(self.errors)).map(str::to_owned)
     }
 
-    fn boolean(&mut self, name: &'static str, default: bool) -> bool {
-        self.member(name).and_then(|at| at.boolean(self.errors)).unwrap_or(default)
+    fn boolean(&mut self, name: &'static str) -> bool {
+        self.member(name).and_then(|at| at.boolean(self.errors)).unwrap_or(false)
     }
 
     fn name(&mut self) -> Option<JobName> {
@@ -205,8 +221,7 @@ impl<'a> Reader<'a, '_> {
             self.errors.push("/name", "must be given");
             return None;
         };
-        let name = at.name(self.errors)?;
-        JobName::parse(&name).map_err(|bad| at.error(self.errors, bad.0)).ok()
+        read_name(&at, self.errors)
     }
 
     fn schedule(&mut self, now: Timestamp) -> Option<Trigger> {
@@ -215,11 +230,11 @@ impl<'a> Reader<'a, '_> {
         }
         let text = match self.member("schedule") {
             Some(at) => at.text(self.errors)?,
-            None => SCHEDULE_WHEN_MISSING.to_owned(),
+            None => SCHEDULE_WHEN_MISSING,
         };
         // Chronos returns a missing time zone as the text "null", and clients post it back.
         let zone = self.text("scheduleTimeZone").filter(|zone| zone != "null").unwrap_or_default();
-        match schedule::parse(&text, &zone, now) {
+        match schedule::parse(text, &zone, now) {
             Ok(schedule) => Some(Trigger::Schedule(schedule)),
             Err(all) => {
                 for error in all {
@@ -249,47 +264,28 @@ impl<'a> Reader<'a, '_> {
         }
         let mut parents = BTreeSet::new();
         for item in list {
-            let Some(text) = item.name(self.errors) else { continue };
-            match JobName::parse(&text) {
-                Ok(parent) if Some(&parent) == own => item.error(self.errors, "must not be the job itself"),
-                Ok(parent) => drop(parents.insert(parent)),
-                Err(bad) => item.error(self.errors, bad.0),
+            match read_name(&item, self.errors) {
+                Some(parent) if Some(&parent) == own => item.error(self.errors, "must not be the job itself"),
+                parent => parents.extend(parent),
             }
         }
         Some(Trigger::Parents(parents))
     }
 
-    fn program(&mut self, arguments: &[String], has_image: bool) -> Option<Program> {
-        let shell = self.boolean("shell", true);
-        if has_image && self.member("command").is_none_or(|at| at.is_empty_text()) {
-            return Some(Program::Argv(arguments.to_vec()));
-        }
-        let Some(at) = self.member("command") else {
-            self.errors.push("/command", "must be given");
-            return None;
-        };
-        let command = at.text(self.errors)?;
-        if command.trim().is_empty() {
-            at.error(self.errors, "must not be empty");
-            return None;
-        }
-        if ["http://", "https://", "ftp://"].iter().any(|scheme| command.starts_with(scheme)) {
-            at.error(self.errors, "must not be an address: drover does not download files for a job");
-        }
-        if command.len() + arguments.iter().map(|argument| argument.len() + 1).sum::<usize>() > COMMAND_BYTES_MAX {
-            at.error(
-                self.errors,
-                format!("must have at most {COMMAND_BYTES_MAX} bytes, arguments included: the limit of the kernel"),
-            );
-        }
-        let program = if shell { Program::Shell(command) } else { Program::Argv(vec![command]) };
-        Some(with_arguments(&program, arguments))
-    }
-
     fn duration(&mut self, name: &'static str) -> Option<Millis> {
         let at = self.member(name)?;
         let text = at.text(self.errors).filter(|text| !text.is_empty())?;
-        schedule::parse_duration(&text).map_err(|why| at.error(self.errors, why)).ok()
+        let span = if at.is_own() && !text.trim_start().starts_with(['P', 'p']) {
+            let period = units::convert(name, text);
+            let period = period.as_ref().and_then(Value::as_str);
+            period.map_or_else(
+                || Err("must be a duration such as \"90s\", \"5min\" or \"PT5M\"".to_owned()),
+                schedule::parse_duration,
+            )
+        } else {
+            schedule::parse_duration(text)
+        };
+        span.map_err(|why| at.error(self.errors, why)).ok()
     }
 
     fn lease(&mut self) -> Option<Millis> {
@@ -301,91 +297,29 @@ impl<'a> Reader<'a, '_> {
     }
 
     fn run_time_max(&mut self) -> Option<Millis> {
-        let seconds = self.member("maxCompletionTime")?.whole(self.errors, COMPLETION_SECONDS_MAX)?;
+        let seconds = self.member("maxCompletionTime")?.whole(self.errors, 0..=SECONDS_MAX as u32)?;
         (seconds > 0).then(|| Millis::from_secs(seconds.into()))
     }
 
-    /// Zero or a missing value means the default.
-    fn resources(&mut self) -> Scalars {
-        let mut resources = JOB_RESOURCES_DEFAULT;
-        let mut read = |name: &'static str, unit: f64, max: f64, field: &mut u64| {
-            let Some(at) = self.member(name) else { return };
-            let Some(number) = at.number(self.errors) else { return };
-            if !(0.0..=max).contains(&number) {
-                at.error(self.errors, format!("must be from 0 to {max}"));
-            } else if number > 0.0 {
-                *field = ((number * unit).round() as u64).max(1);
-            }
-        };
-        const MIB: f64 = (1u32 << 20) as f64;
-        read("cpus", 1000.0, CPUS_MAX, &mut resources.cpus_milli);
-        read("mem", MIB, MEBIBYTES_MAX, &mut resources.mem_bytes);
-        read("disk", MIB, MEBIBYTES_MAX, &mut resources.disk_bytes);
-        resources
-    }
-
-    fn env(&mut self) -> BTreeMap<String, String> {
-        let mut env = BTreeMap::new();
-        let Some(list) = self.member("environmentVariables").and_then(|at| at.list(self.errors)) else { return env };
-        for item in list {
-            if !item.is_object(self.errors) {
-                continue;
-            }
-            let value = item.get("value");
-            let Some(name) = item.get("name") else {
-                item.error(self.errors, "must have a name");
-                continue;
-            };
-            let Some(name) = name.text(self.errors) else { continue };
-            let value = value.and_then(|at| at.word(self.errors)).unwrap_or_default();
-            for error in sandbox::check_env([(name.as_str(), value.as_str())]) {
-                item.error(self.errors, error.why);
-            }
-            env.insert(name, value);
-        }
-        env
-    }
-
-    fn constraints(&mut self) -> Vec<Constraint> {
-        let list = self.member("constraints").and_then(|at| at.list_up_to(CONSTRAINTS_MAX, self.errors)).unwrap_or_default();
-        list.iter().filter_map(|item| self.constraint(item)).collect()
-    }
-
-    fn constraint(&mut self, at: &JsonField<'_>) -> Option<Constraint> {
-        let words = at.words(self.errors)?;
-        let [field, operator, value] = words.as_slice() else {
-            at.error(self.errors, "must have three parts: attribute, operator, value");
-            return None;
-        };
-        let operator = match operator.to_ascii_uppercase().as_str() {
-            "EQUALS" => Operator::Is,
-            "LIKE" => Operator::Like,
-            "UNLIKE" => Operator::Unlike,
-            _ => {
-                at.error(self.errors, format!("must have the operator EQUALS, LIKE or UNLIKE, not '{operator}'"));
-                return None;
-            }
-        };
-        if operator != Operator::Is
-            && let Err(error) = constraint::compile(value)
-        {
-            let line = error.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned();
-            at.error(self.errors, format!("'{value}' is not a regular expression: {line}"));
-            return None;
-        }
-        Some(Constraint { field: field.clone(), operator, value: Some(value.clone()) })
-    }
-
-    fn properties(&mut self, user: Option<&str>, has_image: bool) -> BTreeMap<String, String> {
-        let properties = self.member("unit").and_then(|at| at.text_map(self.errors)).unwrap_or_default();
+    fn check_sandbox(&mut self, properties: &BTreeMap<String, String>, user: Option<&str>, has_image: bool) {
         let check = if has_image { sandbox::check_with_image } else { sandbox::check_of_job };
-        for error in check(&properties, user) {
+        for error in check(properties, user) {
             let is_user = !properties.contains_key(&error.property);
-            let path = if is_user { "/runAsUser".to_owned() } else { format!("/unit/{}", error.property) };
+            let path = if is_user { self.path_of("user", "runAsUser") } else { format!("/unit/{}", error.property) };
             self.errors.push(&path, error.why);
         }
-        properties
     }
+
+    /// The path of a member in the spelling of the document.
+    fn path_of(&self, name: &'static str, in_chronos: &str) -> String {
+        self.document.get_own(name).map_or_else(|| format!("/{in_chronos}"), |at| at.path)
+    }
+}
+
+/// Reads the name of a job: text, or a number as it is written, because YAML reads `name: 36` as a number.
+fn read_name(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<JobName> {
+    let name = if at.value.is_number() { at.word(errors)? } else { at.text(errors)?.to_owned() };
+    JobName::parse(&name).map_err(|bad| at.error(errors, bad.0)).ok()
 }
 
 /// Approximate size of the arguments and the environment of a job. Each text counts with more than the kernel and drover add to it.

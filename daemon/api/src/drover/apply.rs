@@ -14,12 +14,12 @@ pub const APPLY_BYTES_DEFAULT: usize = 16 << 20;
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ApplyRequest {
-    /// Complete app definitions, as in `/v2`. Without `instances`, the current number is kept. An app with only `id` and
+    /// Complete app definitions: as in `/v2`, and with `image` and units. Without `instances`, the current number is kept. An app with only `id` and
     /// `version` restores the configuration of that version.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "Vec<crate::openapi::mirrors::AppDefinition>"))]
     pub apps: Vec<Value>,
-    /// Complete job definitions, as in `/v1/scheduler`, in any order. Without `disabled`, the current value is kept.
+    /// Complete job definitions, in any order: as in `/v1/scheduler`, or with the names and units of apps. Without `disabled`, the current value is kept.
     #[serde(default)]
     #[cfg_attr(test, schemars(with = "Vec<crate::openapi::mirrors::JobDefinition>"))]
     pub jobs: Vec<Value>,

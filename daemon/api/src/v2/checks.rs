@@ -1,8 +1,8 @@
 //! Health and readiness checks: their definitions and results.
 
 use super::error::ValidationErrors;
-use super::read::JsonField;
 use super::{Decimal, Time};
+use crate::read::JsonField;
 use drover_core::app::{App, PortDefinition};
 use drover_core::container::Network;
 use drover_core::exec;

@@ -2,15 +2,15 @@
 
 use super::error::ValidationErrors;
 use super::network::MappingView;
-use super::read::JsonField;
-use crate::container::{HOST_VOLUMES_ONLY, ParameterView, VolumeView, is_writable};
+use crate::container::{HOST_VOLUMES_ONLY, ParameterView, VolumeView, is_writable, read_parameter, read_reference};
+use crate::read::JsonField;
 use drover_core::app::App;
-use drover_core::container::{ContainerOptions, HostVolume, Network, OptionPart, Parameter};
-use drover_core::image::{Container, ContainerKind, ImageSource, check_reference};
+use drover_core::container::{ContainerOptions, HostVolume, Network};
+use drover_core::image::{Container, ContainerKind, ImageSource};
 use serde::Serialize;
 
 /// Members that are only accepted if they are blank, with the reason.
-const UNSUPPORTED: [(&str, &str); 4] = [
+pub(crate) const UNSUPPORTED: [(&str, &str); 4] = [
     ("appc", "is not supported: use an OCI image in `docker`"),
     ("credential", "is not supported: credentials for registries are in [agent.images] of the nodes"),
     ("linuxInfo", "is not supported: use `docker.parameters`, such as shm-size and cap-add, or `docker.privileged`"),
@@ -18,8 +18,8 @@ const UNSUPPORTED: [(&str, &str); 4] = [
 ];
 
 /// Reads a container, without its network. `None`: it has no image, so the app runs on the node itself.
-pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Container> {
-    if at.is_blank() || !at.is_object(errors) {
+pub(super) fn read<'a>(at: &JsonField<'a>, image: Option<JsonField<'a>>, errors: &mut ValidationErrors) -> Option<Container> {
+    if !at.is_object(errors) {
         return None;
     }
     let docker = at.get("docker");
@@ -36,7 +36,7 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
         }
     };
     let volumes = read_list(at.get("volumes"), read_volume, errors);
-    if docker.is_none() && kind == ContainerKind::Mesos {
+    if docker.is_none() && image.is_none() && kind == ContainerKind::Mesos {
         if !volumes.is_empty() {
             let why = "must be empty, or the container needs an image in `docker`";
             errors.push(&format!("{}/volumes", at.path), why);
@@ -49,35 +49,25 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     let member = |name| docker.as_ref().and_then(|docker| docker.get(name));
     let [force_pull, is_privileged] =
         ["forcePullImage", "privileged"].map(|name| member(name).and_then(|value| value.boolean(errors)).unwrap_or(false));
-    let reference = member("image").and_then(|image| image.text(errors)).unwrap_or_default();
-    if let Err(why) = check_reference(reference) {
-        errors.push(&format!("{}/docker/image", at.path), why);
-    }
+    let reference = read_reference(at, image, member("image"), "docker/image", errors);
     let parameters = read_list(member("parameters"), read_parameter, errors);
     let options = ContainerOptions { network: Network::Host, volumes, is_privileged, parameters };
-    Some(Container { source: ImageSource { reference: reference.to_owned(), force_pull }, kind, options })
+    Some(Container { source: ImageSource { reference, force_pull }, kind, options })
 }
 
-/// Items with errors are kept, so that [`check`] reports the others at their positions.
+/// Items with errors are kept, so that the errors of the others have their positions.
 fn read_list<T>(
     at: Option<JsonField<'_>>,
     read: fn(&JsonField<'_>, &mut ValidationErrors) -> T,
     errors: &mut ValidationErrors,
 ) -> Vec<T> {
-    let items = at.and_then(|at| at.list(errors)).unwrap_or_default();
-    let read = |item: &JsonField<'_>| {
-        item.is_object(errors);
-        read(item, errors)
-    };
-    items.iter().map(read).collect()
-}
-
-fn read_text(at: &JsonField<'_>, member: &'static str, errors: &mut ValidationErrors) -> String {
-    at.get(member).and_then(|value| value.text(errors)).unwrap_or_default().to_owned()
+    at.and_then(|at| at.list(errors)).unwrap_or_default().iter().map(|item| read(item, errors)).collect()
 }
 
 fn read_volume(at: &JsonField<'_>, errors: &mut ValidationErrors) -> HostVolume {
-    let [container_path, host_path, mode] = ["containerPath", "hostPath", "mode"].map(|member| read_text(at, member, errors));
+    at.is_object(errors);
+    let [container_path, host_path, mode] =
+        ["containerPath", "hostPath", "mode"].map(|name| at.get(name).and_then(|at| at.word(errors)).unwrap_or_default());
     let other_kinds = ["persistent", "external", "secret"].map(|kind| at.get(kind));
     if let Some(kind) = other_kinds.into_iter().flatten().find(|kind| !kind.is_blank()) {
         kind.error(errors, HOST_VOLUMES_ONLY);
@@ -86,26 +76,6 @@ fn read_volume(at: &JsonField<'_>, errors: &mut ValidationErrors) -> HostVolume 
     }
     let is_writable = is_writable(&mode).map_err(|why| errors.push(&format!("{}/mode", at.path), why)).unwrap_or(false);
     HostVolume { container_path, host_path, is_writable }
-}
-
-fn read_parameter(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Parameter {
-    Parameter { key: read_text(at, "key", errors), value: read_text(at, "value", errors) }
-}
-
-/// Validates the options of the app at `path`, whose port mappings are at `mappings`.
-pub(super) fn check(options: &ContainerOptions, path: &str, mappings: &str, errors: &mut ValidationErrors) {
-    for (part, why) in options.check() {
-        let path = match part {
-            OptionPart::PortMappings => mappings.to_owned(),
-            OptionPart::PortMapping(index) => format!("{mappings}({index})"),
-            OptionPart::Volumes => format!("{path}/container/volumes"),
-            OptionPart::ContainerPath(index) => format!("{path}/container/volumes({index})/containerPath"),
-            OptionPart::HostPath(index) => format!("{path}/container/volumes({index})/hostPath"),
-            OptionPart::Parameters => format!("{path}/container/docker/parameters"),
-            OptionPart::Parameter(index) => format!("{path}/container/docker/parameters({index})"),
-        };
-        errors.push(&path, why);
-    }
 }
 
 /// A container as it is returned.

@@ -3,15 +3,16 @@
 
 use super::error::{Error, ValidationErrors};
 use super::network::NetworkMembers;
-use super::read::{JsonField, item_path};
 use super::{checks, container, fields};
-use crate::members::{Asked, Search};
-use drover_core::app::{App, Backoff, Constraint, KillSelection, UnreachableStrategy, UpgradeStrategy};
+use crate::members::Search;
+use crate::read::{Dialect, JsonField, Reading};
+use crate::template::{Template, is_configurable, read_seconds};
+use crate::validation::NO_PROGRAM;
+use drover_core::app::{App, Backoff, KillSelection, UnreachableStrategy, UpgradeStrategy};
 use drover_core::container::Network;
 use drover_core::exec::TooLarge;
 use drover_core::health::{HealthCheck, ReadinessCheck};
 use drover_core::ids::{AppId, GroupId, Role};
-use drover_core::image::Container;
 use drover_core::services::ServiceDefinition;
 use drover_core::services::labels::{self, Labels};
 use drover_core::task::Program;
@@ -22,12 +23,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Most instances of one app.
 pub const INSTANCES_MAX: u32 = 100_000;
-/// Most CPUs of one instance.
-const CPUS_MAX: f64 = 1_000_000.0;
-/// Most memory or disk of one instance, in MiB: one pebibyte.
-const MEBIBYTES_MAX: f64 = 1_073_741_824.0;
-/// Longest time span, in seconds: a century.
-const SECONDS_MAX: f64 = 3_153_600_000.0;
 
 /// How a document is combined with the existing app.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,7 +92,7 @@ pub fn read_apps<'a>(
         errors.push("", "must be a list of apps");
         return Err(Error::WrongType(errors));
     };
-    let documents = items.iter().enumerate().map(|(index, item)| (item_path("/", index), item));
+    let documents = items.iter().enumerate().map(|(index, item)| (Dialect::Marathon.item_path("/", index), item));
     if !items.iter().all(Value::is_object) {
         read_all(documents.filter(|(_, item)| !item.is_object()), None, mode, current, search, &mut errors);
         return Err(Error::WrongType(errors));
@@ -131,17 +126,13 @@ fn read_all<'a, 'd>(
         if errors.is_full() {
             break;
         }
-        let asked = Asked::default();
-        let at = JsonField::new(document, path, &asked);
+        let reading = Reading::new(Dialect::Marathon, mode == Mode::Apply);
+        let at = reading.root(document, path);
         if !at.is_object(errors) {
             continue;
         }
         let update = read(&at, url, mode, &current, errors);
-        if let Some(mem) = at.get("mem").filter(|mem| mode == Mode::Apply && mem.is_blank()) {
-            mem.error(errors, "must be greater than 0: a task needs memory");
-        }
-        asked.ignore(document, &READ_ONLY);
-        for unknown in search.unknown_in(document, &asked, item_path) {
+        for unknown in reading.unknown_in(document, search) {
             if mode == Mode::Apply || unknown.is_rejected {
                 errors.push(&format!("{}{}", at.path, unknown.path), unknown.why());
             } else {
@@ -157,7 +148,8 @@ fn read_all<'a, 'd>(
     updates
 }
 
-fn read<'a>(
+/// Reads one app, which is an object.
+pub(crate) fn read<'a>(
     at: &JsonField<'_>,
     url: Option<&AppId>,
     mode: Mode,
@@ -166,6 +158,10 @@ fn read<'a>(
 ) -> Option<AppUpdate> {
     let id = read_id(at, url, errors);
     let members = AppMembers::read(at, id.as_ref(), errors);
+    at.ignore(&READ_ONLY);
+    if let Some(mem) = at.get_own("mem").filter(|mem| mem.as_number() == Some(0.0)) {
+        mem.error(errors, "must be greater than 0: a task needs memory");
+    }
     let version = match mode {
         Mode::Full => None,
         Mode::Apply if members.defines_app => None,
@@ -229,26 +225,17 @@ fn read_version(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Tim
 }
 
 /// The members of a document, before they are combined with an app.
-#[derive(Default)]
 struct AppMembers {
     defines_app: bool,
     has_program: bool,
-    program: Option<Program>,
-    user: Option<String>,
-    container: Option<Option<Container>>,
+    template: Template,
     instances: Option<u32>,
-    cpus_milli: Option<u64>,
-    mem_bytes: Option<u64>,
-    disk_bytes: Option<u64>,
-    env: Option<BTreeMap<String, String>>,
     labels: Option<BTreeMap<String, String>>,
     network: NetworkMembers,
     require_ports: Option<bool>,
-    constraints: Option<Vec<Constraint>>,
     backoff_initial: Option<Millis>,
     backoff_factor_milli: Option<u64>,
     backoff_max: Option<Millis>,
-    kill_grace: Option<Millis>,
     settling: Option<Millis>,
     health: Option<Vec<HealthCheck>>,
     readiness: Option<Option<ReadinessCheck>>,
@@ -258,14 +245,13 @@ struct AppMembers {
     accepted_roles: Option<BTreeSet<Role>>,
     role: Option<Role>,
     dependencies: Option<BTreeSet<String>>,
-    properties: Option<BTreeMap<String, String>>,
 }
 
 /// Accepted from old clients. They have had no effect since Marathon 0.7.
-const OBSOLETE: [&str; 3] = ["storeUrls", "taskRateLimit", "versionsRetained"];
+pub(crate) const OBSOLETE: [&str; 3] = ["storeUrls", "taskRateLimit", "versionsRetained"];
 
 /// Members that the API adds to a definition. Clients may send them back; they are ignored.
-const READ_ONLY: [&str; 13] = [
+pub(crate) const READ_ONLY: [&str; 13] = [
     "deployments",
     "lastTaskFailure",
     "readinessCheckResults",
@@ -288,48 +274,29 @@ impl AppMembers {
     fn read(at: &JsonField<'_>, id: Option<&AppId>, errors: &mut ValidationErrors) -> Self {
         fields::reject_unsupported(at, errors);
         OBSOLETE.into_iter().for_each(|member| drop(at.get(member)));
-        // Some clients send all members, and leave unused ones empty.
-        let given = |key: &'static str| at.get(key).filter(|value| !value.is_empty_text());
-        let seconds = |key: &'static str, errors: &mut ValidationErrors| {
-            at.get(key).and_then(|value| value.scaled(errors, 1000.0, 0.0..=SECONDS_MAX)).map(Millis)
-        };
-        let mebibytes = |key: &'static str, errors: &mut ValidationErrors| {
-            at.get(key).and_then(|value| value.scaled(errors, f64::from(1 << 20), 0.0..=MEBIBYTES_MAX))
-        };
+        let seconds = |key: &'static str, errors: &mut ValidationErrors| read_seconds(&at.get(key)?, errors);
         Self {
             has_program: at.get("cmd").or(at.get("args")).is_some(),
-            program: read_program(at, errors),
-            user: given("user").and_then(|user| user.text(errors)).map(str::to_owned),
-            container: at.get("container").map(|value| container::read(&value, errors)),
+            template: Template::read(at, container::read, errors),
             instances: at
                 .get("instances")
                 .filter(|value| is_configurable(value, INSTANCES_MAX.into(), "instances", errors))
                 .and_then(|value| value.whole(errors, 0..=INSTANCES_MAX)),
-            cpus_milli: at.get("cpus").and_then(|value| read_cpus(&value, errors)),
-            mem_bytes: mebibytes("mem", errors).map(|bytes| if bytes == 0 { MEM_BYTES_WITHOUT_LIMIT } else { bytes }),
-            disk_bytes: mebibytes("disk", errors),
-            env: at.get("env").and_then(|env| read_env(&env, errors)),
             labels: at.get("labels").and_then(|labels| labels.texts(errors)),
             network: NetworkMembers::read(at, errors),
             require_ports: at.get("requirePorts").and_then(|value| value.boolean(errors)),
-            constraints: at.get("constraints").and_then(|value| fields::constraints(&value, errors)),
             backoff_initial: seconds("backoffSeconds", errors),
             backoff_factor_milli: at.get("backoffFactor").and_then(|value| value.scaled(errors, 1000.0, 1.0..=1000.0)),
             backoff_max: seconds("maxLaunchDelaySeconds", errors),
-            kill_grace: at
-                .get("taskKillGracePeriodSeconds")
-                .filter(|value| is_configurable(value, SECONDS_MAX, "kill_grace", errors))
-                .and_then(|_| seconds("taskKillGracePeriodSeconds", errors)),
             settling: seconds("settlingSeconds", errors),
             health: at.get("healthChecks").and_then(|value| checks::health_checks(&value, errors)),
             readiness: at.get("readinessChecks").and_then(|value| checks::readiness_checks(&value, errors)),
             kill_selection: at.get("killSelection").and_then(|value| fields::kill_selection(&value, errors)),
             upgrade: at.get("upgradeStrategy").and_then(|value| fields::upgrade(&value, errors)),
-            unreachable: at.get("unreachableStrategy").and_then(|value| fields::unreachable(&value, SECONDS_MAX, errors)),
+            unreachable: at.get("unreachableStrategy").and_then(|value| fields::unreachable(&value, errors)),
             accepted_roles: at.get("acceptedResourceRoles").and_then(|value| fields::accepted_roles(&value, errors)),
-            role: given("role").and_then(|value| fields::role(&value, errors)),
+            role: at.get("role").filter(|role| !role.is_empty_text()).and_then(|value| fields::role(&value, errors)),
             dependencies: at.get("dependencies").and_then(|value| read_dependencies(&value, id, errors)),
-            properties: at.get("unit").and_then(|value| value.texts(errors)),
             // Last, because it depends on the members that were asked for.
             defines_app: at.has_any("id"),
         }
@@ -345,16 +312,29 @@ impl AppMembers {
         path: &str,
         errors: &mut ValidationErrors,
     ) -> Option<App> {
-        let container = self.container.map_or_else(|| current.and_then(|app| app.container.clone()), |new| new.map(Box::new));
+        let Template {
+            program,
+            arguments: _,
+            user,
+            container,
+            cpus_milli,
+            mem_bytes,
+            disk_bytes,
+            env,
+            constraints,
+            kill_grace,
+            properties,
+        } = self.template;
+        let container = container.map_or_else(|| current.and_then(|app| app.container.clone()), |new| new.map(Box::new));
         let none = Program::Argv(Vec::new());
-        if container.is_none() && self.program.as_ref() == Some(&none) {
+        if container.is_none() && program.as_ref() == Some(&none) {
             errors.push(&format!("{path}/args"), "must not be empty");
         }
-        let program = self.program.or_else(|| current.map(|app| app.program.clone()));
+        let program = program.or_else(|| current.map(|app| app.program.clone()));
         // An image has a program of its own.
         let program = if container.is_some() { program.or(Some(none)) } else { program.filter(|program| *program != none) };
         if program.is_none() && !self.has_program {
-            errors.push(path, "AppDefinition must either contain one of 'cmd' or 'args', and/or a 'container'.");
+            errors.push(path, NO_PROGRAM);
         }
         // Without a program the result cannot be used, but the other members are still validated.
         let is_app = program.is_some();
@@ -368,11 +348,11 @@ impl AppMembers {
                 *field = new;
             }
         }
-        if self.user.is_some() {
-            app.user = self.user;
+        if user.is_some() {
+            app.user = user;
         }
-        if self.kill_grace.is_some() {
-            app.kill_grace = self.kill_grace;
+        if kill_grace.is_some() {
+            app.kill_grace = kill_grace;
         }
         if self.settling.is_some() {
             app.settling = self.settling;
@@ -384,24 +364,30 @@ impl AppMembers {
         set(factor_milli, self.backoff_factor_milli);
         set(max, self.backoff_max);
         set(&mut app.instances, self.instances);
-        set(&mut app.resources.cpus_milli, self.cpus_milli);
-        set(&mut app.resources.mem_bytes, self.mem_bytes);
-        set(&mut app.resources.disk_bytes, self.disk_bytes);
-        set(&mut app.env, self.env);
+        set(&mut app.resources.cpus_milli, cpus_milli);
+        set(&mut app.resources.mem_bytes, mem_bytes.map(|bytes| if bytes == 0 { MEM_BYTES_WITHOUT_LIMIT } else { bytes }));
+        set(&mut app.resources.disk_bytes, disk_bytes);
+        set(&mut app.env, env);
         set(&mut app.labels, self.labels);
         set(&mut app.require_ports, self.require_ports);
-        set(&mut app.constraints, self.constraints);
+        set(&mut app.constraints, constraints);
         set(&mut app.kill_selection, self.kill_selection);
         set(&mut app.upgrade, self.upgrade);
         set(&mut app.unreachable, self.unreachable);
         set(&mut app.accepted_roles, self.accepted_roles);
         set(&mut app.role, self.role);
         set(&mut app.dependencies, self.dependencies);
-        set(&mut app.properties, self.properties);
+        set(&mut app.properties, properties);
         let mappings_path = self.network.mappings_path(path);
         self.network.apply(&mut app, current.map_or(&Network::Host, App::network), path, errors);
         if let Some(container) = &app.container {
-            container::check(&container.options, path, &mappings_path, errors);
+            crate::container::check(
+                &container.options,
+                Dialect::Marathon,
+                &format!("{path}/container"),
+                &mappings_path,
+                errors,
+            );
         }
         checks::resolve_ports(&mut app, path, errors);
         check_combinations(&app, path, errors);
@@ -441,7 +427,7 @@ fn check_combinations(app: &App, path: &str, errors: &mut ValidationErrors) {
         let environment = if bytes(&app.labels) > bytes(&app.env) { "labels" } else { "env" };
         let arguments = if matches!(app.program, Program::Shell(_)) { "cmd" } else { "args" };
         match too_large {
-            // Already reported by `read_program` and `read_env`.
+            // Already reported by `Template::read`.
             TooLarge::Argument => {}
             TooLarge::Variable(name) if app.env.contains_key(&name) => {}
             TooLarge::Variable(name) => {
@@ -465,73 +451,6 @@ fn check_labels(app: &App, before: Option<&App>, path: &str, errors: &mut Valida
     for error in found.iter().filter(|error| !labels::is_accepted(error)) {
         errors.push(&format!("{path}{}", error.path), error.message());
     }
-}
-
-/// Longest argument, in bytes: the kernel accepts 128 KiB (`MAX_ARG_STRLEN`), including the final zero byte.
-const ARGUMENT_BYTES_MAX: usize = exec::STRING_BYTES_MAX - 1;
-
-/// Reads `cmd` or `args`. Having both is an error, except for the empty list that old clients send together with `cmd`.
-fn read_program(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Program> {
-    let cmd = at.get("cmd");
-    let args = at.get("args").filter(|args| !(args.is_blank() && cmd.is_some()));
-    let shell = cmd.as_ref().and_then(|cmd| read_argument(cmd, errors, true)).map(Program::Shell);
-    let Some(args) = args else { return shell };
-    if cmd.is_some() {
-        errors.push(&at.path, "AppDefinition must either contain one of 'cmd' or 'args', and/or a 'container'.");
-    }
-    let items = args.list(errors)?;
-    let mut argv = Vec::with_capacity(items.len());
-    for (index, item) in items.iter().enumerate() {
-        argv.extend(read_argument(item, errors, index == 0));
-    }
-    (items.is_empty() || !argv.is_empty()).then_some(Program::Argv(argv))
-}
-
-fn read_argument(at: &JsonField<'_>, errors: &mut ValidationErrors, is_program: bool) -> Option<String> {
-    let text = at.text(errors)?;
-    if is_program && text.trim().is_empty() {
-        at.error(errors, "must not be empty");
-    }
-    if text.contains('\0') {
-        at.error(errors, "must not contain a zero byte");
-    }
-    if text.len() > ARGUMENT_BYTES_MAX {
-        at.error(errors, format!("must have at most {ARGUMENT_BYTES_MAX} bytes: the limit of the kernel"));
-    }
-    Some(text.to_owned())
-}
-
-/// Rejects a number above `max`, which no configuration allows. The error names the key of the limit that applies, which is usually far lower.
-fn is_configurable(value: &JsonField<'_>, max: f64, key: &str, errors: &mut ValidationErrors) -> bool {
-    let is_above = value.value.as_f64().is_some_and(|number| number > max);
-    if is_above {
-        value.error(errors, format!("must be at most [master.limits] {key}, and never more than {max}"));
-    }
-    !is_above
-}
-
-fn read_cpus(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u64> {
-    let milli = at.scaled(errors, 1000.0, 0.0..=CPUS_MAX)?;
-    if milli == 0 && !at.is_blank() {
-        at.error(errors, "must be 0 or at least 0.001");
-    }
-    Some(milli)
-}
-
-fn read_env(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<BTreeMap<String, String>> {
-    let mut env = BTreeMap::new();
-    for (name, value) in at.entries(errors)? {
-        if value.get("secret").is_some() {
-            value.error(errors, "secrets are not supported by this version of drover yet");
-            continue;
-        }
-        let Some(text) = value.text(errors) else { continue };
-        env.insert(name.to_owned(), text.to_owned());
-    }
-    for error in sandbox::check_env(env.iter().map(|(name, value)| (name.as_str(), value.as_str()))) {
-        errors.push(&format!("{}/{}", at.path, error.property), error.why);
-    }
-    Some(env)
 }
 
 /// Reads the ids of apps or groups, relative to the group of the app.

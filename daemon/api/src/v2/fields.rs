@@ -1,16 +1,15 @@
 //! Reads the structured members of an app definition.
 
 use super::error::ValidationErrors;
-use super::read::JsonField;
-use crate::validation::CONSTRAINTS_MAX;
-use drover_core::app::{Constraint, KillSelection, Operator, PortDefinition, UnreachableStrategy, UpgradeStrategy};
-use drover_core::constraint;
+use crate::read::JsonField;
+use crate::template::read_seconds;
+use drover_core::app::{KillSelection, PortDefinition, UnreachableStrategy, UpgradeStrategy};
 use drover_core::ids::Role;
 use drover_core::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Members that drover does not support yet. They are accepted if they are blank.
-const UNSUPPORTED: [&str; 10] =
+pub(crate) const UNSUPPORTED: [&str; 10] =
     ["check", "executorResources", "fetch", "gpus", "ipAddress", "residency", "resourceLimits", "secrets", "tty", "uris"];
 
 const NOT_YET: &str = "is not supported by this version of drover yet";
@@ -122,54 +121,6 @@ pub(super) fn port_definition(
     Some(definition)
 }
 
-/// Reads `[[field, operator, value?], …]`.
-pub(super) fn constraints(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Vec<Constraint>> {
-    let items = at.list_up_to(CONSTRAINTS_MAX, errors)?;
-    Some(items.iter().filter_map(|item| constraint(item, errors)).collect())
-}
-
-fn constraint(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Constraint> {
-    let parts: Vec<Option<&str>> = at.list(errors)?.iter().map(|part| part.text(errors)).collect();
-    let (field, operator, value) = match parts.as_slice() {
-        [Some(field), Some(operator)] => (*field, *operator, None),
-        [Some(field), Some(operator), Some(value)] => (*field, *operator, Some(*value)),
-        [None, ..] | [_, None, ..] | [_, _, None, ..] => return None,
-        _ => {
-            at.error(errors, "must consist of a field, an operator and at most one value");
-            return None;
-        }
-    };
-    if field.is_empty() {
-        at.error(errors, "the field must not be empty");
-    }
-    let Some((_, operator)) = Operator::ALL.into_iter().find(|(wire, _)| *wire == operator) else {
-        let known = Operator::ALL.map(|(wire, _)| wire).join(", ");
-        at.error(errors, format!("the operator must be one of {known}; '{operator}' is not"));
-        return None;
-    };
-    if let Err(why) = check_constraint_value(operator, value) {
-        at.error(errors, why);
-    }
-    Some(Constraint { field: field.to_owned(), operator, value: value.map(str::to_owned) })
-}
-
-fn check_constraint_value(operator: Operator, value: Option<&str>) -> Result<(), String> {
-    let name = operator.as_str();
-    let is_count = |value: &str| value.parse::<u32>().is_ok_and(|count| count > 0);
-    match (operator, value) {
-        (Operator::Unique, None) | (Operator::Cluster | Operator::GroupBy, None) | (Operator::Cluster, Some(_)) => Ok(()),
-        (Operator::Unique, Some(_)) => Err("UNIQUE takes no value".into()),
-        (Operator::GroupBy | Operator::MaxPer, Some(value)) if is_count(value) => Ok(()),
-        (Operator::GroupBy | Operator::MaxPer, Some(_)) => Err(format!("the value of {name} must be a whole number above 0")),
-        (Operator::Is, Some(_)) => Ok(()),
-        (Operator::Like | Operator::Unlike, Some(expression)) => match constraint::compile(expression) {
-            Ok(_) => Ok(()),
-            Err(error) => Err(format!("the value of {name} must be a regular expression: {error}")),
-        },
-        (Operator::MaxPer | Operator::Is | Operator::Like | Operator::Unlike, None) => Err(format!("{name} needs a value")),
-    }
-}
-
 pub(super) fn kill_selection(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<KillSelection> {
     match at.text(errors)? {
         "YOUNGEST_FIRST" => Some(KillSelection::YoungestFirst),
@@ -195,7 +146,7 @@ pub(super) fn upgrade(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Opti
     Some(UpgradeStrategy { min_health_milli: min_health_milli?, max_over_milli: max_over_milli? })
 }
 
-pub(super) fn unreachable(at: &JsonField<'_>, seconds_max: f64, errors: &mut ValidationErrors) -> Option<UnreachableStrategy> {
+pub(super) fn unreachable(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<UnreachableStrategy> {
     if let Some(text) = at.text(&mut ValidationErrors::default()) {
         if text == "disabled" {
             return Some(UnreachableStrategy::Disabled);
@@ -208,7 +159,7 @@ pub(super) fn unreachable(at: &JsonField<'_>, seconds_max: f64, errors: &mut Val
     }
     let seconds = |key: &'static str, errors: &mut ValidationErrors| match at.get(key) {
         None => Some(Millis(0)),
-        Some(value) => value.scaled(errors, 1000.0, 0.0..=seconds_max).map(Millis),
+        Some(value) => read_seconds(&value, errors),
     };
     let inactive = seconds("inactiveAfterSeconds", errors);
     let expunge = seconds("expungeAfterSeconds", errors);

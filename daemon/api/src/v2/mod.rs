@@ -6,12 +6,11 @@
 //! absent, unknown keys are ignored, and all errors are reported together with their paths.
 
 pub mod error;
-mod read;
 
 mod checks;
-mod container;
+pub(crate) mod container;
 pub mod definition;
-mod fields;
+pub(crate) mod fields;
 mod network;
 
 pub mod app;
@@ -29,10 +28,17 @@ pub mod task;
 mod tests;
 
 pub use error::{Error, ValidationErrors};
-pub use read::parse;
 
 use drover_core::time::Timestamp;
 use serde::{Serialize, Serializer};
+
+/// Parses the body of a request.
+///
+/// # Errors
+/// The body is not JSON.
+pub fn parse(body: &[u8]) -> Result<serde_json::Value, Error> {
+    crate::encoding::json(body).map_err(Error::NotJson)
+}
 
 /// A time in the format of this API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 
 use super::error::ValidationErrors;
 use super::fields;
-use super::read::JsonField;
+use crate::read::JsonField;
 use drover_core::app::{App, PortDefinition};
 use drover_core::container::{Network, PortMapping};
 use serde::Serialize;
@@ -52,7 +52,7 @@ impl NetworkMembers {
         Self {
             mode,
             definitions: fields::ports(at, errors),
-            has_container: container.is_some(),
+            has_container: container.is_some() || at.get_own("image").is_some(),
             has_mappings_in_docker: older.is_some(),
             mappings: older.or(newer).and_then(|list| read_mappings(&list, errors)),
         }

@@ -1,0 +1,261 @@
+//! The reader of definitions, for all APIs. It collects all errors instead of stopping at the first one, and records the members
+//! that it is asked for, so that [`crate::members`] finds the unknown ones. `null` means absent.
+
+use crate::members::{Asked, Search, Unknown};
+use crate::units;
+use crate::validation::{ITEMS_MAX, ValidationErrors};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+/// The system whose rules a definition follows, also in drover's own API.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Dialect {
+    /// Apps. Each value must have its type. The path of an item is `/constraints(0)`.
+    Marathon,
+    /// Jobs. Numbers and booleans may be text, and the reverse in places such as the value of an environment variable. The path
+    /// of an item is `/constraints/0`.
+    Chronos,
+}
+
+impl Dialect {
+    /// The path of an item in the list at `path`.
+    pub(crate) fn item_path(self, path: &str, index: usize) -> String {
+        match self {
+            Self::Marathon => format!("{path}({index})"),
+            Self::Chronos => format!("{path}/{index}"),
+        }
+    }
+}
+
+/// The reading of one definition.
+#[derive(Debug)]
+pub(crate) struct Reading {
+    dialect: Dialect,
+    /// Whether it is in drover's own API, which also has the names that apps and jobs share, and units.
+    is_own: bool,
+    pub(crate) asked: Asked,
+}
+
+impl Reading {
+    pub(crate) fn new(dialect: Dialect, is_own: bool) -> Self {
+        Self { dialect, is_own, asked: Asked::default() }
+    }
+
+    /// The definition, at a given path.
+    pub(crate) fn root<'a>(&'a self, value: &'a Value, path: String) -> JsonField<'a> {
+        JsonField { path, value, reading: self }
+    }
+
+    /// The members of the definition that were not asked for.
+    pub(crate) fn unknown_in(&self, document: &Value, search: &mut Search) -> Vec<Unknown> {
+        search.unknown_in(document, &self.asked, &|path, index| self.dialect.item_path(path, index))
+    }
+}
+
+/// A JSON value with its path.
+#[derive(Debug, Clone)]
+pub(crate) struct JsonField<'a> {
+    pub(crate) path: String,
+    pub(crate) value: &'a Value,
+    reading: &'a Reading,
+}
+
+impl<'a> JsonField<'a> {
+    pub(crate) fn dialect(&self) -> Dialect {
+        self.reading.dialect
+    }
+
+    /// Whether it is a part of a job.
+    pub(crate) fn is_job(&self) -> bool {
+        self.dialect() == Dialect::Chronos
+    }
+
+    /// Whether it is in drover's own API.
+    pub(crate) fn is_own(&self) -> bool {
+        self.reading.is_own
+    }
+
+    /// The name of this member.
+    pub(crate) fn name(&self) -> &str {
+        self.path.rsplit('/').next().unwrap_or_default()
+    }
+
+    /// A member of an object; `None` if it is missing or `null`.
+    pub(crate) fn get(&self, name: &'static str) -> Option<Self> {
+        Some(self.member(name, self.reading.asked.get(self.value, name)?))
+    }
+
+    /// A member that only drover's own API has. In the others it stays unknown.
+    pub(crate) fn get_own(&self, name: &'static str) -> Option<Self> {
+        self.is_own().then(|| self.get(name))?
+    }
+
+    /// Accepts these members of the object without reading them.
+    pub(crate) fn ignore(&self, names: &'static [&'static str]) {
+        self.reading.asked.ignore(self.value, names);
+    }
+
+    /// Makes unknown members of the object errors in every API.
+    pub(crate) fn reject_unknown(&self) {
+        self.reading.asked.reject_others(self.value);
+    }
+
+    /// Whether the object has one of the members that were asked for so far, other than `except`.
+    pub(crate) fn has_any(&self, except: &str) -> bool {
+        self.reading.asked.has_any(self.value, except)
+    }
+
+    pub(crate) fn is_object(&self, errors: &mut ValidationErrors) -> bool {
+        self.expect_type(self.value.as_object(), errors, "an object").is_some()
+    }
+
+    /// Whether the value is empty: `""`, `[]`, `{}`, `0` or `false`. In a job also spaces, `"false"`, and lists and objects of
+    /// such values.
+    pub(crate) fn is_blank(&self) -> bool {
+        is_blank(self.value, self.is_job())
+    }
+
+    pub(crate) fn is_empty_text(&self) -> bool {
+        self.value.as_str().is_some_and(str::is_empty)
+    }
+
+    pub(crate) fn text(&self, errors: &mut ValidationErrors) -> Option<&'a str> {
+        let text = self.expect_type(self.value.as_str(), errors, if self.is_job() { "text" } else { "a string" })?;
+        if self.is_job() && text.contains('\0') {
+            self.error(errors, "must not contain a zero byte");
+            return None;
+        }
+        errors.check_length(&self.path, text).then_some(text)
+    }
+
+    /// Text; in a job also a number or a boolean, as it is written.
+    pub(crate) fn word(&self, errors: &mut ValidationErrors) -> Option<String> {
+        match self.value {
+            Value::Number(_) | Value::Bool(_) if self.is_job() => Some(self.value.to_string()),
+            _ => self.text(errors).map(str::to_owned),
+        }
+    }
+
+    pub(crate) fn boolean(&self, errors: &mut ValidationErrors) -> Option<bool> {
+        let value = match self.value {
+            Value::String(text) if self.is_job() => text.to_ascii_lowercase().parse().ok(),
+            Value::Number(number) if self.is_job() => number.as_u64().filter(|number| *number <= 1).map(|number| number == 1),
+            value => value.as_bool(),
+        };
+        self.expect_type(value, errors, "true or false")
+    }
+
+    /// The number, in the unit of its member, if it is one.
+    pub(crate) fn as_number(&self) -> Option<f64> {
+        let Value::String(text) = self.value else { return self.value.as_f64() };
+        let with_unit = self.is_own().then(|| units::convert(self.name(), text)?.as_f64()).flatten();
+        with_unit.or_else(|| text.trim().parse().ok().filter(|number: &f64| self.is_job() && number.is_finite()))
+    }
+
+    /// A number, multiplied by `unit` and rounded.
+    pub(crate) fn scaled(&self, errors: &mut ValidationErrors, unit: f64, range: RangeInclusive<f64>) -> Option<u64> {
+        let number = self.number(errors)?;
+        if !range.contains(&number) {
+            self.error(errors, format!("must be from {} to {}", range.start(), range.end()));
+            return None;
+        }
+        // The range excludes negative numbers and overflow.
+        Some((number * unit).round() as u64)
+    }
+
+    /// An integer.
+    pub(crate) fn whole(&self, errors: &mut ValidationErrors, range: RangeInclusive<u32>) -> Option<u32> {
+        let number = if self.is_job() { Some(self.number(errors)?) } else { self.as_number() };
+        let whole = number.filter(|number| number.fract() == 0.0);
+        let whole = whole.filter(|number| (f64::from(*range.start())..=f64::from(*range.end())).contains(number));
+        if whole.is_none() {
+            self.error(errors, format!("must be a whole number from {} to {}", range.start(), range.end()));
+        }
+        whole.map(|number| number as u32)
+    }
+
+    pub(crate) fn list(&self, errors: &mut ValidationErrors) -> Option<Vec<Self>> {
+        self.list_up_to(ITEMS_MAX, errors)
+    }
+
+    pub(crate) fn list_up_to(&self, max: usize, errors: &mut ValidationErrors) -> Option<Vec<Self>> {
+        let items = self.expect_type(self.value.as_array(), errors, "a list")?;
+        let item = |(index, value)| Self { path: self.dialect().item_path(&self.path, index), value, reading: self.reading };
+        errors.check_count(&self.path, items.len(), max).then(|| items.iter().enumerate().map(item).collect())
+    }
+
+    /// A list of [words](Self::word).
+    pub(crate) fn words(&self, errors: &mut ValidationErrors) -> Option<Vec<String>> {
+        Some(self.list(errors)?.iter().filter_map(|item| item.word(errors)).collect())
+    }
+
+    /// The members of an object that is used as a map, without those that are `null`.
+    pub(crate) fn entries(&self, errors: &mut ValidationErrors) -> Option<Vec<(&'a str, Self)>> {
+        let members = self.expect_type(self.value.as_object(), errors, "an object")?;
+        let entries = members.iter().filter(|(_, value)| !value.is_null());
+        let entries = entries.map(|(name, value)| (name.as_str(), self.member(name, value)));
+        errors.check_count(&self.path, members.len(), ITEMS_MAX).then(|| entries.collect())
+    }
+
+    /// A map of [words](Self::word).
+    pub(crate) fn texts(&self, errors: &mut ValidationErrors) -> Option<BTreeMap<String, String>> {
+        let entries = self.entries(errors)?.into_iter();
+        Some(entries.filter_map(|(name, value)| Some((name.to_owned(), value.word(errors)?))).collect())
+    }
+
+    /// One of two spellings of a field. Having both is an error. `older_name` is how the message names `older`.
+    pub(crate) fn either(
+        newer: Option<Self>,
+        older: Option<Self>,
+        older_name: &str,
+        errors: &mut ValidationErrors,
+    ) -> Option<Self> {
+        if let (Some(newer), Some(_)) = (&newer, &older) {
+            newer.error(
+                errors,
+                format!("'{}' and '{older_name}' are two spellings of one field; remove one of them", newer.name()),
+            );
+        }
+        newer.or(older)
+    }
+
+    pub(crate) fn error(&self, errors: &mut ValidationErrors, why: impl Into<String>) {
+        errors.push(&self.path, why);
+    }
+
+    fn member(&self, name: &str, value: &'a Value) -> Self {
+        Self { path: format!("{}/{name}", self.path), value, reading: self.reading }
+    }
+
+    fn number(&self, errors: &mut ValidationErrors) -> Option<f64> {
+        let kind = match (self.name(), self.is_own()) {
+            ("mem" | "disk", false) => "a number of MB",
+            ("mem" | "disk", true) => "a number of MiB, or a size such as \"512M\"",
+            (name, false) if units::is_in_seconds(name) => "a number of seconds",
+            (name, true) if units::is_in_seconds(name) => "a number of seconds, or a duration such as \"5min\"",
+            _ => "a number",
+        };
+        self.expect_type(self.as_number(), errors, kind)
+    }
+
+    fn expect_type<T>(&self, found: Option<T>, errors: &mut ValidationErrors, kind: &str) -> Option<T> {
+        if found.is_none() {
+            self.error(errors, format!("must be {kind}"));
+        }
+        found
+    }
+}
+
+fn is_blank(value: &Value, is_lenient: bool) -> bool {
+    let is_blank_item = |value| is_lenient && is_blank(value, true);
+    match value {
+        Value::Null => true,
+        Value::Bool(value) => !value,
+        Value::Number(number) => number.as_f64() == Some(0.0),
+        Value::String(text) if is_lenient => text.trim().is_empty() || text.eq_ignore_ascii_case("false"),
+        Value::String(text) => text.is_empty(),
+        Value::Array(items) => items.iter().all(is_blank_item),
+        Value::Object(members) => members.values().all(is_blank_item),
+    }
+}

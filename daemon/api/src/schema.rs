@@ -1,0 +1,342 @@
+//! JSON Schemas (2020-12) of definitions in files and in drover's own API, for editors and for the OpenAPI document. They describe
+//! names and types; the reader checks the rest. A test compares their members with those that the reader asks for.
+
+use crate::{chronos, v2};
+use serde_json::{Map, Value, json};
+
+/// The name of a member, its schema, and its description.
+type Member = (&'static str, Value, &'static str);
+
+/// A file of definitions: `{apps, jobs}`, one app, one job, or a list of them.
+pub fn file() -> Value {
+    let [app_ref, job_ref] = ["app", "job"].map(|name| json!({ "$ref": format!("#/$defs/{name}") }));
+    let [mut app, mut job] = [app(), job()];
+    job["anyOf"] = json!([{ "required": ["schedule"] }, { "required": ["parents"] }]);
+    for definition in [&mut app, &mut job] {
+        definition["patternProperties"] = json!({ "^\\$schema$": text() });
+    }
+    // As in Compose files, `x-` marks a place for YAML anchors.
+    let lists = json!({ "patternProperties": { "^(apps$|jobs$|\\$schema$|x-)": true }, "additionalProperties": false });
+    json!({
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        "title": "Apps and jobs of drover",
+        "type": ["object", "array"],
+        "items": { "$ref": "#" },
+        "properties": {
+            "apps": { "type": "array", "items": app_ref, "description": "Apps: programs that are kept running." },
+            "jobs": { "type": "array", "items": job_ref, "description": "Jobs: programs that run on a schedule or after other jobs." },
+        },
+        "if": { "type": "object", "required": ["id"] },
+        "then": app_ref,
+        "else": { "if": { "type": "object", "required": ["name"] }, "then": job_ref, "else": lists },
+        "$defs": { "app": app, "job": job },
+    })
+}
+
+/// An app. The schema has no references.
+#[rustfmt::skip]
+pub fn app() -> Value {
+    let share = || json!({ "type": "number", "minimum": 0, "maximum": 1 });
+    let upgrade = object([
+        ("minimumHealthCapacity", share(), "The share of instances that must stay up. Default: 1."),
+        ("maximumOverCapacity", share(), "The share of additional instances. Default: 1."),
+    ]);
+    let unreachable = object([
+        ("inactiveAfterSeconds", duration(), "When they are replaced. Default: 0."),
+        ("expungeAfterSeconds", duration(), "When they are expunged. Default: 0."),
+    ]);
+    let network = object([("mode", words("host container/bridge"), "The network of the node, or a bridge with port mappings.")]);
+    let members = [
+        ("id", text(), "A path of lower-case segments, such as /shop/web. The segments above the last are the app's groups."),
+        ("container", app_container(), "The options of an image."),
+        ("instances", whole(), "How many instances drover keeps running. Default: the current number, or 1."),
+        ("labels", map(word()), "Labels. Those that begin with HAPROXY_ configure how edges serve the app."),
+        ("portDefinitions", list(object(port("port"))), "Ports on the node, available as $PORT0 and $PORT_NAME. Default: one."),
+        ("ports", list(whole()), "Older form of portDefinitions: only the service ports."),
+        ("requirePorts", boolean(), "Whether the ports on the node are the service ports."),
+        ("networks", list(unsupported(network, &["name", "labels"])), "The network of an app with an image. Default: host."),
+        ("healthChecks", list(health_check()), "An instance gets traffic while it passes all, and is replaced if it fails too often."),
+        ("readinessChecks", list(readiness_check()), "A request that must succeed once before an instance counts as up."),
+        ("settlingSeconds", duration(), "How long an instance must have been running to count as up."),
+        ("backoffSeconds", duration(), "The delay after the first failure. Default: 1 s."),
+        ("backoffFactor", json!({ "type": "number", "minimum": 1 }), "How the delay grows with each failure. Default: 1.15."),
+        ("maxLaunchDelaySeconds", duration(), "The longest delay after failures. Default: 5 min."),
+        ("killSelection", words("YOUNGEST_FIRST OLDEST_FIRST"), "Which instances are stopped first. Default: YOUNGEST_FIRST."),
+        ("upgradeStrategy", upgrade, "How many instances run during a change of version."),
+        ("unreachableStrategy", json!({ "anyOf": [words("disabled"), unreachable] }), "What happens to instances on an unreachable node."),
+        ("dependencies", list(word()), "Apps or groups that must be up first, within one deployment."),
+        ("role", text(), "The role whose reserved resources the app may use. Default: *."),
+        ("acceptedResourceRoles", list(text()), "Whether it uses the resources of its role, unreserved ones (*), or both."),
+    ];
+    let app = unsupported(object(template().into_iter().chain(members)), &v2::fields::UNSUPPORTED);
+    let app = ignored(ignored(unsupported(app, &["executor"]), &v2::definition::OBSOLETE), &v2::definition::READ_ONLY);
+    required(app, "id")
+}
+
+/// A job. The schema has no references.
+#[rustfmt::skip]
+pub fn job() -> Value {
+    let period = || json!({ "type": "string", "pattern": "^\\s*([0-9Pp]|$)" });
+    let name = || json!({ "type": ["string", "number"] });
+    let variable = object([("name", word(), "Its name."), ("value", word(), "Its value.")]);
+    let members = [
+        ("name", name(), "Letters, digits, '_', '.' and '-'. It is unique in the cluster."),
+        ("group", text(), "The group that the job belongs to, such as /shop, for tokens and for the grants of nodes."),
+        ("schedule", text(), "A cron line (30 2 * * *), OnCalendar= with a calendar event of systemd, or R/START/PERIOD."),
+        ("scheduleTimeZone", text(), "The time zone of the schedule, such as Europe/Berlin. Default: UTC."),
+        ("parents", list(name()), "In place of a schedule: the job runs when each of these jobs has succeeded."),
+        ("container", job_container(), "The options of an image."),
+        ("arguments", list(word()), "Arguments of the command: $1, $2 and so on."),
+        ("retries", whole(), "The number of attempts after the first. Default: 2."),
+        ("retryDelay", period(), "The delay before a retry, such as \"90s\". Default: 1 min."),
+        ("maxCompletionTime", duration(), "An attempt is stopped after this time. Default: no limit."),
+        ("epsilon", period(), "How late a slot may be and still get a run of its own. Default: 1 min."),
+        ("lease", period(), "How long a run continues on a node without contact to the masters. Default: 5 min."),
+        ("concurrent", boolean(), "Whether a run may start while another one is active."),
+        ("disabled", boolean(), "If true, neither the schedule nor parents start the job. Default: the current value."),
+        ("softError", boolean(), "Whether dependent jobs run even if this one has failed."),
+        ("highPriority", boolean(), "Whether the job is placed before other jobs."),
+        ("description", text(), "Information for people."),
+        ("owner", text(), "The contact, also available as $CHRONOS_JOB_OWNER."),
+        ("ownerName", text(), "The name of the contact."),
+        ("command", text(), "Chronos' spelling of cmd."),
+        ("shell", boolean(), "If false, command is the path of a program. Chronos' spelling of args."),
+        ("runAsUser", text(), "Chronos' spelling of user."),
+        ("environmentVariables", list(required(variable, "name")), "Chronos' spelling of env."),
+    ];
+    let job = unsupported(object(template().into_iter().chain(members)), &chronos::definition::UNSUPPORTED.map(|(name, _)| name));
+    required(ignored(job, &chronos::definition::READ_ONLY), "name")
+}
+
+/// The members that [`crate::template`] reads for both apps and jobs.
+#[rustfmt::skip]
+fn template() -> [Member; 11] {
+    let size = || amount("^\\s*[0-9.]+\\s*([KMGTPkmgtp][Ii]?)?[Bb]?\\s*$");
+    let operator = words("UNIQUE CLUSTER GROUP_BY MAX_PER LIKE UNLIKE IS EQUALS");
+    let constraint = json!({ "type": "array", "prefixItems": [word(), operator, word()], "minItems": 2, "maxItems": 3 });
+    [
+        ("cmd", text(), "A command line for /bin/sh -c."),
+        ("args", list(word()), "In place of cmd: a program with its arguments, or the arguments of the image's entry point."),
+        ("user", text(), "The account on the node, or in the image. Default: a dynamic user, or the user of the image."),
+        ("env", map(word()), "Environment variables."),
+        ("image", text(), "An OCI image to run in: [REGISTRY/]NAME[:TAG][@DIGEST]."),
+        ("cpus", amount("^\\s*[0-9.]+m?\\s*$"), "CPUs for placement, and the share of CPU time under load: 0.5 or \"500m\"."),
+        ("mem", size(), "Memory, a hard limit: \"512M\", \"2G\", or a number of MiB. Default: 128 MiB."),
+        ("disk", size(), "Disk space, used for placement only: \"10G\", or a number of MiB."),
+        ("constraints", list(constraint), "Rules about nodes: [hostname or an attribute, an operator, perhaps a value]."),
+        ("taskKillGracePeriodSeconds", duration(), "The time between SIGTERM and SIGKILL. Default: 10 s."),
+        ("unit", map(word()), "Properties of the systemd unit, by name."),
+    ]
+}
+
+fn app_container() -> Value {
+    let mapping = [
+        ("containerPort", whole(), "The port in the container. Default: the same as on the node."),
+        ("hostPort", whole(), "The port on the node. Default: drover assigns one."),
+    ];
+    let mappings = list(unsupported(object(port("servicePort").into_iter().chain(mapping)), &["networkNames"]));
+    let docker = [
+        ("privileged", boolean(), "Whether root in the container is root of the node."),
+        ("portMappings", mappings.clone(), "Older form of container.portMappings."),
+    ];
+    let never = v2::container::UNSUPPORTED.map(|(name, _)| name);
+    let container = object([
+        ("type", words("DOCKER MESOS"), "Both run in the same way."),
+        ("docker", unsupported(object(image().into_iter().chain(docker)), &never), "The image and how it runs."),
+        ("portMappings", mappings, "The ports of an app on a bridge."),
+        volumes(&["persistent", "external", "secret"]),
+    ]);
+    unsupported(container, &never)
+}
+
+fn job_container() -> Value {
+    let members = [("type", words("DOCKER MESOS docker mesos"), "Both run in the same way."), volumes(&["external"])];
+    unsupported(object(image().into_iter().chain(members)), &["networkInfos", "networkName"])
+}
+
+fn image() -> [Member; 4] {
+    let parameter = object([("key", text(), "The option, without dashes."), ("value", word(), "Its value.")]);
+    [
+        ("image", text(), "Longer form of the image of the app or job."),
+        ("forcePullImage", boolean(), "Whether to ask the registry before each start."),
+        ("network", words("HOST BRIDGE NONE"), "The network of the node (the default), a bridge, or none."),
+        ("parameters", list(parameter), "Some options of docker run, such as shm-size."),
+    ]
+}
+
+fn volumes(other_kinds: &[&str]) -> Member {
+    let volume = object([
+        ("containerPath", text(), "The path in the container."),
+        ("hostPath", text(), "A path of the node, or a relative one in the task's directory."),
+        ("mode", words("RO RW"), "Read-only or writable. An app must set it; for a job the default is RW."),
+    ]);
+    ("volumes", list(unsupported(volume, other_kinds)), "Paths of the node in the container.")
+}
+
+/// `number` is the member with the service port.
+fn port(number: &'static str) -> [Member; 4] {
+    [
+        (number, whole(), "The service port, on which edges serve it. Default: drover assigns one."),
+        ("protocol", words("tcp udp udp,tcp tcp,udp"), "Default: tcp."),
+        ("name", text(), "If it is http, $PORT_HTTP contains the port."),
+        ("labels", map(word()), "Labels of the port."),
+    ]
+}
+
+#[rustfmt::skip]
+fn health_check() -> Value {
+    object([
+        ("protocol", words("HTTP HTTPS TCP MESOS_HTTP MESOS_HTTPS MESOS_TCP COMMAND"), "MESOS_ connects to loopback. Default: HTTP."),
+        ("path", text(), "The path of the request. Status codes from 200 to 399 pass."),
+        ("port", whole(), "A port number, in place of portIndex."),
+        ("portIndex", whole(), "The index of one of the app's ports. Default: 0."),
+        ("command", object([("value", text(), "A command line. Exit status 0 passes.")]), "For the protocol COMMAND."),
+        ("gracePeriodSeconds", duration(), "How long failures are ignored after the start, until the first success. Default: 5 min."),
+        ("intervalSeconds", duration(), "The time from the end of one check to the start of the next. Default: 1 min."),
+        ("timeoutSeconds", duration(), "A check that takes longer fails. Default: 20 s."),
+        ("delaySeconds", duration(), "The time before the first check; only for MESOS_ and COMMAND. Default: 15 s."),
+        ("maxConsecutiveFailures", whole(), "How many failures in a row are tolerated. Default: 3."),
+        ("ignoreHttp1xx", boolean(), "Whether status codes from 100 to 199 are ignored."),
+        ("ipProtocol", words("IPv4 IPv6"), "Only for MESOS_. Default: IPv4."),
+    ])
+}
+
+fn readiness_check() -> Value {
+    object([
+        ("name", text(), "Its name in results."),
+        ("protocol", words("HTTP HTTPS"), "Default: HTTP."),
+        ("path", text(), "The path of the request."),
+        ("portName", text(), "The name of one of the app's ports. Default: http-api."),
+        ("intervalSeconds", duration(), "The time between requests. Default: 30 s."),
+        ("timeoutSeconds", duration(), "A request that takes longer fails. Default: 10 s."),
+        ("httpStatusCodesForReady", list(whole()), "The status codes that pass. Default: 200."),
+        ("preserveLastResponse", boolean(), "Whether the API shows the last response."),
+    ])
+}
+
+fn object(members: impl IntoIterator<Item = Member>) -> Value {
+    let mut properties = Map::new();
+    for (name, mut schema, description) in members {
+        schema["description"] = description.into();
+        properties.insert(name.to_owned(), schema);
+    }
+    json!({ "type": "object", "properties": properties, "additionalProperties": false })
+}
+
+fn required(mut object: Value, name: &str) -> Value {
+    object["required"] = json!([name]);
+    object
+}
+
+fn unsupported(object: Value, names: &[&str]) -> Value {
+    with_deprecated(object, names, "Not supported; it must be empty.")
+}
+
+fn ignored(object: Value, names: &[&str]) -> Value {
+    with_deprecated(object, names, "Accepted, so that a definition from the API can be applied.")
+}
+
+fn with_deprecated(mut object: Value, names: &[&str], description: &str) -> Value {
+    for name in names {
+        let member = &mut object["properties"][*name];
+        if member.is_null() {
+            *member = json!({ "deprecated": true, "description": description });
+        }
+    }
+    object
+}
+
+fn list(items: Value) -> Value {
+    json!({ "type": "array", "items": items })
+}
+
+fn map(values: Value) -> Value {
+    json!({ "type": "object", "additionalProperties": values })
+}
+
+fn text() -> Value {
+    json!({ "type": "string" })
+}
+
+/// Text that needs no quotes in TOML and YAML.
+fn word() -> Value {
+    json!({ "type": ["string", "number", "boolean"] })
+}
+
+fn words(all: &str) -> Value {
+    json!({ "type": "string", "enum": all.split(' ').collect::<Vec<_>>() })
+}
+
+fn boolean() -> Value {
+    json!({ "type": "boolean" })
+}
+
+fn whole() -> Value {
+    json!({ "type": "integer", "minimum": 0 })
+}
+
+/// A number, or a text with a unit.
+fn amount(pattern: &str) -> Value {
+    json!({ "type": ["number", "string"], "minimum": 0, "pattern": pattern })
+}
+
+/// Seconds, or a text such as `5min`.
+fn duration() -> Value {
+    amount("^\\s*[0-9Pp]")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::members::Search;
+    use crate::read::{Dialect, Reading};
+    use crate::validation::ValidationErrors;
+    use drover_core::time::Timestamp;
+    use std::collections::BTreeSet;
+
+    /// The last of the alternatives, which has the most members.
+    fn fullest(schema: &Value) -> &Value {
+        schema["anyOf"].as_array().and_then(|all| all.last()).unwrap_or(schema)
+    }
+
+    /// A value that has every member of the schema. Where the schema says nothing about a member, it is an object, so that the test
+    /// sees if the reader looks into it.
+    fn example(schema: &Value) -> Value {
+        let schema = fullest(schema);
+        match (schema["type"].as_str(), schema["properties"].as_object(), schema["enum"].as_array()) {
+            (_, Some(members), _) => members.iter().map(|(name, member)| (name.clone(), example(member))).collect(),
+            (.., Some(words)) => words.last().unwrap().clone(),
+            (Some("array"), ..) => json!([example(&schema["items"])]),
+            _ => json!({ "any": 1 }),
+        }
+    }
+
+    /// Returns the number of objects that were compared.
+    fn compare(schema: &Value, value: &Value, reading: &Reading, path: &str) -> usize {
+        let schema = fullest(schema);
+        match value {
+            Value::Array(items) => compare(&schema["items"], &items[0], reading, path),
+            Value::Object(members) => {
+                let described = schema["properties"].as_object().into_iter().flat_map(Map::keys);
+                let described: BTreeSet<&str> = described.map(String::as_str).collect();
+                assert_eq!(described, reading.asked.names(members), "the schema and the reader differ at {path}");
+                let inner =
+                    |name: &&str| compare(&schema["properties"][*name], &members[*name], reading, &format!("{path}/{name}"));
+                described.iter().map(inner).sum::<usize>() + usize::from(!described.is_empty())
+            }
+            _ => 0,
+        }
+    }
+
+    #[test]
+    fn the_schemas_have_the_members_of_the_reader_at_every_depth() {
+        let (document, reading) = (example(&app()), Reading::new(Dialect::Marathon, true));
+        let at = reading.root(&document, String::new());
+        v2::definition::read(&at, None, v2::definition::Mode::Apply, |_| None, &mut ValidationErrors::default());
+        assert!(compare(&app(), &document, &reading, "app") >= 14);
+        let (document, reading) = (example(&job()), Reading::new(Dialect::Chronos, true));
+        chronos::definition::read_in(&reading, &document, chronos::Kind::Scheduled, Timestamp(0), &mut Search::default())
+            .unwrap_err();
+        assert!(compare(&job(), &document, &reading, "job") >= 5);
+    }
+}

@@ -1,0 +1,163 @@
+//! Reads what apps and jobs have in common: what a task runs, and where. A field that both have is read here, and only here.
+//!
+//! drover's own API has one name for each such field, which is Marathon's. A job may also use Chronos' name, and must in Chronos'
+//! API.
+
+mod constraints;
+mod program;
+#[cfg(test)]
+mod tests;
+
+use crate::read::JsonField;
+use crate::validation::ValidationErrors;
+use drover_core::app::Constraint;
+use drover_core::image::Container;
+use drover_core::sandbox;
+use drover_core::task::Program;
+use drover_core::time::Millis;
+use std::collections::BTreeMap;
+
+/// Longest time span, in seconds: a century.
+pub(crate) const SECONDS_MAX: f64 = 3_153_600_000.0;
+/// Most CPUs of a task.
+const CPUS_MAX: f64 = 1_000_000.0;
+/// Most memory or disk of a task, in MiB: one pebibyte.
+const MEBIBYTES_MAX: f64 = 1_073_741_824.0;
+
+/// The shared members of a definition. `None`: the member is missing or invalid, or asks for the default.
+pub(crate) struct Template {
+    /// That of a job contains `arguments`.
+    pub(crate) program: Option<Program>,
+    /// The arguments of a job.
+    pub(crate) arguments: Vec<String>,
+    pub(crate) user: Option<String>,
+    /// `Some(None)`: a container without an image.
+    pub(crate) container: Option<Option<Container>>,
+    pub(crate) cpus_milli: Option<u64>,
+    pub(crate) mem_bytes: Option<u64>,
+    pub(crate) disk_bytes: Option<u64>,
+    pub(crate) env: Option<BTreeMap<String, String>>,
+    pub(crate) constraints: Option<Vec<Constraint>>,
+    pub(crate) kill_grace: Option<Millis>,
+    pub(crate) properties: Option<BTreeMap<String, String>>,
+}
+
+/// Reads `container` in the form of Marathon or Chronos, with the `image` beside it.
+type ReadContainer = for<'a> fn(&JsonField<'a>, Option<JsonField<'a>>, &mut ValidationErrors) -> Option<Container>;
+
+impl Template {
+    /// `at` is the app or job.
+    pub(crate) fn read(at: &JsonField<'_>, read_container: ReadContainer, errors: &mut ValidationErrors) -> Self {
+        let container = match (at.get("container").filter(|container| !container.is_blank()), at.get_own("image")) {
+            (Some(container), image) => Some(read_container(&container, image, errors)),
+            (None, Some(image)) => Some(Some(crate::container::of_image(&image, errors))),
+            (None, None) => at.get("container").map(|_| None),
+        };
+        let (program, arguments) = match at.is_job() {
+            true => program::of_job(at, matches!(container, Some(Some(_))), errors),
+            false => (program::of_app(at, errors), Vec::new()),
+        };
+        let mebibytes =
+            |name, errors: &mut ValidationErrors| read_amount(&at.get(name)?, f64::from(1 << 20), MEBIBYTES_MAX, errors);
+        Self {
+            program,
+            arguments,
+            // Some clients send all members, and leave unused ones empty.
+            user: spelled(at, "user", "runAsUser", errors)
+                .and_then(|user| user.text(errors))
+                .filter(|user| !user.is_empty())
+                .map(str::to_owned),
+            container,
+            cpus_milli: at.get("cpus").and_then(|cpus| read_cpus(&cpus, errors)),
+            mem_bytes: mebibytes("mem", errors),
+            disk_bytes: mebibytes("disk", errors),
+            env: spelled(at, "env", "environmentVariables", errors).and_then(|env| match env.name() {
+                "env" => read_env(&env, errors),
+                _ => read_variables(&env, errors),
+            }),
+            constraints: at.get("constraints").and_then(|list| constraints::read(&list, errors)),
+            kill_grace: at
+                .get("taskKillGracePeriodSeconds")
+                .filter(|value| is_configurable(value, SECONDS_MAX, "kill_grace", errors))
+                .and_then(|value| read_seconds(&value, errors)),
+            properties: at.get("unit").and_then(|unit| unit.texts(errors)),
+        }
+    }
+}
+
+/// Reads a time span in seconds.
+pub(crate) fn read_seconds(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Millis> {
+    at.scaled(errors, 1000.0, 0.0..=SECONDS_MAX).map(Millis)
+}
+
+/// Rejects a number above `max`, which no configuration allows. The error names the key of the limit that applies, which is usually far lower.
+pub(crate) fn is_configurable(value: &JsonField<'_>, max: f64, key: &str, errors: &mut ValidationErrors) -> bool {
+    let is_above = value.as_number().is_some_and(|number| number > max);
+    if is_above {
+        value.error(errors, format!("must be at most [master.limits] {key}, and never more than {max}"));
+    }
+    !is_above
+}
+
+/// The member `name`, which Chronos calls `in_chronos`.
+fn spelled<'a>(
+    at: &JsonField<'a>,
+    name: &'static str,
+    in_chronos: &'static str,
+    errors: &mut ValidationErrors,
+) -> Option<JsonField<'a>> {
+    if at.is_job() { JsonField::either(at.get_own(name), at.get(in_chronos), in_chronos, errors) } else { at.get(name) }
+}
+
+/// Reads an amount of a resource. In a job, 0 means the default, and no other number is rounded to 0.
+fn read_amount(at: &JsonField<'_>, unit: f64, max: f64, errors: &mut ValidationErrors) -> Option<u64> {
+    let amount = at.scaled(errors, unit, 0.0..=max)?;
+    if at.is_job() { (at.as_number() != Some(0.0)).then_some(amount.max(1)) } else { Some(amount) }
+}
+
+fn read_cpus(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u64> {
+    let milli = read_amount(at, 1000.0, CPUS_MAX, errors)?;
+    if milli == 0 && at.as_number() != Some(0.0) {
+        at.error(errors, "must be 0 or at least 0.001");
+    }
+    Some(milli)
+}
+
+/// Reads `{NAME: VALUE}`.
+fn read_env(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<BTreeMap<String, String>> {
+    let mut env = BTreeMap::new();
+    for (name, value) in at.entries(errors)? {
+        if value.get("secret").is_some() {
+            value.error(errors, "secrets are not supported by this version of drover yet");
+            continue;
+        }
+        let Some(text) = value.text(errors) else { continue };
+        env.insert(name.to_owned(), text.to_owned());
+    }
+    for error in sandbox::check_env(env.iter().map(|(name, value)| (name.as_str(), value.as_str()))) {
+        errors.push(&format!("{}/{}", at.path, error.property), error.why);
+    }
+    Some(env)
+}
+
+/// Reads Chronos' `[{name, value}]`.
+fn read_variables(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<BTreeMap<String, String>> {
+    let mut env = BTreeMap::new();
+    for item in at.list(errors)? {
+        if !item.is_object(errors) {
+            continue;
+        }
+        let value = item.get("value");
+        let Some(name) = item.get("name") else {
+            item.error(errors, "must have a name");
+            continue;
+        };
+        let Some(name) = name.text(errors) else { continue };
+        let value = value.and_then(|at| at.word(errors)).unwrap_or_default();
+        for error in sandbox::check_env([(name, value.as_str())]) {
+            item.error(errors, error.why);
+        }
+        env.insert(name.to_owned(), value);
+    }
+    Some(env)
+}

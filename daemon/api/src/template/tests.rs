@@ -1,0 +1,126 @@
+//! Tests of the names that apps and jobs share.
+
+use crate::chronos::{self, Kind};
+use crate::members::Search;
+use crate::v2::definition::{self, AppUpdate, Mode};
+use crate::validation::ValidationErrors;
+use drover_core::job::Job;
+use drover_core::time::Timestamp;
+use serde_json::{Value, json};
+
+const NOW: Timestamp = Timestamp(1_714_564_800_000);
+
+fn with(mut document: Value, more: &Value) -> Value {
+    document.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    document
+}
+
+fn a_job(members: &Value) -> Value {
+    with(json!({"name": "a", "schedule": "@daily"}), members)
+}
+
+fn only<T>((mut read, errors): (Vec<T>, ValidationErrors)) -> Result<T, Vec<String>> {
+    if errors.is_empty() {
+        Ok(read.remove(0))
+    } else {
+        Err(errors.iter().map(|(path, why)| format!("{path}: {why}")).collect())
+    }
+}
+
+fn job(members: &Value) -> Result<Job, Vec<String>> {
+    only(chronos::read_applied(&[a_job(members)], NOW)).map(|applied| applied.job)
+}
+
+fn app(members: &Value) -> Result<AppUpdate, Vec<String>> {
+    only(definition::read_applied(&[with(json!({"id": "/a"}), members)], |_| None))
+}
+
+#[test]
+fn a_job_is_the_same_in_both_spellings() {
+    let volumes = json!([{"containerPath": "/a", "hostPath": "/srv/a"}]);
+    for (own, in_chronos) in [
+        (
+            json!({"cmd": "etl $1", "arguments": ["a"], "user": "batch", "env": {"A": "1"}}),
+            json!({"command": "etl $1", "arguments": ["a"], "runAsUser": "batch", "environmentVariables": [{"name": "A", "value": 1}]}),
+        ),
+        (json!({"args": ["etl", "a b"]}), json!({"command": "etl", "shell": false, "arguments": ["a b"]})),
+        (json!({"image": "alpine"}), json!({"container": {"image": "alpine"}})),
+        (json!({"image": "alpine", "args": ["a", "b"]}), json!({"container": {"image": "alpine"}, "arguments": ["a", "b"]})),
+        (
+            json!({"image": "alpine", "cmd": "x", "container": {"volumes": volumes}}),
+            json!({"container": {"image": "alpine", "volumes": volumes}, "command": "x"}),
+        ),
+        (
+            json!({"cmd": "x", "constraints": [["rack", "IS", "a"], ["", "like", 1]]}),
+            json!({"command": "x", "constraints": [["rack", "EQUALS", "a"], ["", "LIKE", "1"]]}),
+        ),
+        (
+            json!({"cmd": "x", "mem": "1G", "disk": "0M", "cpus": "250m", "maxCompletionTime": "1h", "lease": "10min", "epsilon": "250ms"}),
+            json!({"command": "x", "mem": 1024, "cpus": 0.25, "maxCompletionTime": 3600, "lease": "PT10M", "epsilon": "PT0.25S"}),
+        ),
+    ] {
+        let expect = chronos::read_job(&a_job(&in_chronos), Kind::Scheduled, NOW).unwrap();
+        assert_eq!(job(&own).as_ref(), Ok(&expect), "{own}");
+        assert_eq!(job(&in_chronos).as_ref(), Ok(&expect), "{in_chronos}");
+        assert!(chronos::read_job(&a_job(&own), Kind::Scheduled, NOW).is_err(), "Chronos' API keeps its names: {own}");
+    }
+}
+
+#[test]
+fn an_app_is_the_same_with_short_forms_and_units() {
+    let (bridge, mappings) = (json!([{"mode": "container/bridge"}]), json!([{"containerPort": 80}]));
+    for (own, in_marathon) in [
+        (json!({"image": "nginx"}), json!({"container": {"docker": {"image": "nginx"}}})),
+        (
+            json!({"image": "nginx", "networks": bridge, "container": {"type": "MESOS", "portMappings": mappings}}),
+            json!({"networks": bridge, "container": {"type": "MESOS", "docker": {"image": "nginx"}, "portMappings": mappings}}),
+        ),
+        (
+            json!({"cmd": "x", "mem": "512M", "cpus": "0m", "instances": "3", "healthChecks": [{"intervalSeconds": "2min"}]}),
+            json!({"cmd": "x", "mem": 512, "cpus": 0, "instances": 3, "healthChecks": [{"intervalSeconds": 120}]}),
+        ),
+    ] {
+        let in_v2 = |members| {
+            definition::read_app(&with(json!({"id": "/a"}), members), None, Mode::Full, |_| None, &mut Search::default())
+        };
+        assert_eq!(app(&own), Ok(in_v2(&in_marathon).unwrap()), "{own}");
+        assert!(in_v2(&own).is_err(), "/v2 keeps its names: {own}");
+    }
+}
+
+#[test]
+fn errors_name_both_spellings_and_have_the_path_of_the_file() {
+    let of_jobs = [
+        (json!({"cmd": "x", "command": "x"}), "/jobs/0/cmd: 'cmd' and 'command' are two spellings"),
+        (json!({"cmd": "x", "user": "a", "runAsUser": "b"}), "/jobs/0/user: 'user' and 'runAsUser' are two"),
+        (json!({"cmd": "x", "env": {}, "environmentVariables": []}), "/jobs/0/env: 'env' and 'environmentVariables' are two"),
+        (json!({"image": "a", "container": {"image": "b"}}), "/jobs/0/image: 'image' and 'container.image' are two"),
+        (
+            json!({"args": ["x"], "arguments": ["y"]}),
+            "/jobs/0/args: 'args' is the whole program, and must not be combined with 'arguments'",
+        ),
+        (json!({"args": ["x"], "cmd": "y"}), "/jobs/0/args: 'args' is the whole program, and must not be combined with 'cmd'"),
+        (json!({"cmd": "x", "shell": false}), "/jobs/0/cmd: 'cmd' runs in a shell"),
+        (json!({"args": []}), "/jobs/0/args: must not be empty"),
+        (json!({}), "/jobs/0: must have 'cmd', 'args' or 'image'"),
+        (json!({"image": ""}), "/jobs/0/image: must be [REGISTRY/]NAME"),
+        (json!({"cmd": "x", "user": "a b"}), "/jobs/0/user: "),
+        (json!({"cmd": "x", "env": {"A=B": ""}}), "/jobs/0/env/A=B: "),
+        (json!({"cmd": "x", "constraints": [["rack", "MAX_PER"]]}), "/jobs/0/constraints/0: MAX_PER needs a value"),
+        (json!({"cmd": "x", "retryDelay": "soon"}), "/jobs/0/retryDelay: must be a duration such as"),
+        (json!({"cmd": "x", "imgae": "a"}), "/jobs/0/imgae: is unknown; did you mean 'image'?"),
+    ];
+    let of_apps = [
+        (
+            json!({"image": "a", "container": {"docker": {"image": "b"}}}),
+            "/apps/0/image: 'image' and 'container.docker.image' are two",
+        ),
+        (json!({"image": 7}), "/apps/0/image: must be a string"),
+        (json!({"cmd": "x", "mem": "0M"}), "/apps/0/mem: must be greater than 0"),
+        (json!({"cmd": "x", "mem": "much"}), "/apps/0/mem: must be a number of MiB, or a size such as"),
+    ];
+    let of_jobs = of_jobs.map(|(members, expect)| (job(&members).unwrap_err(), expect));
+    for (errors, expect) in of_jobs.into_iter().chain(of_apps.map(|(members, expect)| (app(&members).unwrap_err(), expect))) {
+        assert!(errors.len() == 1 && errors[0].starts_with(expect), "{errors:?} is not {expect}");
+    }
+}
