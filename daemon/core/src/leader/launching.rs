@@ -196,6 +196,7 @@ impl Scheduler {
         if let Some(fetched) = request.fetched() {
             request.prefer(self.fetch_locations.agents_with(&fetched));
         }
+        request.count_other_runs(self.proposed_launches.values().map(|launch| (&launch.workload, &launch.agent)));
         Some(request)
     }
 }

@@ -96,18 +96,29 @@ impl<'a> LaunchRequest<'a> {
                 (Source::Run(job, run), role_of_jobs(), requirements)
             }
         };
-        // The constraints of a job (`EQUALS`, `LIKE`, `UNLIKE`) do not depend on where its other runs are.
-        let instances = match &source {
-            Source::App(app) => Some(state.tasks_of_app(&app.id).filter(|task| !is_gone(task))),
-            Source::Run(..) => None,
+        let (instances, runs) = match &source {
+            Source::App(app) => (Some(state.tasks_of_app(&app.id)), None),
+            Source::Run(job, _) => (None, Some(state.tasks_of_job(&job.name))),
         };
-        let placed = instances.into_iter().flatten().map(|task| (&task.agent, stays(state, task)));
+        let tasks = instances.into_iter().flatten().chain(runs.into_iter().flatten()).filter(|task| !is_gone(task));
+        let placed = tasks.map(|task| (&task.agent, stays(state, task)));
         let offered = capacities.iter().filter_map(|(id, capacity)| -> Option<Offered<'a, '_>> {
             Some((state.agents.get(id)?, capacity.free.offered_to(&role), capacity.free_task_count))
         });
         let counts = count_tasks(&requirements, offered, placed, |id| state.agents.get(id), failures_by_agent);
         let (launched_on, search) = (BTreeMap::new(), Search::new(&requirements));
         Some(Self { role, requirements, counts, left: count, uses_unreserved: true, state, source, launched_on, search })
+    }
+
+    /// Counts the tasks that this decision has launched for other runs of the same job, if a constraint depends on them.
+    pub(super) fn count_other_runs<'b>(&mut self, proposed: impl Iterator<Item = (&'b WorkloadId, &'b AgentId)>) {
+        let Source::Run(job, _) = self.source else { return };
+        if job.constraints.iter().any(|constraint| constraint.operator.counts_tasks()) {
+            let own = self.workload();
+            for agent in proposed.filter(|(workload, _)| **workload == own).filter_map(|(_, id)| self.state.agents.get(id)) {
+                self.counts.add(&self.requirements.constraints, agent);
+            }
+        }
     }
 
     /// Whether at least one task was launched.

@@ -600,6 +600,26 @@ fn a_node_is_given_no_more_tasks_than_it_takes_and_says_so() {
 }
 
 #[test]
+fn constraints_count_the_other_runs_of_a_job() {
+    use crate::app::{Constraint, Operator};
+    let mut sim = Sim::new(&["a1", "b1"]);
+    let constraints = vec![Constraint { field: "hostname".into(), operator: Operator::Unique, value: None }];
+    let job = Job { concurrent: true, constraints, ..job("etl", "R1/2099-01-01T00:00:00Z/PT1H", sim.now) };
+    let (name, at) = (job.name.clone(), job.changed_at);
+    let put = Command::PutJob { job: Box::new(job), next: None, remaining: None, based_on: None, ownership: None, at };
+    assert_eq!(sim.apply(put).result, Ok(()));
+    for _ in 0..5 {
+        let start = runs::manual_run(&sim.state, &name, vec![], sim.now).expect("the job exists");
+        assert_eq!(sim.apply(start).result, Ok(()));
+    }
+    for hosts in [&["a1", "b1"][..], &["a1", "b1"], &["a1"], &[]] {
+        sim.settle();
+        assert_eq!(sim.hosts(), hosts);
+        sim.finish_runs();
+    }
+}
+
+#[test]
 fn every_slot_of_a_job_runs_once_whoever_leads() {
     let mut sim = Sim::new(&["a1", "b1"]);
     let definition = job("tick", "R//PT1S", sim.now);
