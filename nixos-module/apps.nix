@@ -33,6 +33,9 @@ let
       // args
     );
 
+  # A number, or a string with a unit. drover checks the unit.
+  withUnit = number: types.either number (types.strMatching "[0-9].*" // { description = "string with a unit"; });
+
   # Options of NixOS services that apps and jobs do not have, and what to use instead.
   refused =
     let
@@ -74,6 +77,7 @@ let
     };
   refusedForApps = refused // {
     description = "apps have no description; use `labels.description`";
+    group = "the group of an app is a part of its id, such as \"shop/web\"";
     schedule = "only jobs have a schedule; use services.drover.jobs";
     startAt = "only jobs have a schedule; use services.drover.jobs";
   };
@@ -112,6 +116,57 @@ let
       '';
     };
 
+    cmd = mkMember types.nonEmptyStr {
+      example = "exec backup /srv";
+      description = "A command line for {command}`/bin/sh -c`; the same as {option}`command` with a string.";
+    };
+
+    args = mkMember (types.nonEmptyListOf types.str) {
+      example = lib.literalExpression ''[ (lib.getExe pkgs.restic) "backup" "/srv" ]'';
+      description = ''
+        A program with its arguments; the same as {option}`command` with a list. With {option}`image`, they are the arguments of its
+        entry point.
+      '';
+    };
+
+    image = mkMember types.nonEmptyStr {
+      example = "postgres:17";
+      description = ''
+        An OCI image to run in, on nodes with {option}`services.drover.agent.images.enable`. Without {option}`cmd` and {option}`args`,
+        the task runs the program of the image.
+      '';
+    };
+
+    env = service.options.environment // {
+      description = "Environment variables; the same as {option}`environment`.";
+    };
+
+    constraints = lib.mkOption {
+      type = types.listOf (types.nonEmptyListOf types.str);
+      default = [ ];
+      example = [
+        [
+          "hostname"
+          "UNIQUE"
+        ]
+        [
+          "rack"
+          "IS"
+          "a"
+        ]
+      ];
+      description = ''
+        Constraints on the nodes for the tasks. Each is a list of an attribute of the nodes or `hostname`, an operator (`UNIQUE`,
+        `CLUSTER`, `GROUP_BY`, `MAX_PER`, `LIKE`, `UNLIKE`, `IS`; for a job also `EQUALS`), and the operator's value.
+        {option}`services.drover.settings.agent.attributes` sets the attributes of a node.
+      '';
+    };
+
+    taskKillGracePeriodSeconds = mkMember (withUnit types.numbers.nonnegative) {
+      example = "2min";
+      description = "Time between SIGTERM and SIGKILL. If `null`, it is 10 seconds.";
+    };
+
     user = mkMember types.nonEmptyStr {
       example = "backup";
       description = ''
@@ -131,19 +186,19 @@ let
       '';
     };
 
-    cpus = mkMember types.numbers.nonnegative {
+    cpus = mkMember (withUnit types.numbers.nonnegative) {
       example = 0.5;
       description = "Number of CPUs reserved for each task. It is the task's share of a busy node, not an upper limit.";
     };
 
-    mem = mkMember types.numbers.positive {
-      example = 512;
-      description = "Memory of each task in MiB, a hard limit.";
+    mem = mkMember (withUnit types.numbers.positive) {
+      example = "512M";
+      description = "Memory of each task, a hard limit. A number is in MiB.";
     };
 
-    disk = mkMember types.numbers.nonnegative {
-      example = 1024;
-      description = "Disk space of each task in MiB. drover uses it only to choose a node.";
+    disk = mkMember (withUnit types.numbers.nonnegative) {
+      example = "10G";
+      description = "Disk space of each task. A number is in MiB. drover uses it only to choose a node.";
     };
 
     definition = lib.mkOption {
@@ -154,18 +209,6 @@ let
       '';
     };
   };
-
-  constraintsOf =
-    example: operators:
-    lib.mkOption {
-      type = types.listOf (types.nonEmptyListOf types.str);
-      default = [ ];
-      inherit example;
-      description = ''
-        Constraints on the nodes for the tasks. Each is a list of an attribute of the nodes or `hostname`, an operator (${operators}),
-        and the operator's value. {option}`services.drover.settings.agent.attributes` sets the attributes of a node.
-      '';
-    };
 
   port = types.submodule {
     options = {
@@ -218,16 +261,16 @@ let
       };
       portIndex = mkMember types.ints.unsigned { description = "Index of one of the app's ports, counted from 0."; };
       port = mkMember types.port { description = "Port number, as an alternative to {option}`portIndex`."; };
-      gracePeriodSeconds = mkMember types.numbers.nonnegative {
+      gracePeriodSeconds = mkMember (withUnit types.numbers.nonnegative) {
         description = "How long failures are ignored after the start, until the first success. If `null`, it is 300.";
       };
-      intervalSeconds = mkMember types.numbers.positive {
+      intervalSeconds = mkMember (withUnit types.numbers.positive) {
         description = "Time from the end of one check to the start of the next. If `null`, it is 60.";
       };
-      timeoutSeconds = mkMember types.numbers.positive {
+      timeoutSeconds = mkMember (withUnit types.numbers.positive) {
         description = "A check that takes longer fails. If `null`, it is 20.";
       };
-      delaySeconds = mkMember types.numbers.nonnegative {
+      delaySeconds = mkMember (withUnit types.numbers.nonnegative) {
         description = "Time before the first check, only for `MESOS_…` and `COMMAND`. If `null`, it is 15.";
       };
       maxConsecutiveFailures = mkMember types.ints.unsigned {
@@ -265,20 +308,6 @@ let
               A new app then has one instance.
             '';
           };
-
-          constraints =
-            constraintsOf
-              [
-                [
-                  "hostname"
-                  "UNIQUE"
-                ]
-                [
-                  "rack"
-                  "GROUP_BY"
-                ]
-              ]
-              "`UNIQUE`, `CLUSTER`, `GROUP_BY`, `MAX_PER`, `LIKE`, `UNLIKE`, `IS`";
 
           ports = mkMember (types.listOf port) {
             example = [ { name = "http"; } ];
@@ -338,6 +367,11 @@ let
             description = "Name of the job.";
           };
 
+          group = mkMember types.nonEmptyStr {
+            example = "/shop";
+            description = "Group that the job belongs to. The tokens of this group and what nodes allow it apply to the job.";
+          };
+
           description = lib.mkOption {
             type = types.singleLineStr;
             default = "";
@@ -377,16 +411,15 @@ let
               run. Use names in {option}`services.drover.jobs`. For jobs that are declared elsewhere, use `definition.parents`.
             '';
           };
-
-          constraints = constraintsOf [
-            [
-              "hostname"
-              "EQUALS"
-              "n04"
-            ]
-          ] "`EQUALS`, `LIKE`, `UNLIKE`";
         };
     };
+
+  # The options that name a program, other than `script`.
+  programs = [
+    "command"
+    "cmd"
+    "args"
+  ];
 
   # The input of `render.nix`: the declared values, with the options that only this module uses replaced by `command` and `environment`.
   plain =
@@ -394,16 +427,19 @@ let
     removeAttrs task (
       lib.attrNames refused
       ++ [
+        "args"
+        "cmd"
         "enableDefaultPath"
         "enableStrictShellChecks"
+        "env"
         "path"
         "preStart"
         "script"
       ]
     )
     // {
-      command = service.commandOf name task;
-      environment = service.environmentOf task;
+      command = service.commandOf name (task // { command = lib.findFirst (value: value != null) null (lib.attrVals programs task); });
+      environment = service.environmentOf task // task.env;
     };
   rendered = import ./render.nix {
     apps = lib.mapAttrs (plain refusedForApps) cfg.apps;
@@ -423,11 +459,18 @@ let
             kind
             name
           ];
+          given = lib.optional (task.script != "") "script" ++ lib.filter (member: task.${member} != null) programs;
         in
         lib.concatMap (member: lib.optional (task.${member} != null) "${option}.${member}: ${refused.${member}}") (
           lib.attrNames refused
         )
-        ++ lib.optional (task.script != "" && task.command != null) "${option}: `script` and `command` are both set; remove one of them"
+        ++ lib.optional (lib.length given > 1) "${option}: `${lib.head given}` and `${lib.elemAt given 1}` are both set; remove one of them"
+        ++ map (variable: "${option}: `env` and `environment` both set ${variable}; remove one of them") (
+          lib.attrNames (lib.intersectAttrs task.env task.environment)
+        )
+        ++ lib.optional (
+          task.image != null && (task.script != "" || task.preStart != "" || task.path != [ ])
+        ) "${option}: `script`, `preStart` and `path` need the Nix store, which an `image` does not have; use `cmd` or `args`"
       ) (lib.filterAttrs (_: task: task.enable) cfg.${kind})
     );
 in

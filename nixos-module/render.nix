@@ -47,10 +47,12 @@ let
     enable = true;
     # A command line for /bin/sh, or a list of a program and its arguments.
     command = null;
+    image = null;
     user = null;
     cpus = null;
     mem = null;
     disk = null;
+    taskKillGracePeriodSeconds = null;
     constraints = [ ];
     credentials = { };
     environment = { };
@@ -86,6 +88,7 @@ let
     common
     // {
       description = "";
+      group = null;
       schedule = null;
       startAt = [ ];
       timeZone = null;
@@ -185,9 +188,11 @@ let
         constraints
         cpus
         disk
+        image
         instances
         labels
         mem
+        taskKillGracePeriodSeconds
         user
         ;
       env = environmentOf app;
@@ -207,6 +212,7 @@ let
     else
       null;
 
+  # The program, the user and the environment have Chronos' names, which masters of every release accept.
   renderJob =
     job:
     let
@@ -219,7 +225,10 @@ let
         cpus
         description
         disk
+        group
+        image
         mem
+        taskKillGracePeriodSeconds
         ;
       inherit schedule;
       scheduleTimeZone =
@@ -259,7 +268,7 @@ let
     Restart = "drover always restarts an app, and retries a job as often as `definition.retries` says";
     RestartSec = "use `definition.backoffSeconds` of an app, `definition.retryDelay` of a job";
     RuntimeMaxSec = "use `definition.maxCompletionTime` of a job";
-    TimeoutStopSec = "use `definition.taskKillGracePeriodSeconds` of an app";
+    TimeoutStopSec = "use the option `taskKillGracePeriodSeconds`";
     User = "use the option `user`";
   };
 
@@ -406,9 +415,16 @@ let
       wrong "services.drover.${kind}.${quoted other} does not exist; if it is declared elsewhere, ${elsewhere}";
 
   faultsOfBoth =
-    kind: programs: name: declared:
+    kind: name: declared:
     let
-      hasProgram = filter (member: declared.definition ? ${member}) programs != [ ];
+      programs = [
+        "args"
+        "cmd"
+        "command"
+        "container"
+        "image"
+      ];
+      hasProgram = declared.image != null || filter (member: declared.definition ? ${member}) programs != [ ];
     in
     faultIf
       (elem declared.command [
@@ -419,7 +435,7 @@ let
       kind
       name
       ""
-      "has no program; set `script` or `command`"
+      "has no program; set `script`, `cmd`, `args` or `image`"
     ++ concatMap (faultsOfProperty kind name declared) (attrNames declared.serviceConfig)
     ++ concatMap (faultsOfCredential kind name declared) (attrNames declared.credentials)
     ++ (
@@ -434,7 +450,7 @@ let
 
   faultsOfApp =
     name: app:
-    faultsOfBoth "apps" [ "cmd" "args" "container" ] name app
+    faultsOfBoth "apps" name app
     ++ faultIf (match "(/${label}(\\.${label})*)+" (idOf app.id) == null) "apps" name ".id"
       "${idOf app.id} must consist of lower-case letters, digits and inner hyphens, with slashes between groups"
     ++ concatMap (other: faultsOfAfter "apps" name allApps "write its full id, /${other}" other) (
@@ -458,7 +474,7 @@ let
       whyNot =
         if job.schedule != null then schedules.whyNot job.schedule else schedules.whyNotEvent (head job.startAt);
     in
-    faultsOfBoth "jobs" [ "command" "container" ] name job
+    faultsOfBoth "jobs" name job
     ++ concatMap (faultsOfAfter "jobs" name allJobs "use `definition.parents`") job.after
     ++ faultIf (match "[A-Za-z0-9_.-]+" job.name == null) "jobs" name ".name"
       "'${job.name}' must consist of letters, digits, '_', '.' and '-'"

@@ -17,7 +17,7 @@
       '';
       instances = 3;
       cpus = 0.1;
-      mem = 64;
+      mem = "64M";
       healthChecks = [
         {
           path = "/";

@@ -1,4 +1,4 @@
-# expect: apps\.web: has no program; set `script` or `command`
+# expect: apps\.web: has no program; set `script`, `cmd`, `args` or `image`
 {
   services.drover = {
     enable = true;

@@ -26,7 +26,7 @@ let
   cases = [
     {
       declared.apps.web = { };
-      expect = "apps.web: has no program; set `script` or `command`";
+      expect = "apps.web: has no program; set `script`, `cmd`, `args` or `image`";
     }
     {
       declared.apps = {
