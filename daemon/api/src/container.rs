@@ -1,7 +1,7 @@
 //! The parts of a container that Marathon and Chronos write in the same way.
 
-use crate::secret::Assignment;
 use crate::read::{Dialect, JsonField};
+use crate::secret::Assignment;
 use crate::validation::ValidationErrors;
 use drover_core::container::{ContainerOptions, HostVolume, Network, OptionPart, Parameter};
 use drover_core::image::{Container, ContainerKind, ImageSource, check_reference};

@@ -10,8 +10,8 @@ pub mod membership_status;
 pub mod mesos;
 pub mod request_id;
 pub mod routes;
-pub mod secret;
 pub mod schema;
+pub mod secret;
 pub mod units;
 pub mod v2;
 

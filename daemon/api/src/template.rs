@@ -4,6 +4,7 @@
 //! API.
 
 mod constraints;
+pub(crate) mod options;
 mod program;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ use drover_core::app::Constraint;
 use drover_core::image::Container;
 use drover_core::sandbox;
 use drover_core::task::Program;
+use drover_core::task_options::TaskOptions;
 use drover_core::time::Millis;
 use std::collections::BTreeMap;
 
@@ -40,6 +42,7 @@ pub(crate) struct Template {
     pub(crate) constraints: Option<Vec<Constraint>>,
     pub(crate) kill_grace: Option<Millis>,
     pub(crate) properties: Option<BTreeMap<String, String>>,
+    pub(crate) options: TaskOptions,
 }
 
 /// Reads `container` in the form of Marathon or Chronos, with the `image` beside it.
@@ -81,6 +84,7 @@ impl Template {
                 .filter(|value| is_configurable(value, SECONDS_MAX, "kill_grace", errors))
                 .and_then(|value| read_seconds(&value, errors)),
             properties: at.get("unit").and_then(|unit| unit.texts(errors)),
+            options: options::read(at, errors),
         }
     }
 }

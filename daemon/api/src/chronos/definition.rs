@@ -126,6 +126,7 @@ impl<'a> Reader<'a, '_> {
             constraints,
             kill_grace,
             properties,
+            options,
         } = Template::read(&self.document, container::read, self.errors);
         let (container, properties) = (container.flatten().map(Box::new), properties.unwrap_or_default());
         self.check_sandbox(&properties, user.as_deref(), container.is_some());
@@ -169,8 +170,8 @@ impl<'a> Reader<'a, '_> {
             contact_name: owner_name,
             description,
             lease,
-            kill_grace: None,
-            options: Default::default(),
+            kill_grace,
+            options,
             changed_at: Timestamp(0),
         };
         self.check_size(&job);

@@ -82,7 +82,8 @@ impl From<JobChangeError> for Error {
 }
 
 impl Error {
-    fn at(path: &str, why: String) -> Self {
+    /// One validation error.
+    pub fn at(path: &str, why: String) -> Self {
         let mut errors = ValidationErrors::default();
         errors.push(path, why);
         Self::Invalid(errors)

@@ -2,6 +2,7 @@
 
 use super::container::ContainerView;
 use crate::secret::Secret;
+use crate::template::options::OptionsView;
 use drover_core::app::Operator;
 use drover_core::job::{EPSILON_DEFAULT, Job, RETRY_DELAY_DEFAULT, Trigger};
 use drover_core::run_spec::without_arguments;
@@ -69,6 +70,10 @@ pub struct JobView<'a> {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     unit: &'a BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    task_kill_grace_period_seconds: Option<f64>,
+    #[serde(flatten)]
+    options: OptionsView<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     parents: Option<Vec<&'a str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     schedule: Option<String>,
@@ -135,6 +140,8 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
         retry_delay: (job.retry_delay != RETRY_DELAY_DEFAULT).then(|| duration(job.retry_delay)),
         lease: job.lease.map(duration),
         unit: &job.properties,
+        task_kill_grace_period_seconds: job.kill_grace.map(|span| span.0 as f64 / 1000.0),
+        options: OptionsView::of(&job.options),
         parents,
         schedule: rewritten_schedule(entry),
         schedule_time_zone: zone,

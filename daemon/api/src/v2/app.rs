@@ -7,6 +7,7 @@ use super::network::NetworkView;
 use super::task::Task;
 use super::{Decimal, Time};
 use crate::secret::Secret;
+use crate::template::options::OptionsView;
 use drover_core::app::{self, KillSelection};
 use drover_core::container::Network;
 use drover_core::ids::{AgentId, AppId, DeploymentId, Role, TaskId};
@@ -157,6 +158,8 @@ struct Definition<'a> {
     unreachable_strategy: UnreachableStrategy,
     #[cfg_attr(test, schemars(with = "String"))]
     role: &'a Role,
+    #[serde(flatten)]
+    options: OptionsView<'a>,
     version: Time,
     version_info: VersionInfo,
 }
@@ -255,6 +258,7 @@ impl<'a> Definition<'a> {
                 },
             },
             role: &app.role,
+            options: OptionsView::of(&app.options),
             version: Time(app.version),
             version_info: VersionInfo {
                 last_scaling_at: Time(app.last_scaling_at),

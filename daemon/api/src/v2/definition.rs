@@ -6,6 +6,7 @@ use super::network::NetworkMembers;
 use super::{checks, container, fields};
 use crate::members::Search;
 use crate::read::{Dialect, JsonField, Reading};
+use crate::template::options::updated;
 use crate::template::{Template, is_configurable, read_seconds};
 use crate::validation::NO_PROGRAM;
 use drover_core::app::{App, Backoff, KillSelection, UnreachableStrategy, UpgradeStrategy};
@@ -324,6 +325,7 @@ impl AppMembers {
             constraints,
             kill_grace,
             properties,
+            options,
         } = self.template;
         let container = container.map_or_else(|| current.and_then(|app| app.container.clone()), |new| new.map(Box::new));
         let none = Program::Argv(Vec::new());
@@ -378,6 +380,7 @@ impl AppMembers {
         set(&mut app.role, self.role);
         set(&mut app.dependencies, self.dependencies);
         set(&mut app.properties, properties);
+        app.options = updated(options, &app.options, None);
         let mappings_path = self.network.mappings_path(path);
         self.network.apply(&mut app, current.map_or(&Network::Host, App::network), path, errors);
         if let Some(container) = &app.container {

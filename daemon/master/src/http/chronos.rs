@@ -37,7 +37,7 @@ use drover_core::job::{Job, Trigger};
 use drover_core::job_change::{self, Children, DefinitionRules, JobChangeError};
 use drover_core::runs::{self, PastStart};
 use drover_core::state::{ClusterState, Command, JobEntry};
-use drover_core::time::Timestamp;
+use drover_core::time::{Millis, Timestamp};
 use drover_pki::client::Body;
 use hyper::header::ETAG;
 use hyper::http::request::Parts;
@@ -49,7 +49,11 @@ use std::sync::Arc;
 /// Handles one request.
 pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, head: &Parts, body: Bytes) -> Response<Body> {
     let request = ParsedRequest::new(head, &body, clock::now());
-    let server = ServerInfo { leader: api.leader_address(), jobs_max: api.config.limits.jobs };
+    let server = ServerInfo {
+        leader: api.leader_address(),
+        jobs_max: api.config.limits.jobs,
+        kill_grace_max: api.config.limits.kill_grace,
+    };
     let decide = |state: &ClusterState| decide(&request, state, &server, clock::now());
     match api.decide_and_propose(caller, &head.method, decide).await {
         Ok((response, warning)) => response.with_warnings(warning).into(),
@@ -70,7 +74,7 @@ pub(super) fn decide_on(
     jobs_max: usize,
     now: Timestamp,
 ) -> (StatusCode, Vec<u8>, Vec<Command>) {
-    let server = ServerInfo { leader: Some("localhost:7070".into()), jobs_max };
+    let server = ServerInfo { leader: Some("localhost:7070".into()), jobs_max, kill_grace_max: Millis::from_secs(3600) };
     let (ApiResponse { status, body, .. }, commands) = match decide(&ParsedRequest::new(head, body, now), state, &server, now) {
         Err(error) => (error_response(&error), Vec::new()),
         Ok(Decision::Respond(response)) => (response, Vec::new()),
@@ -174,6 +178,7 @@ struct ServerInfo {
     /// `host:port` of the leader's API.
     leader: Option<String>,
     jobs_max: usize,
+    kill_grace_max: Millis,
 }
 
 /// Most unknown parents that get a `Warning` header each. Python accepts 100 headers in a response.
@@ -261,16 +266,24 @@ fn put(
     server: &ServerInfo,
     now: Timestamp,
 ) -> HandlerResult {
-    let (mut job, ignored) = (definition.job.clone()?, definition.ignored.clone());
-    let before = state.jobs.get(&job.name);
+    let Definition { document, kind, job, ignored } = definition;
+    let name = job.as_ref().map_or(document["name"].as_str(), |job| Some(job.name.as_str()));
+    let before = name.and_then(|name| state.jobs.get(name));
+    let mut job = match before {
+        Some(before) => api::keep_own_members(job.clone(), document, *kind, before, now)?,
+        None => job.clone()?,
+    };
     request.check_version(job.name.as_str(), before)?;
+    if let Some((path, why)) = api::check_kill_grace(&job, before, server.kill_grace_max) {
+        return Err(Error::at(path, why));
+    }
     // The client cannot see that arguments are part of the command line, so a change of other members must not change that.
     let has_same_command = |before: &&Job| api::command(before) == api::command(&job) && before.arguments == job.arguments;
     if let Some(before) = before.map(|entry| &entry.job).filter(has_same_command) {
         job.program = before.program.clone();
     }
     let waits = |parent| format!("parent '{parent}' does not exist: '{}' waits until it does", job.name);
-    let mut warnings: Vec<String> = ignored.into_iter().collect();
+    let mut warnings: Vec<String> = ignored.iter().cloned().collect();
     let unknown: Vec<_> = job_change::unknown_parents(state, &job).collect();
     let more = unknown.len().saturating_sub(PARENT_WARNINGS_MAX);
     warnings.extend(unknown.into_iter().take(PARENT_WARNINGS_MAX).map(waits));

@@ -38,7 +38,7 @@ impl Cluster {
         let head = request.body(()).unwrap().into_parts().0;
         let body = body.map(|body| body.to_string()).unwrap_or_default();
         let request = ParsedRequest::new(&head, body.as_bytes(), self.now);
-        let server = ServerInfo { leader: Some("n1:7070".into()), jobs_max: 5 };
+        let server = ServerInfo { leader: Some("n1:7070".into()), jobs_max: 5, kill_grace_max: Millis::from_secs(3600) };
         let response = match decide(&request, &self.state, &server, self.now) {
             Err(error) => error_response(&error),
             Ok(Decision::Respond(response)) => response,
@@ -68,6 +68,37 @@ fn tick(name: &str) -> Value {
 
 fn after(name: &str, parents: &[&str]) -> Value {
     json!({"name": name, "command": "true", "parents": parents})
+}
+
+#[test]
+fn an_update_keeps_what_a_client_of_chronos_does_not_know() {
+    let mut cluster = Cluster::new();
+    let file = json!({
+        "name": "a", "cmd": "true", "schedule": "@daily", "group": "shop", "taskKillGracePeriodSeconds": "1min",
+        "constraints": [["hostname", "UNIQUE"]],
+    });
+    let job = api::read_applied(&[file], NOW).0.remove(0).job;
+    let put = job_change::plan_put(&cluster.state, job.clone(), DefinitionRules::chronos(5), NOW).unwrap();
+    assert_eq!(cluster.state.apply(&put).result, Ok(()));
+    let shown = cluster.get("/v1/scheduler/job/a");
+    let again = api::read_applied(std::slice::from_ref(&shown), NOW).0.remove(0).job;
+    assert_eq!((again.options, again.kill_grace, again.constraints), (job.options, job.kill_grace, job.constraints));
+    let (kept, removed) = (json!(["/shop", 60.0]), json!([null, null]));
+    for (members, status, expect) in [
+        (json!({"retries": 7}), 204, &kept),
+        (json!({"group": "Team A"}), 204, &kept),
+        (json!({"taskKillGracePeriodSeconds": 3601}), 400, &kept),
+        (json!({"constraints": [["rack", "UNIQUE", ""]]}), 400, &kept),
+        (json!({"group": null, "taskKillGracePeriodSeconds": null}), 204, &removed),
+        (json!({"group": "/shop", "taskKillGracePeriodSeconds": 60}), 204, &kept),
+    ] {
+        let mut update = json!({"name": "a", "command": "true", "schedule": "@daily", "constraints": shown["constraints"]});
+        update.as_object_mut().unwrap().extend(members.as_object().unwrap().clone());
+        assert_eq!(cluster.send("POST", "/v1/scheduler/iso8601", Some(&update)).0, status, "{members}");
+        let after = cluster.get("/v1/scheduler/job/a");
+        assert_eq!(&json!([after["group"], after["taskKillGracePeriodSeconds"]]), expect, "{members}");
+        assert_eq!(after["constraints"], json!([["hostname", "UNIQUE", ""]]));
+    }
 }
 
 #[test]
@@ -221,7 +252,7 @@ fn a_job_changes_only_if_the_client_has_read_its_current_version() {
     let mut cluster = Cluster::with(&[tick("a"), tick("b")]);
     let etag = |cluster: &Cluster, job: &str| {
         let head = hyper::Request::get(format!("/v1/scheduler/job/{job}")).body(()).unwrap().into_parts().0;
-        let server = ServerInfo { leader: None, jobs_max: 5 };
+        let server = ServerInfo { leader: None, jobs_max: 5, kill_grace_max: Millis::from_secs(3600) };
         let request = ParsedRequest::new(&head, b"", cluster.now);
         let Ok(Decision::Respond(response)) = decide(&request, &cluster.state, &server, cluster.now) else { panic!() };
         response.headers["etag"].to_str().unwrap().to_owned()
