@@ -165,6 +165,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
     let named = |name: &'a JobName| existing(name).unwrap_or(Object::Job(name, None));
     match command {
         Command::By { command, .. } => written_objects(command, state),
+        Command::Atomic(commands) => commands.iter().flat_map(|command| written_objects(command, state)).collect(),
         Command::ChangeApps { changes, deployment, force, .. } => {
             let mut apps: BTreeSet<&AppId> = changes.iter().map(|change| &change.id).collect();
             apps.extend(deployment.apps());

@@ -105,6 +105,7 @@ impl Declaration {
                     *ownership = Some(self.ownership(self.jobs.get(&job.name).copied().unwrap_or_default()));
                 }
                 Command::RemoveJob { owner, .. } => *owner = Some(self.owner.clone()),
+                Command::Atomic(commands) => self.add_owner_to(commands),
                 _ => {}
             }
         }
@@ -115,7 +116,7 @@ impl Declaration {
 /// reverts them. `None` if it does not, for example because the files do not declare the number of instances.
 pub fn warn_if_owned(state: &ClusterState, commands: &[Command]) -> Option<String> {
     let mut reverted = Vec::new();
-    for command in commands {
+    for command in commands.iter().flat_map(Command::members) {
         match command {
             Command::ChangeApps { changes, .. } => {
                 for change in changes.iter().filter(|change| change.ownership.is_none()) {

@@ -26,7 +26,7 @@ impl CommandLog {
         let mut log = Self { message: describe(command), ..Self::default() };
         match command {
             Command::LaunchTask { .. } | Command::LaunchGroup { .. } => {
-                if let Some(launch) = command.launches().first() {
+                if let Some(launch) = command.launches().next() {
                     log.task_id = Some(launch.task.to_string());
                     log.agent_id = Some(launch.agent.to_string());
                     log.add_workload(&launch.spec.workload, state);
@@ -87,7 +87,8 @@ impl CommandLog {
                 log.task_id = Some(task.to_string());
                 log.framework_id = state.status_updates.get(task).map(|updates| updates.framework.to_string());
             }
-            Command::AdmitAgent { .. }
+            Command::Atomic(_)
+            | Command::AdmitAgent { .. }
             | Command::SetRoleWeight { .. }
             | Command::SetQuotas { .. }
             | Command::SetBounds { .. }
@@ -211,6 +212,7 @@ fn describe(command: &Command) -> String {
         Command::RemovePrincipal { name, .. } => format!("the token of {name} is revoked"),
         Command::SetBounds { bounds, .. } => format!("{bounds:?}"),
         Command::RaiseVersion { to, .. } => format!("the cluster is at version {}", to.0),
+        Command::Atomic(commands) => format!("{} commands, all or none", commands.len()),
         other => format!("{other:?}"),
     }
 }

@@ -185,7 +185,7 @@ impl LeaderLoop {
 
 /// The tasks of frameworks that a command launches.
 fn framework_launches(command: &Command) -> Vec<Launch> {
-    command.launches().iter().filter(|launch| matches!(launch.spec.workload, Workload::Framework { .. })).cloned().collect()
+    command.launches().filter(|launch| matches!(launch.spec.workload, Workload::Framework { .. })).cloned().collect()
 }
 
 #[cfg(test)]

@@ -141,6 +141,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::UseJoinToken { .. } => "use-join-token",
         Command::PutPrincipal { .. } => "put-principal",
         Command::RemovePrincipal { .. } => "remove-principal",
+        Command::Atomic(_) => "atomic",
         Command::By { command: asked, .. } => command(asked),
     }
 }

@@ -142,8 +142,7 @@ impl Reference {
         if applied.result.is_err() {
             return Ok(applied);
         }
-        let (_, command) = command.parts();
-        self.writers.committed(command, &self.state)?;
+        command.members().iter().try_for_each(|command| self.writers.committed(command, &self.state))?;
         let rest = self.frameworks.rest_of_failed_groups(&self.state, &applied.events)?;
         self.group_kills += rest.len() as u64;
         self.killed.extend(rest);
@@ -165,49 +164,55 @@ impl Reference {
             nothing_is_launched_on_a_cordoned_agent(&state_before, &launch.agent)?;
             no_role_exceeds_its_limit(&self.state, &launch.task)?;
         }
-        match command {
-            Command::LaunchGroup { launches, .. } => self.frameworks.launched_group(launches),
-            Command::ChangeApps { changes, deployment, .. } => {
-                for app in changes.iter().filter_map(|change| change.to.as_ref()) {
-                    let before = state_before.apps.get(&app.id).map(|record| &record.app);
-                    let is_unchanged = |before: &App| before.last_config_change_at == app.last_config_change_at;
-                    if before.is_none_or(|before| before.same_config(app) && !is_unchanged(before)) {
-                        self.restarted.insert(app.id.clone(), app.version);
+        for command in command.members() {
+            match command {
+                Command::LaunchGroup { launches, .. } => self.frameworks.launched_group(launches),
+                Command::ChangeApps { changes, deployment, .. } => {
+                    for app in changes.iter().filter_map(|change| change.to.as_ref()) {
+                        let before = state_before.apps.get(&app.id).map(|record| &record.app);
+                        let is_unchanged = |before: &App| before.last_config_change_at == app.last_config_change_at;
+                        if before.is_none_or(|before| before.same_config(app) && !is_unchanged(before)) {
+                            self.restarted.insert(app.id.clone(), app.version);
+                        }
+                    }
+                    let kept = self.state.tasks.values().filter(|task| task.moved_to_version == Some(deployment.version));
+                    self.kept_instances += kept.count() as u64;
+                }
+                Command::KillTask { task, .. } | Command::KillUnhealthy { task, .. } | Command::KillDrained { task, .. } => {
+                    self.killed.insert(task.clone());
+                }
+                Command::RemoveJob { .. } => self.record_kills(),
+                Command::RemoveFramework { id, disconnected_since, at } => {
+                    self.record_kills();
+                    tasks_of_a_removed_framework_are_killed(&self.state, id)?;
+                    if disconnected_since.is_some() {
+                        self.frameworks.timed_out(&state_before, id, *at)?;
                     }
                 }
-                let kept = self.state.tasks.values().filter(|task| task.moved_to_version == Some(deployment.version));
-                self.kept_instances += kept.count() as u64;
-            }
-            Command::KillTask { task, .. } | Command::KillUnhealthy { task, .. } | Command::KillDrained { task, .. } => {
-                self.killed.insert(task.clone());
-            }
-            Command::RemoveJob { .. } => self.record_kills(),
-            Command::RemoveFramework { id, disconnected_since, at } => {
-                self.record_kills();
-                tasks_of_a_removed_framework_are_killed(&self.state, id)?;
-                if disconnected_since.is_some() {
-                    self.frameworks.timed_out(&state_before, id, *at)?;
+                Command::AcknowledgeUpdate { task, number, .. } => self.frameworks.acknowledged(task, *number)?,
+                Command::RecordStatus { status, .. } => {
+                    sequence_numbers_increase(
+                        task_before,
+                        status.seq,
+                        self.state.tasks.get(&status.task).map(|task| task.seq),
+                    )?;
+                    if was_removed && self.state.tasks.contains_key(&status.task) {
+                        return Err(("a terminal status is final", format!("{} is back", status.task)));
+                    }
                 }
-            }
-            Command::AcknowledgeUpdate { task, number, .. } => self.frameworks.acknowledged(task, *number)?,
-            Command::RecordStatus { status, .. } => {
-                sequence_numbers_increase(task_before, status.seq, self.state.tasks.get(&status.task).map(|task| task.seq))?;
-                if was_removed && self.state.tasks.contains_key(&status.task) {
-                    return Err(("a terminal status is final", format!("{} is back", status.task)));
+                Command::StartRun { run, at, .. } if run.cause == Cause::Slot => {
+                    let entry = &self.state.jobs[&run.job];
+                    let key = (run.job.clone(), entry.record.created_at, run.slot);
+                    if !self.slots.insert(key) {
+                        return Err(("no slot fires twice", format!("{} of {}", run.slot, run.job)));
+                    }
+                    self.slots_fired += 1;
+                    if let (Some(Some(next)), Trigger::Schedule(schedule)) = (next_before, &entry.job.trigger) {
+                        a_slot_is_skipped_only_when_it_is_too_late(schedule, next, run.slot, entry.job.epsilon, *at)?;
+                    }
                 }
+                _ => {}
             }
-            Command::StartRun { run, at, .. } if run.cause == Cause::Slot => {
-                let entry = &self.state.jobs[&run.job];
-                let key = (run.job.clone(), entry.record.created_at, run.slot);
-                if !self.slots.insert(key) {
-                    return Err(("no slot fires twice", format!("{} of {}", run.slot, run.job)));
-                }
-                self.slots_fired += 1;
-                if let (Some(Some(next)), Trigger::Schedule(schedule)) = (next_before, &entry.job.trigger) {
-                    a_slot_is_skipped_only_when_it_is_too_late(schedule, next, run.slot, entry.job.epsilon, *at)?;
-                }
-            }
-            _ => {}
         }
         Ok(applied)
     }

@@ -198,6 +198,7 @@ impl Changes {
             Command::RetryRun { run, .. } | Command::FinishRun { run, .. } => {
                 self.jobs.extend(state.runs.get(run).map(|run| run.job.clone()));
             }
+            Command::Atomic(commands) => commands.iter().for_each(|command| self.add_command(state, command)),
             // Launches are known as `ProposedLaunch`. Each decision checks unreachable tasks and disconnected frameworks. The
             // scheduler proposes no other commands, except kills that frameworks have requested, which it does not repeat.
             _ => {}

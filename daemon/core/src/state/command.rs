@@ -126,6 +126,8 @@ pub enum Command {
     PutPrincipal { name: PrincipalName, principal: Box<Principal>, at: Timestamp },
     /// Removes a principal. Its token is rejected from now on.
     RemovePrincipal { name: PrincipalName, at: Timestamp },
+    /// Applies these commands in their order, all or none. Rejected if one of them is a list itself, or has a principal.
+    Atomic(Vec<Command>),
     /// A command that an API client has requested. The events contain the `principal`. `planned_on`: rejected if definitions of
     /// apps or jobs have changed since this time.
     By {
@@ -227,6 +229,7 @@ impl Command {
             | Self::UseJoinToken { at, .. }
             | Self::PutPrincipal { at, .. }
             | Self::RemovePrincipal { at, .. } => *at,
+            Self::Atomic(commands) => commands.first().map_or(Timestamp(0), Self::at),
             Self::By { command, .. } => command.at(),
         }
     }
@@ -239,12 +242,21 @@ impl Command {
         }
     }
 
-    /// The tasks that the command launches.
-    pub fn launches(&self) -> &[Launch] {
-        match self {
-            Self::LaunchTask { launch, .. } => std::slice::from_ref(launch),
-            Self::LaunchGroup { launches, .. } => launches,
-            _ => &[],
+    /// The plain commands that it consists of: those of a [list](Self::Atomic), or else itself, without its principal. Code that
+    /// looks into commands starts here.
+    pub fn members(&self) -> &[Self] {
+        match self.parts().1 {
+            Self::Atomic(commands) => commands,
+            plain => std::slice::from_ref(plain),
         }
+    }
+
+    /// The tasks that the command launches.
+    pub fn launches(&self) -> impl Iterator<Item = &Launch> {
+        self.members().iter().flat_map(|command| match command {
+            Self::LaunchTask { launch, .. } => std::slice::from_ref(launch.as_ref()),
+            Self::LaunchGroup { launches, .. } => launches.as_slice(),
+            _ => &[],
+        })
     }
 }

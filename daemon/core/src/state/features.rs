@@ -92,6 +92,10 @@ impl Command {
                 used.add_if(principal.grant.resource_roles().next().is_some(), Feature::ResourceRoles);
             }
             Self::RemovePrincipal { .. } => used.add(Feature::Principals),
+            Self::Atomic(commands) => {
+                used.add(Feature::AtomicChanges);
+                commands.iter().for_each(|command| command.add_features(used));
+            }
             Self::By { planned_on, command, .. } => {
                 command.add_features(used);
                 used.add(if planned_on.is_some() { Feature::PredictedPlans } else { Feature::Principals });

@@ -36,11 +36,17 @@ impl ClusterState {
         if !may_change(current, ownership.map(|claimed| &claimed.owner)) {
             return Err(Rejection::Stale(format!("the owner of job {}", job.name)));
         }
-        // The change was planned before its next slot fired.
-        let last_slot = self.jobs.get(&job.name).and_then(|entry| entry.record.last_slot);
-        if next.is_some() && next <= last_slot {
-            return Err(Rejection::Stale(format!("job {}", job.name)));
-        }
+        let (next, remaining) = match self.jobs.get(&job.name) {
+            // The change was planned before its next slot fired.
+            Some(entry) if next.is_some() && next <= entry.record.last_slot => {
+                // The same schedule continues. Otherwise a list with many jobs would be rejected at every attempt.
+                if !self.has(Feature::AtomicChanges) || entry.job.trigger != job.trigger {
+                    return Err(Rejection::Stale(format!("job {}", job.name)));
+                }
+                (entry.record.next, entry.record.remaining)
+            }
+            _ => (next, remaining),
+        };
         let bytes = JobBytes::of(job);
         self.check_state_size(|byte_counts| byte_counts.bytes_added_by_job(&job.name, bytes))?;
         self.define_job(job, bytes, next, remaining, events);

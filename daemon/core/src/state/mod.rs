@@ -5,6 +5,7 @@
 
 mod agents;
 mod apps;
+mod atomic;
 mod bounds;
 mod byte_counts;
 mod command;
@@ -32,6 +33,8 @@ mod tests;
 mod tests_agents;
 #[cfg(test)]
 mod tests_apps;
+#[cfg(test)]
+mod tests_atomic;
 #[cfg(test)]
 mod tests_frameworks;
 #[cfg(test)]
@@ -230,7 +233,7 @@ impl ClusterState {
 
     /// The cluster's version after these commands.
     pub fn version_after(&self, commands: &[Command]) -> ClusterVersion {
-        let raised = commands.iter().filter_map(|command| match command.parts().1 {
+        let raised = commands.iter().flat_map(Command::members).filter_map(|command| match command {
             Command::RaiseVersion { to, .. } => Some(*to),
             _ => None,
         });
@@ -248,7 +251,7 @@ impl ClusterState {
         let mut events = EventSink { at: command.at(), by: by.map(str::to_owned), events: Vec::new() };
         let result = self.dispatch(command, &mut events);
         if result.is_ok() {
-            self.record_declaration(command);
+            command.members().iter().for_each(|command| self.record_declaration(command));
         }
         self.remove_excess_versions();
         debug_assert!(result.is_ok() || events.events.is_empty(), "a rejected command has events: {:?}", events.events);
@@ -318,6 +321,7 @@ impl ClusterState {
                 self.remove_framework(id, *disconnected_since, *at, events)
             }
             Command::AcknowledgeUpdate { task, number, at: _ } => self.acknowledge_update(task, *number),
+            Command::Atomic(commands) => self.apply_atomic(commands, events),
             Command::By { command, .. } => self.dispatch(command, events),
         }
     }

@@ -55,13 +55,53 @@ impl ClusterState {
     /// # Errors
     /// The state would exceed its limit.
     pub fn check_size_limit(&self, commands: &[Command]) -> Result<(), Rejection> {
-        let growth = |byte_counts: &ByteCounts, command: &Command| match command.parts().1 {
+        let growth = |byte_counts: &ByteCounts, command: &Command| match command {
             Command::ChangeApps { changes, .. } => byte_counts.bytes_added_by_apps(changes),
             Command::PutJob { job, .. } => byte_counts.bytes_added_by_job(&job.name, JobBytes::of(job)),
             Command::StartRun { run, .. } => byte_counts.bytes_added_by_run(run),
-            _ => 0,
+            // What these add for frameworks is only checked by `apply`.
+            Command::ChangeReservation { .. }
+            | Command::SubscribeFramework { .. }
+            | Command::LaunchTask { .. }
+            | Command::LaunchGroup { .. } => 0,
+            // `members` has unpacked these. Inside a list they are rejected.
+            Command::Atomic(_) | Command::By { .. } => 0,
+            // These add nothing that is counted, or are applied even if the state is full.
+            Command::AdmitAgent { .. }
+            | Command::MarkAgentUnreachable { .. }
+            | Command::MarkAgentAbsent { .. }
+            | Command::RemoveAgent { .. }
+            | Command::RevokeNode { .. }
+            | Command::RecoverCluster { .. }
+            | Command::SetRoleWeight { .. }
+            | Command::SetQuotas { .. }
+            | Command::CordonAgent { .. }
+            | Command::SetBounds { .. }
+            | Command::RaiseVersion { .. }
+            | Command::AdvanceDeployment { .. }
+            | Command::CancelDeployment { .. }
+            | Command::ResetFailures { .. }
+            | Command::KillTask { .. }
+            | Command::KillUnhealthy { .. }
+            | Command::KillDrained { .. }
+            | Command::RecordStatus { .. }
+            | Command::ExpungeTask { .. }
+            | Command::SetOwners { .. }
+            | Command::RemoveJob { .. }
+            | Command::RetryRun { .. }
+            | Command::FinishRun { .. }
+            | Command::MarkJobSuccess { .. }
+            | Command::DisconnectFramework { .. }
+            | Command::RemoveFramework { .. }
+            | Command::AcknowledgeUpdate { .. }
+            | Command::PutJoinToken { .. }
+            | Command::UseJoinToken { .. }
+            | Command::PutPrincipal { .. }
+            | Command::RemovePrincipal { .. } => 0,
         };
-        self.check_state_size(|byte_counts| commands.iter().map(|command| growth(byte_counts, command)).sum())
+        self.check_state_size(|byte_counts| {
+            commands.iter().flat_map(Command::members).map(|command| growth(byte_counts, command)).sum()
+        })
     }
 
     /// Checks that the state stays within its limit if it grows by this number of bytes. Zero or less is always allowed.

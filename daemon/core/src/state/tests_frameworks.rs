@@ -456,7 +456,7 @@ fn the_data_of_an_update_is_kept_until_it_is_acknowledged() {
 
 /// Launches a group of tasks whose ids are `<name>.<unique>`. All groups name the executor `e`.
 fn launch_group(names: &[&str], unique: &str) -> Command {
-    let launches: Vec<Launch> = names.iter().flat_map(|name| launch("f", name, unique).launches().to_vec()).collect();
+    let launches: Vec<Launch> = names.iter().flat_map(|name| launch("f", name, unique).launches().next().cloned()).collect();
     let group = TaskGroup { first: launches[0].task.clone(), executor: FrameworkTaskId::parse("e").unwrap() };
     Command::LaunchGroup { group: Box::new(group), launches, at: NOW }
 }

@@ -319,14 +319,19 @@ fn commands_of_the_first_version_can_be_read() {
 }
 
 #[test]
-fn an_update_that_was_planned_before_a_slot_fired_is_rejected() {
-    let mut state = state(&["a=R/2024-05-01T12:00:00Z/PT1M"]);
-    let planned = plan_put(&state, job("a=R/2024-05-01T12:00:00Z/PT1M"), DefinitionRules::chronos(100), NOW).unwrap();
-    let start = runs::decide(&state, state.jobs.keys(), NOW).commands.remove(0);
-    assert!(matches!(&start, Command::StartRun { .. }), "{start:?}");
-    assert_eq!(state.apply(&start).result, Ok(()));
-    let next = state.jobs["a"].record.next;
-    assert_eq!(state.apply(&planned).result, Err(Rejection::Stale("job a".into())), "it would run the slot again");
-    put(&mut state, "a=R/2024-05-01T12:00:00Z/PT1M").unwrap();
-    assert_eq!(state.jobs["a"].record.next, next);
+fn an_update_that_was_planned_before_a_slot_fired_does_not_run_it_again() {
+    let stale = Err(Rejection::Stale("job a".into()));
+    for (version, period, expect) in [(11, "PT1M", stale.clone()), (12, "PT1M", Ok(())), (12, "PT2M", stale)] {
+        let mut state = state(&["a=R5/2024-05-01T12:00:00Z/PT1M"]);
+        state.version = super::ClusterVersion(version);
+        let update = Job { retries: 7, ..job(&format!("a=R5/2024-05-01T12:00:00Z/{period}")) };
+        let planned = plan_put(&state, update, DefinitionRules::chronos(100), NOW).unwrap();
+        let start = runs::decide(&state, state.jobs.keys(), NOW).commands.remove(0);
+        assert!(matches!(&start, Command::StartRun { .. }), "{start:?}");
+        assert_eq!(state.apply(&start).result, Ok(()));
+        assert_eq!(state.apply(&planned).result, expect, "{period} at version {version}");
+        let entry = &state.jobs["a"];
+        assert_eq!(entry.job.retries == 7, expect.is_ok());
+        assert_eq!((entry.record.next, entry.record.remaining), (Some(NOW + Millis::from_secs(60)), Some(4)));
+    }
 }

@@ -168,7 +168,42 @@ fn needs_committed_state(command: &Command) -> bool {
         Command::RemoveJob { children, .. } => children.iter().any(|child| child.next.is_some()),
         // A drain that has just been requested through drover's own API. It would end.
         Command::CordonAgent { .. } => true,
-        _ => false,
+        Command::Atomic(_) | Command::By { .. } => command.members().iter().any(needs_committed_state),
+        Command::AdmitAgent { .. }
+        | Command::MarkAgentUnreachable { .. }
+        | Command::MarkAgentAbsent { .. }
+        | Command::RemoveAgent { .. }
+        | Command::RevokeNode { .. }
+        | Command::RecoverCluster { .. }
+        | Command::SetRoleWeight { .. }
+        | Command::SetQuotas { .. }
+        | Command::ChangeReservation { .. }
+        | Command::SetBounds { .. }
+        | Command::RaiseVersion { .. }
+        | Command::AdvanceDeployment { .. }
+        | Command::CancelDeployment { .. }
+        | Command::ResetFailures { .. }
+        | Command::LaunchTask { .. }
+        | Command::LaunchGroup { .. }
+        | Command::KillTask { .. }
+        | Command::KillUnhealthy { .. }
+        | Command::KillDrained { .. }
+        | Command::RecordStatus { .. }
+        | Command::ExpungeTask { .. }
+        | Command::SetOwners { .. }
+        | Command::PutJob { .. }
+        | Command::StartRun { .. }
+        | Command::RetryRun { .. }
+        | Command::FinishRun { .. }
+        | Command::MarkJobSuccess { .. }
+        | Command::SubscribeFramework { .. }
+        | Command::DisconnectFramework { .. }
+        | Command::RemoveFramework { .. }
+        | Command::AcknowledgeUpdate { .. }
+        | Command::PutJoinToken { .. }
+        | Command::UseJoinToken { .. }
+        | Command::PutPrincipal { .. }
+        | Command::RemovePrincipal { .. } => false,
     }
 }
 
@@ -179,7 +214,45 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         Command::KillTask { .. } => true,
         // The deployment may have finished. The command that is proposed with this one takes its changes back.
         Command::CancelDeployment { .. } => commands.len() > 1,
-        _ => false,
+        // Nothing of a rejected list is applied.
+        Command::Atomic(_) => false,
+        Command::AdmitAgent { .. }
+        | Command::MarkAgentUnreachable { .. }
+        | Command::MarkAgentAbsent { .. }
+        | Command::RemoveAgent { .. }
+        | Command::RevokeNode { .. }
+        | Command::RecoverCluster { .. }
+        | Command::SetRoleWeight { .. }
+        | Command::SetQuotas { .. }
+        | Command::CordonAgent { .. }
+        | Command::ChangeReservation { .. }
+        | Command::SetBounds { .. }
+        | Command::RaiseVersion { .. }
+        | Command::ChangeApps { .. }
+        | Command::AdvanceDeployment { .. }
+        | Command::ResetFailures { .. }
+        | Command::LaunchTask { .. }
+        | Command::LaunchGroup { .. }
+        | Command::KillUnhealthy { .. }
+        | Command::KillDrained { .. }
+        | Command::RecordStatus { .. }
+        | Command::ExpungeTask { .. }
+        | Command::SetOwners { .. }
+        | Command::PutJob { .. }
+        | Command::RemoveJob { .. }
+        | Command::StartRun { .. }
+        | Command::RetryRun { .. }
+        | Command::FinishRun { .. }
+        | Command::MarkJobSuccess { .. }
+        | Command::SubscribeFramework { .. }
+        | Command::DisconnectFramework { .. }
+        | Command::RemoveFramework { .. }
+        | Command::AcknowledgeUpdate { .. }
+        | Command::PutJoinToken { .. }
+        | Command::UseJoinToken { .. }
+        | Command::PutPrincipal { .. }
+        | Command::RemovePrincipal { .. }
+        | Command::By { .. } => false,
     };
     commands.iter().map(may_be_rejected).collect()
 }
@@ -280,6 +353,7 @@ mod tests {
             let name = JobName::parse("parent").unwrap();
             let remove = Command::RemoveJob { name, children: vec![child], owner: None, at: Timestamp(0) };
             assert_eq!(needs_committed_state(&remove), next.is_some(), "{next:?}");
+            assert_eq!(needs_committed_state(&Command::Atomic(vec![weight(1), remove])), next.is_some(), "{next:?}");
         }
     }
 

@@ -84,10 +84,11 @@ impl Api {
     }
 }
 
-/// The log line of each command that is logged. `state` is the one before the commands.
-fn logs_of(commands: &[Command], state: &ClusterState) -> Vec<Option<CommandLog>> {
-    let is_logged = |command: &Command| is_always_logged(command) || tracing::enabled!(tracing::Level::DEBUG);
-    commands.iter().map(|command| is_logged(command).then(|| CommandLog::new(command, state))).collect()
+/// The log lines of each command. `state` is the one before the commands.
+fn logs_of(commands: &[Command], state: &ClusterState) -> Vec<Vec<CommandLog>> {
+    let is_logged = |command: &&Command| is_always_logged(command) || tracing::enabled!(tracing::Level::DEBUG);
+    let logs = |command: &Command| command.members().iter().filter(is_logged).map(|one| CommandLog::new(one, state)).collect();
+    commands.iter().map(logs).collect()
 }
 
 /// Counts an error if the state would have become too large.
@@ -99,7 +100,7 @@ fn count_if_full(error: &ProposeError) {
 
 /// Submitted commands with their log lines.
 pub(super) struct Submitted {
-    logs: Vec<Option<CommandLog>>,
+    logs: Vec<Vec<CommandLog>>,
     proposal: Proposal,
 }
 
@@ -117,11 +118,13 @@ impl Submitted {
     /// Waits until the commands are applied, and logs the results.
     pub(super) async fn results(self) -> Vec<Result<u64, ProposeError>> {
         let results = self.proposal.results().await;
-        for (log, result) in self.logs.iter().zip(&results) {
-            match (log, result) {
-                (Some(log), Ok(index)) => log.log_applied(*index),
-                (Some(log), Err(error)) => log.log_failed(error),
-                (None, _) => {}
+        for (logs, result) in self.logs.iter().zip(&results) {
+            match result {
+                Ok(index) => logs.iter().for_each(|log| log.log_applied(*index)),
+                Err(error) => {
+                    count_if_full(error);
+                    logs.iter().for_each(|log| log.log_failed(error));
+                }
             }
         }
         results

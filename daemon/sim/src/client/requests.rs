@@ -5,7 +5,8 @@ use super::{Client, Response, plan};
 use crate::master::Proposer;
 use crate::plan::{Place, Request};
 use crate::world::{Event, World, note};
-use drover_core::state::Rejection;
+use drover_core::feature::Feature;
+use drover_core::state::{Command, Rejection};
 
 /// How often a client sends a request.
 const TRIES_MAX: u32 = 8;
@@ -35,6 +36,10 @@ impl World {
             self.finish_request(&client);
             return;
         }
+        // Every second request is applied to a copy of the state, like those of `drover apply`.
+        let is_list = id.is_multiple_of(2)
+            && self.masters[leader].proc.as_ref().is_some_and(|proc| proc.state.has(Feature::AtomicChanges));
+        let commands = if is_list { vec![Command::Atomic(commands)] } else { commands };
         self.propose(leader, commands, Proposer::Client(client));
     }
 

@@ -101,7 +101,7 @@ impl World {
 /// The launches of frameworks among commands, with their positions.
 pub(super) fn framework_launches(commands: &[Command]) -> Vec<(usize, Launch)> {
     let launches =
-        commands.iter().enumerate().flat_map(|(index, command)| command.launches().iter().map(move |launch| (index, launch)));
+        commands.iter().enumerate().flat_map(|(index, command)| command.launches().map(move |launch| (index, launch)));
     let of_frameworks = launches.filter(|(_, launch)| matches!(launch.spec.workload, Workload::Framework { .. }));
     of_frameworks.map(|(index, launch)| (index, launch.clone())).collect()
 }

@@ -190,6 +190,7 @@ fn without_outstanding(offers: Vec<Arc<Offer>>, scheduler: &Scheduler) -> Vec<Ar
 fn describe(command: &Command) -> String {
     match command {
         Command::By { command, .. } => describe(command),
+        Command::Atomic(commands) => format!("all or none: {}", commands.iter().map(describe).collect::<Vec<_>>().join(", ")),
         Command::LaunchTask { launch, .. } => format!("launch {} on {}", launch.task, launch.agent),
         Command::LaunchGroup { group, launches, .. } => {
             format!("launch {} tasks in the group of {}", launches.len(), group.first)
