@@ -13,9 +13,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 mod claims;
+mod limits;
 mod overlay;
 #[cfg(test)]
 mod tests;
+
+pub use limits::{Limits, plan_within};
 
 /// The service ports that are assigned to apps with port 0 (Marathon's `local_port_min` to `local_port_max`).
 pub const SERVICE_PORTS: RangeInclusive<u16> = 10_000..=20_000;
@@ -92,6 +95,39 @@ pub enum ChangeError {
     /// Apps request host names or ports of other apps. The errors by app.
     #[error("Apps request host names or ports of other apps.")]
     Taken(BTreeMap<AppId, Vec<RoutingError>>),
+    /// The cluster would have too many apps.
+    #[error("This cluster may have {max} apps at most, and would have {count}. Raise [master.limits] apps, or remove some.")]
+    TooManyApps {
+        /// The limit.
+        max: usize,
+        /// Their number after the change.
+        count: usize,
+    },
+    /// The apps would have too many instances together.
+    #[error(
+        "This cluster may have {max} instances of all apps together, and would have {count}. Raise [master.limits] \
+         instances_total, or remove some."
+    )]
+    TooManyInstances {
+        /// The limit.
+        max: usize,
+        /// Their number after the change.
+        count: usize,
+    },
+    /// Values of these apps are above their limits.
+    #[error("Apps exceed [master.limits].")]
+    AboveLimits(Vec<(AppId, Excess)>),
+}
+
+/// A value of an app that is too large, with its limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Excess {
+    /// The number of instances.
+    #[error("must be at most {0}: [master.limits] instances")]
+    Instances(usize),
+    /// The time between SIGTERM and SIGKILL.
+    #[error("must be at most {}: [master.limits] kill_grace", .0.0 / 1000)]
+    KillGrace(Millis),
 }
 
 impl Plan {

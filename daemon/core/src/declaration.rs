@@ -1,6 +1,6 @@
 //! Compares the files of one owner with the state: which apps and jobs get this owner, which are removed because they are
-//! missing from the files, and which belong to other owners. Called by the leader's HTTP handlers; `apply` checks the owners
-//! again.
+//! missing from the files, and which belong to other owners. Called by [`crate::definition_change`]; `apply` checks
+//! the owners again.
 //!
 //! ```text
 //!                    without owner   of this owner   of another owner
@@ -49,7 +49,7 @@ impl Declaration {
         state.jobs.iter().map(|(name, entry)| (name, &entry.record.ownership)).filter(is_removed).map(|(name, _)| name)
     }
 
-    fn owns(&self, ownership: &Option<Ownership>) -> bool {
+    pub(crate) fn owns(&self, ownership: &Option<Ownership>) -> bool {
         ownership.as_ref().is_some_and(|ownership| ownership.owner == self.owner)
     }
 

@@ -54,6 +54,7 @@ pub mod change;
 pub mod constraint;
 pub mod data_nodes;
 pub mod declaration;
+pub mod definition_change;
 pub mod draining;
 pub mod framework_spec;
 pub mod job_change;

@@ -108,8 +108,12 @@ impl App {
 
 /// Takes time for each part of `path`, not for each of `others`.
 fn is_within_any(path: &str, others: &BTreeSet<String>) -> bool {
-    let mut above = path.match_indices('/').map(|(at, _)| &path[..at.max(1)]).chain([path]);
-    above.any(|above| others.contains(above))
+    with_parents(path).any(|above| others.contains(above))
+}
+
+/// The directories above a path, from `/` on, and then the path.
+pub(crate) fn with_parents(path: &str) -> impl Iterator<Item = &str> {
+    path.match_indices('/').map(|(at, _)| &path[..at.max(1)]).chain([path])
 }
 
 #[cfg(test)]

@@ -185,6 +185,40 @@ async fn masters_that_have_no_room() {
 }
 
 #[tokio::test]
+async fn an_apply_whose_last_part_does_not_fit_changes_nothing() {
+    let master = Master::start("state = \"1M\"").await;
+    // No node runs its instance, so each deployment stays, with a copy of the definition that it replaces.
+    let wordy = |turn: usize| {
+        let mut app = app("/web", 1);
+        app["labels"] = json!({ "text": format!("{turn}{}", "x".repeat(220_000)) });
+        app
+    };
+    let job = |name: &str, bytes: usize| json!({ "name": name, "command": "true", "schedule": "@yearly", "description": "x".repeat(bytes) });
+    assert_eq!(master.send("POST /drover/v1/apply", json!({ "apps": [wordy(0)] })).await.status, 200);
+    let has_limit = async || (master.metric("drover_master_state_limit_bytes").await == 1_048_576.0).then_some(());
+    eventually("the limit is replicated", has_limit).await;
+    let state = async || {
+        let read = async |line| master.ask(line, &[], b"").await.json();
+        let (app, apps) = (read("GET /v2/apps/web").await, read("GET /drover/v1/apps").await);
+        (app["app"]["version"].clone(), apps["apps"][0]["owner"].clone(), read("GET /v1/scheduler/jobs").await)
+    };
+    let before = state().await;
+
+    // The definitions fit, so the request is proposed. With the deployment, the last job does not.
+    let files = |last: usize| json!({ "owner": "me", "force": true, "apps": [wordy(1)], "jobs": [job("a", 10), job("b", 250_000), job("c", last)] });
+    for line in ["POST /drover/v1/apply", "POST /drover/v1/plan"] {
+        let refused = master.send(line, files(250_000)).await;
+        assert_eq!((refused.status, refused.json()["code"].as_str()), (403, Some("D1010")), "{line}: {}", refused.text());
+        assert!(state().await == before, "{line} has changed something");
+    }
+    assert_eq!(master.metric("drover_master_raft_proposals_total{outcome=\"refused\"}").await, 1.0);
+
+    assert_eq!(master.send("POST /drover/v1/apply", files(10)).await.status, 200);
+    let (version, owner, jobs) = state().await;
+    assert!(version != before.0 && owner == "me" && jobs.as_array().unwrap().len() == 3, "{version} {owner}");
+}
+
+#[tokio::test]
 async fn clients_that_are_too_slow() {
     let times = "head_timeout = \"300ms\"\nbody_timeout = \"300ms\"\nidle_timeout = \"300ms\"\nstall_timeout = \"300ms\"";
     let master = Master::start(&format!("{times}\nevent_backlog = \"1K\"")).await;

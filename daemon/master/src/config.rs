@@ -157,6 +157,14 @@ pub struct Limits {
     pub bounds: Bounds,
 }
 
+impl Limits {
+    /// Those that a change of apps is planned with.
+    pub(crate) fn of_apps(self) -> drover_core::change::Limits {
+        let Self { apps, instances, instances_total, kill_grace, .. } = self;
+        drover_core::change::Limits { apps, instances, instances_total, kill_grace }
+    }
+}
+
 impl Default for Limits {
     fn default() -> Self {
         Self {

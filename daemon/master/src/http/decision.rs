@@ -1,4 +1,4 @@
-//! How requests of Marathon's and Chronos' APIs are handled. A pure function of the state makes a decision: a response, or
+//! How requests that depend on the state are handled. A function of the state makes a decision: a response, or
 //! commands to propose and the response to send once they are applied.
 //!
 //! ```text
@@ -10,6 +10,7 @@
 
 use super::access::Caller;
 use super::api::Api;
+use super::problem::ProblemResponse;
 use super::request::is_read;
 use super::response::ApiResponse;
 use drover_consensus::ProposeError;
@@ -28,8 +29,8 @@ const PREDICTED_ATTEMPTS: usize = 3;
 
 /// The result of a decision on a predicted state.
 enum Prediction<R> {
-    /// The commands were applied. With the response and its warning.
-    Applied(R, Option<String>),
+    /// The commands were applied. With the response.
+    Applied(R),
     /// The state was different when the commands were to be applied.
     Wrong,
     /// The decision must be made on the committed state: there is nothing to propose, the request is wrong, or it kills tasks.
@@ -63,6 +64,17 @@ impl<E> From<ApiResponse> for Result<Decision<ApiResponse>, E> {
     }
 }
 
+impl From<DecisionError<Self>> for ProblemResponse {
+    fn from(error: DecisionError<Self>) -> Self {
+        match error {
+            DecisionError::Request(problem) => problem,
+            DecisionError::NoLeader => Self::no_leader("this master does not lead any more").remedy("try again"),
+            DecisionError::Propose(error) => error.into(),
+            DecisionError::Contended => Self::conflict("the cluster has changed during each attempt").remedy("try again"),
+        }
+    }
+}
+
 impl Api {
     /// Decides about a request and proposes the commands, if there are any. Decides again if the state has changed before they are applied.
     /// Returns the response, with a [`warning`] about the change.
@@ -72,32 +84,64 @@ impl Api {
         method: &Method,
         decide: impl Fn(&ClusterState) -> Result<Decision<R>, E>,
     ) -> Result<(R, Option<String>), DecisionError<E>> {
+        let decide = |state: &ClusterState| {
+            Ok(match decide(state)? {
+                Decision::Respond(response) => Decision::Respond((response, None)),
+                Decision::Propose { commands, response } => {
+                    Decision::Propose { response: (response, warning(state, &commands)), commands }
+                }
+            })
+        };
         // The router has confirmed the leadership for reads.
-        let mut is_confirmed = is_read(method);
-        let may_predict = !is_confirmed && self.consensus.read(|state| state.has(Feature::PredictedPlans));
+        if is_read(method) {
+            return self.decide_on_committed(caller, true, decide).await;
+        }
+        let may_predict = self.consensus.read(|state| state.has(Feature::PredictedPlans));
         for _ in 0..if may_predict { PREDICTED_ATTEMPTS } else { 0 } {
             match self.propose_predicted(caller, &decide).await.map_err(DecisionError::Propose)? {
-                Prediction::Applied(response, warning) => return Ok((response, warning)),
+                Prediction::Applied(response) => return Ok(response),
                 Prediction::Wrong => {}
                 Prediction::Insufficient => break,
             }
         }
-        let _guard = if is_confirmed { None } else { Some(self.planning.exclusive().await) };
+        self.decide_exclusively(caller, decide).await
+    }
+
+    /// As [`Api::decide_and_propose`], but without a prediction and without a warning. For decisions that take long.
+    pub(super) async fn decide_exclusively<R, E>(
+        &self,
+        caller: &Caller,
+        decide: impl FnMut(&ClusterState) -> Result<Decision<R>, E>,
+    ) -> Result<R, DecisionError<E>> {
+        let _guard = self.planning.exclusive().await;
+        self.decide_on_committed(caller, false, decide).await
+    }
+
+    /// `is_confirmed`: whether this master has confirmed its leadership since the request arrived.
+    async fn decide_on_committed<R, E>(
+        &self,
+        caller: &Caller,
+        mut is_confirmed: bool,
+        mut decide: impl FnMut(&ClusterState) -> Result<Decision<R>, E>,
+    ) -> Result<R, DecisionError<E>> {
+        let applied = || *self.consensus.applied().borrow();
         for _ in 0..ATTEMPTS {
-            let mut decision = self.read(&decide);
+            let decided_at = (!is_confirmed).then(applied);
+            let mut decision = self.read(&mut decide);
             if !is_confirmed && !matches!(decision, Ok(Decision::Propose { .. })) {
                 // Nothing is proposed, so the response must be as fresh as that to a read.
                 self.consensus.read_index().await.map_err(|_| DecisionError::NoLeader)?;
                 is_confirmed = true;
-                decision = self.read(&decide);
+                if decided_at != Some(applied()) {
+                    decision = self.read(&mut decide);
+                }
             }
             let (commands, response) = match decision.map_err(DecisionError::Request)? {
-                Decision::Respond(response) => return Ok((response, None)),
+                Decision::Respond(response) => return Ok(response),
                 Decision::Propose { commands, response } => (commands, response),
             };
-            let warning = self.consensus.read(|state| warning(state, &commands));
             if self.try_propose(caller, commands).await.map_err(DecisionError::Propose)? {
-                return Ok((response, warning));
+                return Ok(response);
             }
         }
         Err(DecisionError::Contended)
@@ -115,7 +159,6 @@ impl Api {
         if may_be_rejected.contains(&true) || commands.iter().any(needs_committed_state) {
             return Ok(Prediction::Insufficient);
         }
-        let warning = warning(&state, &commands);
         let Some(submitted) = self.submit_predicted(caller, commands, &mut state) else {
             state.discard();
             return Ok(Prediction::Insufficient);
@@ -129,7 +172,7 @@ impl Api {
             submitted.results().await
         };
         let is_applied = is_applied(results, may_be_rejected)?;
-        Ok(if is_applied { Prediction::Applied(response, warning) } else { Prediction::Wrong })
+        Ok(if is_applied { Prediction::Applied(response) } else { Prediction::Wrong })
     }
 
     /// Proposes commands. Returns `false` if the state has changed since they were planned.

@@ -18,14 +18,18 @@ impl Api {
         Ok(self.consensus.read(|state| check_all(&caller.grant, commands, state))?)
     }
 
-    /// Checks that the state stays below its maximum size. This happens before the proposal, so that rejected commands do not fill the
-    /// log.
+    /// Checks that the state would stay below its maximum size, for commands that are not proposed.
     ///
     /// # Errors
     /// [`Rejection::Full`](drover_core::state::Rejection::Full).
     pub(super) fn check_state_size(&self, commands: &[Command]) -> Result<(), ProposeError> {
-        let room = self.consensus.read(|state| state.check_size_limit(commands));
-        Ok(room.inspect_err(|_| metrics::LIMITS_HIT.inc(["state"]))?)
+        let (_, mut state) = self.consensus.copy();
+        // The estimate lacks the deployments, which only show when the commands are applied.
+        let room = state.check_size_limit(commands).and_then(|()| {
+            let mut results = commands.iter().map(|command| state.apply(command).result);
+            results.find(|result| matches!(result, Err(Rejection::Full(_)))).unwrap_or(Ok(()))
+        });
+        room.map_err(ProposeError::from).inspect_err(count_if_full)
     }
 
     /// Proposes commands together that were planned with [exclusive access](super::planning::PlanningState::exclusive), and returns the log

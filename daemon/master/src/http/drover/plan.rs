@@ -2,8 +2,6 @@
 //! proposes nothing.
 
 mod effect;
-mod other_writers;
-mod risks;
 #[cfg(test)]
 mod tests;
 
@@ -19,23 +17,15 @@ use drover_core::state::{ClusterState, Command};
 use effect::Effects;
 use std::collections::BTreeSet;
 
-pub(super) use risks::risks;
-
 pub(super) fn plan(api: &Api, caller: &Caller, body: &[u8]) -> Result<Plan, ProblemResponse> {
     let request = parse(body)?;
-    let plan = (0..apply::ATTEMPTS)
-        .find_map(|_| apply::plan_now(api, &request, &Preconditions::default(), &apply::Versions::new()))
-        .ok_or_else(apply::contended)??;
-    api.check_access(caller, plan.owner_scope.as_slice())?;
-    api.check_access(caller, &plan.commands)?;
-    api.check_state_size(&plan.commands)?;
-    Ok(api.read(|state| describe(state, &plan)))
+    api.read(|state| Ok(describe(state, &apply::preview(api, caller, &request, &Preconditions::default(), state)?)))
 }
 
-/// Describes the effects of a plan. `state` is the one that it was made on, or slightly newer.
-pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, .. }: &ApplyPlan) -> Plan {
-    let mut effects = Effects::new(state, commands);
-    let changed: BTreeSet<&str> = commands.iter().flat_map(names_changed_by).collect();
+/// Describes the effects of a plan on the state that it was made on.
+pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fits, .. }: &ApplyPlan) -> Plan {
+    let mut effects = Effects::new(state, commands, fits.clone());
+    let changed: BTreeSet<&str> = commands.iter().flat_map(Command::members).flat_map(names_changed_by).collect();
     let mut planned = |kind, change: &Change| {
         let is_changed = changed.contains(change.name.as_str());
         let (change_kind, fields) = match (&change.before, &change.after) {

@@ -3,11 +3,9 @@
 //!
 //! The leader sets the weights in its configuration again whenever they are different, so requests cannot change those.
 
-use super::apply::contended;
 use crate::clock;
 use crate::http::access::Caller;
 use crate::http::api::Api;
-use crate::http::decision::DecisionError;
 use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{RoleRequest, RolesRequest, ValidationError};
 use drover_core::ids::Role;
@@ -19,12 +17,7 @@ use std::collections::BTreeMap;
 pub(super) async fn change(api: &Api, caller: &Caller, body: &[u8]) -> Result<(), ProblemResponse> {
     let request = read(body)?;
     let plan = |state: &ClusterState| plan(state, &request, &api.config.weights_milli, clock::now());
-    api.change_roles(caller, plan).await.map_err(|error| match error {
-        DecisionError::Request(problem) => problem,
-        DecisionError::NoLeader => ProblemResponse::no_leader("this master does not lead any more").remedy("try again"),
-        DecisionError::Propose(error) => error.into(),
-        DecisionError::Contended => contended(),
-    })
+    Ok(api.change_roles(caller, plan).await?)
 }
 
 fn read(body: &[u8]) -> Result<RolesRequest, ProblemResponse> {

@@ -14,7 +14,7 @@ mod updates;
 #[cfg(test)]
 mod tests;
 
-pub(super) use plan::{plan_change, too_many_apps};
+pub(super) use plan::change_error;
 pub(super) use updates::CurrentApps;
 
 use super::access::Caller;

@@ -1,20 +1,47 @@
 //! The changes of apps and jobs in the response: each definition before and after.
 
-use super::owner::owner_change;
+use super::definitions::Definitions;
 use drover_api::chronos::{self, Version};
-use drover_api::drover::{Applied, Change};
+use drover_api::drover::{ApiVersion, Applied, Change, OwnerChange};
 use drover_api::v2::app::App;
 use drover_api::v2::embed::Embed;
 use drover_core::change::Plan;
 use drover_core::declaration::Declaration;
-use drover_core::ids::AppId;
+use drover_core::definition_change;
+use drover_core::ids::{AppId, JobName};
 use drover_core::job::Job;
+use drover_core::ownership::Ownership;
 use drover_core::state::{ClusterState, Command, JobEntry};
 use drover_core::task::Program;
 use serde::Serialize;
 use serde_json::{Map, Value};
+use std::collections::BTreeMap;
 
-pub(super) fn app_change(state: &ClusterState, plan: &Plan, id: &AppId, declaration: Option<&Declaration>) -> Change {
+/// The apps and jobs in the order of the request, and then those that are removed.
+pub(super) fn response(state: &ClusterState, definitions: &Definitions, plan: &definition_change::Plan) -> Applied {
+    let (apps, declaration) = (&plan.apps, definitions.valid.declaration.as_ref());
+    let removed_apps = apps.changes.iter().filter(|change| change.to.is_none()).map(|change| &change.id);
+    let commands = plan.commands.iter().flat_map(Command::members).filter_map(|command| match command {
+        Command::PutJob { job, .. } => Some((&job.name, command)),
+        Command::RemoveJob { name, .. } => Some((name, command)),
+        _ => None,
+    });
+    let commands: BTreeMap<&JobName, &Command> = commands.collect();
+    let removed_jobs =
+        commands.iter().filter(|(_, command)| matches!(command, Command::RemoveJob { .. })).map(|(name, _)| *name);
+    let jobs = definitions.valid.jobs.iter().flatten().map(|job| &job.name).chain(removed_jobs);
+    let has_deployment = !apps.changes.is_empty();
+    Applied {
+        api_version: ApiVersion,
+        deployment: has_deployment.then(|| apps.awaited_deployment().to_string()),
+        version: has_deployment.then(|| apps.deployment.version.to_string()),
+        apps: definitions.app_ids.iter().chain(removed_apps).map(|id| app_change(state, apps, id, declaration)).collect(),
+        jobs: jobs.map(|name| job_change(state, name.as_str(), commands.get(name).copied(), declaration)).collect(),
+        warnings: plan.warnings.clone(),
+    }
+}
+
+fn app_change(state: &ClusterState, plan: &Plan, id: &AppId, declaration: Option<&Declaration>) -> Change {
     let embed = Embed { unit: true, ..Embed::default() };
     let definition = |app| to_json(&App::definition(app, &embed));
     let record = state.apps.get(id);
@@ -31,12 +58,7 @@ pub(super) fn app_change(state: &ClusterState, plan: &Plan, id: &AppId, declarat
 }
 
 /// `command` is the one that changes the job, if any does.
-pub(super) fn job_change(
-    state: &ClusterState,
-    name: &str,
-    command: Option<&Command>,
-    declaration: Option<&Declaration>,
-) -> Change {
+fn job_change(state: &ClusterState, name: &str, command: Option<&Command>, declaration: Option<&Declaration>) -> Change {
     let definition = |entry: &JobEntry| to_json(&chronos::job(entry, Version::Three));
     let before = state.jobs.get(name);
     let after = match command {
@@ -58,6 +80,13 @@ pub(super) fn job_change(
         _ => definition(entry),
     });
     Change { name: name.to_owned(), before, after, owner }
+}
+
+/// The change of the owner of an existing app or job, if it changes.
+fn owner_change(declaration: &Declaration, current: Option<&Ownership>) -> Option<OwnerChange> {
+    let before = current.map(|current| &current.owner);
+    (before != Some(&declaration.owner))
+        .then(|| OwnerChange { before: before.map(ToString::to_string), after: declaration.owner.to_string() })
 }
 
 /// Leaves out definitions that do not change. In place of each there is an empty object, because a missing one means that the app or job is

@@ -1,92 +1,76 @@
-//! The definitions in a request. They are read before the state is locked, because reading many takes long.
+//! Reads the definitions in a request. That takes long, so it happens before other writes have to wait.
 
+use crate::config::Limits;
+use crate::http::problem::ProblemResponse;
 use crate::http::v2::CurrentApps;
-use drover_api::chronos::{self, AppliedJob};
+use drover_api::chronos;
 use drover_api::drover::{ApplyRequest, ValidationError};
 use drover_api::v2::definition::{AppUpdate, read_applied};
-use drover_core::app::App;
-use drover_core::change::Edit;
+use drover_core::change::ChangeError;
 use drover_core::declaration::Declaration;
+use drover_core::definition_change::Request;
 use drover_core::ids::{AppId, JobName, OwnerName};
-use drover_core::job::Job;
 use drover_core::state::ClusterState;
-use drover_core::time::Timestamp;
+use drover_core::time::{Millis, Timestamp};
+use hyper::StatusCode;
 use serde_json::Value;
-use std::collections::BTreeMap;
 
 /// The definitions in a request.
 pub(super) struct Definitions {
     /// The apps before the change. A definition that leaves out `instances` gets those of the current one.
     current: CurrentApps,
-    apps: Vec<AppUpdate>,
-    /// The valid ones.
-    pub(super) jobs: Vec<AppliedJob>,
-    /// Everything that belongs to the owner, if the request names one.
-    pub(super) declaration: Option<Declaration>,
+    /// The valid apps, in the order of the request.
+    pub(super) app_ids: Vec<AppId>,
+    pub(super) valid: Request,
     pub(super) errors: Vec<ValidationError>,
-    /// The start of schedules that have none.
-    pub(super) read_at: Timestamp,
 }
 
 impl Definitions {
-    /// Copies the apps that the request may change.
-    pub(super) fn current_apps(request: &ApplyRequest, state: &ClusterState) -> CurrentApps {
-        CurrentApps::copy(state, request.apps.iter().filter_map(id_of))
-    }
-
-    pub(super) fn read(request: &ApplyRequest, current: CurrentApps, now: Timestamp) -> Self {
-        let (apps, app_errors) = read_applied(&request.apps, |id| current.get(id));
+    /// Reads the definitions, unless there are more than the cluster may have. `now`: the start of schedules that have none.
+    pub(super) fn read(
+        request: &ApplyRequest,
+        state: &ClusterState,
+        limits: Limits,
+        now: Timestamp,
+    ) -> Result<Self, ProblemResponse> {
+        // Existing apps and jobs stay if a limit is lowered.
+        if request.apps.len() > limits.apps.max(state.apps.len()) {
+            let error = ChangeError::TooManyApps { max: limits.apps, count: request.apps.len() };
+            return Err(ProblemResponse::limit(StatusCode::FORBIDDEN, error.to_string()));
+        }
+        if request.jobs.len() > limits.jobs.max(state.jobs.len()) {
+            let why = format!("must have at most {} jobs, and has {}: [master.limits] jobs", limits.jobs, request.jobs.len());
+            return Err(ProblemResponse::invalid(vec![validation_error("/jobs", &why)]));
+        }
+        let current = CurrentApps::copy(state, request.apps.iter().filter_map(id_of));
+        let (updates, app_errors) = read_applied(&request.apps, |id| current.get(id));
         let (jobs, job_errors) = chronos::read_applied(&request.jobs, now);
         let errors = app_errors.iter().chain(job_errors.iter());
         let mut errors: Vec<ValidationError> = errors.map(|(path, message)| validation_error(path, message)).collect();
-        let declaration = read_declaration(request, &mut errors);
-        Self { current, apps, jobs, declaration, errors, read_at: now }
+        let app_ids = updates.iter().map(|update| update.app().clone()).collect();
+        let (mut apps, mut rollbacks) = (Vec::new(), Vec::new());
+        for update in updates {
+            match update {
+                AppUpdate::Definition(app) => apps.push(*app),
+                AppUpdate::Version(id, version) => rollbacks.push((id, version)),
+            }
+        }
+        let valid = Request {
+            apps,
+            rollbacks,
+            says_disabled: jobs.iter().filter(|read| read.says_disabled).map(|read| read.job.name.clone()).collect(),
+            jobs: (jobs.len() == request.jobs.len()).then(|| jobs.into_iter().map(|read| read.job).collect()),
+            declaration: read_declaration(request, &mut errors),
+            force: request.force,
+            waited: request.waited_ms.map(Millis),
+            now,
+        };
+        Ok(Self { current, app_ids, valid, errors })
     }
 
     /// Whether the apps have not changed since the definitions were read.
     pub(super) fn are_current(&self, state: &ClusterState) -> bool {
         self.current.are_current(state)
-    }
-
-    /// The changes of apps, each with the index of the app in the request.
-    pub(super) fn edits(
-        &self,
-        request: &ApplyRequest,
-        state: &ClusterState,
-        errors: &mut Vec<ValidationError>,
-    ) -> Vec<(usize, AppId, Edit)> {
-        let indexes = request.apps.iter().enumerate().filter_map(|(index, app)| Some((id_of(app)?, index)));
-        let indexes: BTreeMap<AppId, usize> = indexes.collect();
-        let mut edits = Vec::new();
-        for update in &self.apps {
-            let (index, id) = (indexes[update.app()], update.app().clone());
-            match update {
-                AppUpdate::Definition(app) => edits.push((index, id, Edit::Put(app.clone()))),
-                AppUpdate::Version(_, version) => {
-                    let record = state.apps.get(&id);
-                    match record.and_then(|record| Some((record, record.versions.get(version)?))) {
-                        Some((record, old)) => {
-                            let app = App { instances: record.app.instances, ..old.clone() };
-                            edits.push((index, id, Edit::Put(Box::new(app))));
-                        }
-                        None => {
-                            let path = format!("/apps/{index}/version");
-                            errors.push(validation_error(&path, &format!("is not kept of {id}")));
-                        }
-                    }
-                }
-            }
-        }
-        edits
-    }
-
-    /// The jobs. A definition that leaves out `disabled` gets the current value.
-    pub(super) fn jobs(&self, state: &ClusterState) -> Vec<Job> {
-        let complete = |AppliedJob { job, says_disabled }: &AppliedJob| {
-            let current = state.jobs.get(&job.name).filter(|_| !says_disabled);
-            Job { disabled: current.map_or(job.disabled, |current| current.job.disabled), ..job.clone() }
-        };
-        self.jobs.iter().map(complete).collect()
     }
 }
 

@@ -3,7 +3,7 @@
 use super::*;
 use drover_core::state::ClusterVersion;
 use hyper::header::{HeaderMap, HeaderValue, IF_MATCH, IF_NONE_MATCH};
-use serde_json::json;
+use serde_json::{Value, json};
 
 const T0: Timestamp = Timestamp(1_714_564_800_000);
 
@@ -33,10 +33,7 @@ impl Cluster {
 
     pub(super) fn plan(&mut self, request: &Value) -> Result<ApplyPlan, ProblemResponse> {
         self.now = Timestamp(self.now.0 + 1000);
-        let request = parse(request.to_string().as_bytes())?;
-        let definitions = Definitions::read(&request, Definitions::current_apps(&request, &self.state), self.now);
-        let new_id = DeploymentId::new(format!("d{}", self.now.0));
-        drover_api::secret::reveal(true, || plan(&request, &definitions, &self.state, Limits::default(), new_id, self.now))
+        drover_api::secret::reveal(true, || plan_on(&self.state, request.to_string().as_bytes(), self.now))
     }
 
     pub(super) fn settle(&mut self) {
@@ -126,7 +123,7 @@ fn an_unchanged_file_proposes_nothing() {
         "jobs": [daily("etl"), job("report", json!({"parents": ["etl"]}))],
     });
     let first = cluster.plan(&request).unwrap();
-    assert_eq!(first.commands.len(), 3, "one deployment, two jobs");
+    assert!(matches!(&first.commands[..], [Command::Atomic(all)] if all.len() == 3), "one deployment and two jobs, together");
     assert_eq!(
         first.response.apps[0].after.as_ref().unwrap()["unit"],
         json!({"LimitNOFILE": "1024"}),
@@ -312,7 +309,7 @@ fn preconditions_protect_changes_of_other_clients() {
     ] {
         let header = expected.map(|expected| (header, HeaderValue::try_from(expected).unwrap()));
         let expected = Preconditions::from_headers(&header.into_iter().collect::<HeaderMap>());
-        let result = check_preconditions(&request(&names), &cluster.state, &expected, &Versions::new());
+        let result = check_preconditions(&request(&names), &cluster.state, &expected, &EarlierAttempts::default());
         let result = result.map_err(|error| (error.status, error.problem.error));
         assert_eq!(result.err(), message.map(|message| (StatusCode::PRECONDITION_FAILED, message)), "{names:?}");
     }
@@ -321,19 +318,26 @@ fn preconditions_protect_changes_of_other_clients() {
 #[test]
 fn a_partly_applied_request_can_be_repeated() {
     let mut cluster = Cluster::new();
+    cluster.state.version = ClusterVersion(11);
     let body = json!({"apps": [app("/a", json!({}))], "jobs": [job("b", json!({"schedule": "R/2030-01-01T00:00:00Z/P1D"}))]});
     let request: ApplyRequest = serde_json::from_value(body.clone()).unwrap();
     let only_new = [(IF_NONE_MATCH, HeaderValue::from_static("*"))].into_iter().collect::<HeaderMap>();
     let only_new = Preconditions::from_headers(&only_new);
-    let check =
-        |cluster: &Cluster, written: &Versions| check_preconditions(&request, &cluster.state, &only_new, written).is_ok();
+    let check = |cluster: &Cluster, written: &EarlierAttempts| {
+        check_preconditions(&request, &cluster.state, &only_new, written).is_ok()
+    };
 
     // The app exists, and the job was rejected as planned on an older state.
-    let first = cluster.plan(&body).unwrap().commands;
-    assert_eq!(cluster.state.apply(&first[0]).result, Ok(()));
-    let written = versions_of(&first[0]);
+    let first = cluster.plan(&body).unwrap();
+    assert_eq!(cluster.state.apply(&first.commands[0]).result, Ok(()));
+    let mut written = EarlierAttempts::default();
+    written.add(&first.commands, &first.response);
+    let second = cluster.plan(&body).unwrap();
+    assert!(matches!(second.commands[..], [Command::PutJob { .. }]), "{:?}", second.commands);
+    let response = written.complete(second.response);
+    assert_eq!((&response.deployment, &response.apps), (&first.response.deployment, &first.response.apps));
     assert!(check(&cluster, &written));
-    assert!(!check(&cluster, &Versions::new()), "another request must not overwrite the existing app");
+    assert!(!check(&cluster, &EarlierAttempts::default()), "another request must not overwrite the existing app");
 
     // Another client changes the app.
     cluster.settle();

@@ -1,13 +1,12 @@
 //! Describes in sentences how a change affects running instances and jobs.
 
 use crate::http::drover::schedule::in_words;
-use drover_core::agent::Agent;
 use drover_core::app::App;
+use drover_core::definition_change::fits::{Fit, Fits, distance};
 use drover_core::deployment::ActionKind;
 use drover_core::ids::{AppId, Role};
 use drover_core::job::Job;
 use drover_core::leader::{placement_preview, role_of_app, role_of_jobs};
-use drover_core::matcher::NoMatchReason;
 use drover_core::resources::Scalars;
 use drover_core::scaling::ReplacementLimits;
 use drover_core::state::{ClusterState, Command};
@@ -15,9 +14,6 @@ use drover_core::task::Task;
 use drover_core::written_paths::WrittenPaths;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-
-/// Maximum number of node checks for one plan: for example, 100 apps on 200 nodes. Apps beyond that are described without nodes.
-const NODE_CHECKS_MAX: usize = 20_000;
 
 /// Maximum number of names in a sentence.
 const NAMED_MAX: usize = 5;
@@ -35,14 +31,15 @@ pub(super) struct Effects<'a> {
     /// Whether conflicting deployments are cancelled.
     is_forced: bool,
     jobs: BTreeMap<&'a str, &'a Job>,
-    node_checks_left: usize,
+    /// Beyond its limit, definitions are described without nodes and quotas.
+    fits: Fits,
 }
 
 impl<'a> Effects<'a> {
-    pub(super) fn new(state: &'a ClusterState, commands: &'a [Command]) -> Self {
+    pub(super) fn new(state: &'a ClusterState, commands: &'a [Command], fits: Fits) -> Self {
         let (changed_apps, restarts, jobs) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
-        let mut effects = Self { state, changed_apps, restarts, is_forced: false, jobs, node_checks_left: NODE_CHECKS_MAX };
-        for command in commands {
+        let mut effects = Self { state, changed_apps, restarts, is_forced: false, jobs, fits };
+        for command in commands.iter().flat_map(Command::members) {
             match command {
                 Command::ChangeApps { changes, deployment, force, .. } => {
                     let apps = changes.iter().filter_map(|change| Some((change.id.as_str(), change.to.as_ref()?)));
@@ -103,7 +100,7 @@ impl<'a> Effects<'a> {
         if replaced > 0 || has > had {
             // If not all instances have to stay up, some are killed before their replacements start, which frees resources.
             let without_instances = replaced > 0 && has <= had && limits.min_healthy < instances;
-            effect.extend(self.nodes_for_one_more(|state| placement_preview::for_app(state, app, without_instances)));
+            effect.extend(self.fits.of_app(self.state, app, without_instances).into_iter().flat_map(describe_nodes));
             // In the end it has its instances, and a replacement that starts first needs one more.
             let starts_first = replaced > 0 && has <= instances && limits.min_healthy >= has;
             let role = role_of_app(app);
@@ -153,7 +150,7 @@ impl<'a> Effects<'a> {
             effect.push("its current runs continue unchanged".to_owned());
         }
         if !job.disabled {
-            effect.extend(self.nodes_for_one_more(|state| placement_preview::for_job(state, job)));
+            effect.extend(self.fits.of_job(self.state, job).iter().flat_map(describe_nodes));
             effect.extend(self.quota(&role_of_jobs(), &job.resources, 1, self.state.tasks_of_job(&job.name)));
         }
         effect
@@ -168,21 +165,11 @@ impl<'a> Effects<'a> {
 
     /// Whether the quotas allow `count` tasks in place of `released`. Other changes of the same request are not counted.
     fn quota(&self, role: &Role, each: &Scalars, count: usize, released: impl Iterator<Item = &'a Task>) -> Option<String> {
-        if self.state.agents.len() > self.node_checks_left {
+        if self.fits.is_exhausted(self.state) {
             return None;
         }
         let reason = placement_preview::quota_reason(self.state, role, each, count, released)?;
         Some(format!("it will wait for a quota: {reason}"))
-    }
-
-    /// The nodes on which one more task fits. `check` returns the reasons against each node.
-    fn nodes_for_one_more(&mut self, check: impl Fn(&'a ClusterState) -> Vec<(&'a Agent, Vec<NoMatchReason>)>) -> Vec<String> {
-        let count = self.state.agents.len();
-        if count > self.node_checks_left {
-            return Vec::new();
-        }
-        self.node_checks_left -= count;
-        describe_nodes(&check(self.state))
     }
 }
 
@@ -191,21 +178,16 @@ fn instances_are(count: usize, more: &str, verb: &str) -> String {
     if count == 1 { format!("1 {more}instance is {verb}") } else { format!("{count} {more}instances are {verb}") }
 }
 
-fn describe_nodes(nodes: &[(&Agent, Vec<NoMatchReason>)]) -> Vec<String> {
-    let fitting: Vec<&str> =
-        nodes.iter().filter(|(_, against)| against.is_empty()).map(|(agent, _)| agent.info.host.as_str()).collect();
+fn describe_nodes(nodes: &Fit) -> Vec<String> {
+    let fitting: Vec<&str> = nodes.iter().filter(|(_, against)| against.is_empty()).map(|(host, _)| host.as_str()).collect();
     match (fitting.len(), nodes.len()) {
         (_, 0) => vec!["it waits: the cluster has no nodes".to_owned()],
         (0, all) => {
             let mut reasons: BTreeMap<((bool, usize), String), Vec<&str>> = BTreeMap::new();
-            for (agent, against) in nodes {
+            for (host, against) in nodes {
                 let text = against.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
-                reasons
-                    .entry(((against.iter().any(NoMatchReason::excludes_node), against.len()), text))
-                    .or_default()
-                    .push(&agent.info.host);
+                reasons.entry((distance(against), text)).or_default().push(host);
             }
-            // First the nodes that could take it, with the fewest reasons.
             let reasons = reasons.into_iter().take(REASONS_MAX).map(|((_, text), hosts)| format!("{}: {text}", list(&hosts)));
             let nodes = if all == 1 { "the only node".to_owned() } else { format!("any of {all} nodes") };
             std::iter::once(format!("it waits, because it does not fit on {nodes} now")).chain(reasons).collect()

@@ -1,24 +1,20 @@
 //! The warnings of `plan` and `apply` about apps: data that gets a second writer or is left behind, apps that stop and cannot
 //! start again, ports that lose their instances or their labels, and dependencies without an effect.
 
+use super::fits::{Fits, distance};
 use super::other_writers::Writers;
-use drover_core::app::{App, PortDefinition};
-use drover_core::data_nodes::{allowed_by_name, names, warn_if_shared, with_data};
-use drover_core::feature::Feature;
-use drover_core::ids::AppId;
-use drover_core::leader::placement_preview;
-use drover_core::matcher::NoMatchReason;
-use drover_core::services::renamed_port;
-use drover_core::state::{AppChange, ClusterState};
-use drover_core::written_paths::{SHARED_LABEL, WrittenPaths};
+use crate::app::{App, PortDefinition};
+use crate::data_nodes::{allowed_by_name, names, warn_if_shared, with_data};
+use crate::feature::Feature;
+use crate::ids::AppId;
+use crate::services::renamed_port;
+use crate::state::{AppChange, ClusterState};
+use crate::written_paths::{SHARED_LABEL, WrittenPaths};
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-/// Most checks of whether a replacement fits on a node, in one request.
-const NODE_CHECKS_MAX: usize = 50_000;
-
 /// The warnings about these changes.
-pub(in crate::http::drover) fn risks(state: &ClusterState, changes: &[AppChange]) -> Vec<String> {
+pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits) -> Vec<String> {
     let mut warnings = Vec::new();
     // Most changes have no dependencies, and most clusters have many apps.
     let apps = std::cell::LazyCell::new(|| {
@@ -29,7 +25,6 @@ pub(in crate::http::drover) fn risks(state: &ClusterState, changes: &[AppChange]
         apps
     });
     let writers = std::cell::LazyCell::new(|| Writers::after(state, changes));
-    let mut replacements_to_check = 0..NODE_CHECKS_MAX / state.agents.len().max(1);
     for AppChange { id, to, .. } in changes {
         let before = state.apps.get(id).map(|record| &record.app);
         warnings.extend(before.and_then(|before| left_behind(state, before, to.as_ref())));
@@ -43,8 +38,8 @@ pub(in crate::http::drover) fn risks(state: &ClusterState, changes: &[AppChange]
                     .flatten(),
             );
             let is_replaced = app.is_exclusive() && app.instances > 0 && !before.can_keep_instances(app);
-            if is_replaced && state.task_count_of_app(id) > 0 && replacements_to_check.next().is_some() {
-                warnings.extend(stays_down(state, app));
+            if is_replaced && state.task_count_of_app(id) > 0 {
+                warnings.extend(stays_down(state, app, fits));
             }
         }
         let paths = WrittenPaths::of_app(app);
@@ -109,11 +104,9 @@ fn path_dropped(state: &ClusterState, before: &App, after: &App) -> Option<Strin
 }
 
 /// A replacement that does not fit although the old instance stops first.
-fn stays_down(state: &ClusterState, app: &App) -> Option<String> {
-    let nodes = placement_preview::for_app(state, app, true);
-    let (agent, reasons) =
-        nodes.iter().min_by_key(|(_, reasons)| (reasons.iter().any(NoMatchReason::excludes_node), reasons.len()))?;
-    let (id, host, reason) = (&app.id, &agent.info.host, reasons.first()?);
+fn stays_down(state: &ClusterState, app: &App, fits: &mut Fits) -> Option<String> {
+    let (host, reasons) = fits.of_app(state, app, true)?.iter().min_by_key(|(_, reasons)| distance(reasons))?;
+    let (id, reason) = (&app.id, reasons.first()?);
     Some(format!("{id} stops and cannot start again ({host}: {reason}). To undo that: drover apps rollback {id}"))
 }
 

@@ -1,10 +1,10 @@
 //! Finds another app that writes the same path of a node, usually because its file was copied.
 
-use drover_core::app::{App, Constraint};
-use drover_core::data_nodes::{allowed_by_name, with_data};
-use drover_core::ids::AppId;
-use drover_core::state::{AppChange, ClusterState};
-use drover_core::written_paths::{SHARED_LABEL, WrittenPaths};
+use crate::app::{App, Constraint};
+use crate::data_nodes::{allowed_by_name, with_data};
+use crate::ids::AppId;
+use crate::state::{AppChange, ClusterState};
+use crate::written_paths::{SHARED_LABEL, WrittenPaths, with_parents};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -31,10 +31,9 @@ impl<'a> Writers<'a> {
     /// The warning if an app that may run on the same node writes one of the `paths` of `app`, or above or below one.
     pub(super) fn warn_about(&self, app: &App, paths: &WrittenPaths) -> Option<String> {
         let others = paths.iter().flat_map(|path| {
-            let above = path.match_indices('/').map(|(at, _)| &path[..at.max(1)]).chain([path]);
             // `0` follows `/`.
             let below = self.by_path.range((Bound::Excluded(format!("{path}/")), Bound::Excluded(format!("{path}0"))));
-            let apps = above.filter_map(|above| self.by_path.get(above)).chain(below.map(|(_, apps)| apps));
+            let apps = with_parents(path).filter_map(|above| self.by_path.get(above)).chain(below.map(|(_, apps)| apps));
             apps.flatten().map(move |other| (path, *other))
         });
         let (path, other) =

@@ -1,6 +1,6 @@
 //! Applies files of several owners to one cluster.
 
-use super::super::tests::{Cluster, app, daily, errors, job};
+use super::tests::{Cluster, app, daily, errors, job};
 use drover_core::deployment::Action;
 use drover_core::state::{ClusterState, ClusterVersion, Command};
 use proptest::prelude::*;

@@ -1,0 +1,62 @@
+//! Checks a change of apps against `[master.limits]`. Apps that exceed a limit already, because it was lowered, may stay and
+//! shrink.
+
+use super::{ChangeError, Edit, Excess, Plan, Request, plan};
+use crate::ids::AppId;
+use crate::state::ClusterState;
+use crate::time::Millis;
+
+/// The limits of apps.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    /// Maximum number of apps.
+    pub apps: usize,
+    /// Maximum number of instances of one app.
+    pub instances: usize,
+    /// Maximum number of instances of all apps together.
+    pub instances_total: usize,
+    /// Longest time between SIGTERM and SIGKILL.
+    pub kill_grace: Millis,
+}
+
+/// As [`plan`], for a change that must stay within limits.
+///
+/// # Errors
+/// The first problem found.
+pub fn plan_within(state: &ClusterState, limits: Limits, request: Request) -> Result<Plan, ChangeError> {
+    let is_new = |(id, edit): &(&AppId, &Edit)| matches!(edit, Edit::Put(_)) && !state.apps.contains_key(*id);
+    let added = request.edits.iter().filter(is_new).count();
+    let removed = request.edits.values().filter(|edit| matches!(edit, Edit::Remove)).count();
+    if added > removed && state.apps.len() + added - removed > limits.apps {
+        return Err(ChangeError::TooManyApps { max: limits.apps, count: state.apps.len() + added - removed });
+    }
+    let mut excesses = Vec::new();
+    let mut total: usize = state.apps.values().map(|record| record.app.instances as usize).sum();
+    let mut is_scaled_up = false;
+    for (id, edit) in &request.edits {
+        let before = state.apps.get(id).map_or(0, |record| record.app.instances as usize);
+        let after = match edit {
+            Edit::Put(app) => app.instances as usize,
+            Edit::Restart | Edit::UndoRestart(_) => before,
+            Edit::Remove => 0,
+        };
+        if after > before && after > limits.instances {
+            excesses.push((id.clone(), Excess::Instances(limits.instances)));
+        }
+        if let Edit::Put(app) = edit
+            && app.kill_grace.is_some_and(|grace| grace > limits.kill_grace)
+            && state.apps.get(id).is_none_or(|record| record.app.kill_grace != app.kill_grace)
+        {
+            excesses.push((id.clone(), Excess::KillGrace(limits.kill_grace)));
+        }
+        is_scaled_up |= after > before;
+        total = (total + after).saturating_sub(before);
+    }
+    if !excesses.is_empty() {
+        return Err(ChangeError::AboveLimits(excesses));
+    }
+    if is_scaled_up && total > limits.instances_total {
+        return Err(ChangeError::TooManyInstances { max: limits.instances_total, count: total });
+    }
+    plan(state, request)
+}

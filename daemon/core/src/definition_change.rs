@@ -1,0 +1,219 @@
+//! Plans `drover apply`: makes apps, jobs and their owners match a set of definitions, as one command. Called by the leader's HTTP
+//! handlers of `apply` and `plan`. It combines [`change`], [`job_change`](crate::job_change) and [`declaration`].
+//!
+//! *Configuration* that a definition leaves out has its default, so a line that is removed from a file has no effect any more. How
+//! things *run* stays unless the definition sets it: `instances` of an app, `disabled` of a job.
+
+pub mod fits;
+mod other_writers;
+mod risks;
+
+use crate::app::App;
+use crate::change::{self, ChangeError, Edit};
+use crate::declaration::{self, Declaration};
+use crate::ids::{AppId, DeploymentId, JobName, OwnerName};
+use crate::job::{Job, Trigger};
+use crate::job_change::{JobChangeError, plan_removals, plan_set};
+use crate::ownership::Ownership;
+use crate::state::{ClusterState, Command};
+use crate::time::{Millis, Timestamp};
+use fits::Fits;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The valid definitions of a request.
+#[derive(Debug, Clone)]
+pub struct Request {
+    /// The new definitions of apps.
+    pub apps: Vec<App>,
+    /// Apps that return to the configuration of an earlier version. They keep their number of instances.
+    pub rollbacks: Vec<(AppId, Timestamp)>,
+    /// The new definitions of jobs. `None` if one is invalid: it may be the parent of another, so none can be checked.
+    pub jobs: Option<Vec<Job>>,
+    /// The jobs whose definition says whether they are disabled.
+    pub says_disabled: BTreeSet<JobName>,
+    /// Everything that belongs to the owner, if the request names one. It includes invalid definitions.
+    pub declaration: Option<Declaration>,
+    /// Cancel conflicting deployments.
+    pub force: bool,
+    /// How long the request has waited for a leader.
+    pub waited: Option<Millis>,
+    /// When the definitions were read.
+    pub now: Timestamp,
+}
+
+/// What a request changes on one state.
+#[derive(Debug)]
+pub struct Plan {
+    /// What to propose: [at most one command](ClusterState::atomic), unless the cluster's version is too old for that.
+    pub commands: Vec<Command>,
+    /// The changes of apps, and their deployment.
+    pub apps: change::Plan,
+    /// What the user may not have intended.
+    pub warnings: Vec<String>,
+    /// A command that changes everything of the owner. It is never proposed: the caller must have the access that it requires.
+    pub owner_scope: Option<Command>,
+    /// What is known about the nodes on which the new definitions fit.
+    pub fits: Fits,
+}
+
+/// Why a request is not possible.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Error {
+    /// The version to which this app is to return is not kept.
+    UnknownVersion(AppId),
+    /// Definitions belong to other owners.
+    OtherOwners {
+        /// The apps with their owners.
+        apps: BTreeMap<AppId, OwnerName>,
+        /// The jobs with their owners.
+        jobs: BTreeMap<JobName, OwnerName>,
+    },
+    /// The apps cannot be changed.
+    Apps(ChangeError),
+    /// The job with this index cannot be defined.
+    Job(usize, JobChangeError),
+    /// A job of the owner cannot be removed.
+    Removal(JobChangeError),
+    /// While the request waited, newer files of this owner were applied at this time.
+    Outdated(OwnerName, Timestamp),
+}
+
+/// Plans a request. `deployment`: the id for a new deployment.
+///
+/// # Errors
+/// All problems that can be found together, and at least one.
+pub fn plan(
+    state: &ClusterState,
+    request: &Request,
+    limits: change::Limits,
+    jobs_max: usize,
+    deployment: DeploymentId,
+) -> Result<Plan, Vec<Error>> {
+    let (declaration, now) = (request.declaration.as_ref(), request.now);
+    let mut errors = Vec::new();
+    let edits = edits(state, request, &mut errors);
+    errors.extend(declaration.and_then(|declaration| other_owners(state, declaration)));
+    let change = change::Request { edits, force: request.force, kill_first: BTreeSet::new(), deployment, now };
+    let apps = plan_apps(state, declaration, limits, change).map_err(|error| errors.push(Error::Apps(error)));
+    let jobs = plan_jobs(state, request, jobs_max, &mut errors);
+    let (Ok(apps), true) = (apps, errors.is_empty()) else { return Err(errors) };
+
+    let mut fits = Fits::default();
+    let mut warnings: Vec<String> = request.jobs.iter().flatten().filter_map(ignored_offset).collect();
+    warnings.extend(risks::risks(state, &apps.changes, &mut fits));
+    warnings.extend(jobs.iter().filter_map(|command| never_due(state, request, command)));
+
+    let set_owners = declaration.and_then(|declaration| declaration.set_owners_command(state, now));
+    let change_apps = (!apps.changes.is_empty()).then(|| apps.command());
+    let mut commands: Vec<Command> = set_owners.into_iter().chain(change_apps).chain(jobs).collect();
+    match declaration {
+        Some(declaration) if !commands.is_empty() => {
+            let is_newer = |declared_at: &&Timestamp| request.waited.is_some_and(|waited| **declared_at > now - waited);
+            if let Some(declared_at) = state.declared.get(&declaration.owner).filter(is_newer) {
+                return Err(vec![Error::Outdated(declaration.owner.clone(), *declared_at)]);
+            }
+            declaration.add_owner_to(&mut commands);
+        }
+        Some(_) => {}
+        None => warnings.extend(declaration::warn_if_owned(state, &commands)),
+    }
+    let owner_scope = declaration.map(|declaration| declaration.all_of_owner(state, now));
+    Ok(Plan { commands: state.atomic(commands), apps, warnings, owner_scope, fits })
+}
+
+/// The changes of the apps in the request, and the removals of the owner's other apps.
+fn edits(state: &ClusterState, request: &Request, errors: &mut Vec<Error>) -> BTreeMap<AppId, Edit> {
+    let restored = request.rollbacks.iter().filter_map(|(id, version)| {
+        let record = state.apps.get(id);
+        let app =
+            record.and_then(|record| Some(App { instances: record.app.instances, ..record.versions.get(version)?.clone() }));
+        errors.extend(app.is_none().then(|| Error::UnknownVersion(id.clone())));
+        app
+    });
+    let defined = request.apps.iter().cloned().chain(restored).map(|app| (app.id.clone(), Edit::Put(Box::new(app))));
+    let removed = request.declaration.iter().flat_map(|declaration| declaration.removed_apps(state));
+    defined.chain(removed.map(|id| (id.clone(), Edit::Remove))).collect()
+}
+
+fn other_owners(state: &ClusterState, declaration: &Declaration) -> Option<Error> {
+    let other = |current: &Option<Ownership>| declaration.conflict(current.as_ref()).cloned();
+    let apps = declaration.apps.keys().filter_map(|id| Some((id.clone(), other(&state.apps.get(id)?.ownership)?)));
+    let jobs = declaration.jobs.keys().filter_map(|name| Some((name.clone(), other(&state.jobs.get(name)?.record.ownership)?)));
+    let (apps, jobs): (BTreeMap<_, _>, BTreeMap<_, _>) = (apps.collect(), jobs.collect());
+    (!apps.is_empty() || !jobs.is_empty()).then_some(Error::OtherOwners { apps, jobs })
+}
+
+/// Plans the change of apps. If only deployments of this owner's apps are in conflict with it, it replaces them without `force`: the
+/// files contain the newest definitions of these apps, and a fix must be able to replace a version that never becomes healthy. The
+/// new deployment continues the steps of the old one for apps that do not change.
+fn plan_apps(
+    state: &ClusterState,
+    declaration: Option<&Declaration>,
+    limits: change::Limits,
+    change: change::Request,
+) -> Result<change::Plan, ChangeError> {
+    let Some(declaration) = declaration else { return change::plan_within(state, limits, change) };
+    let planned = change::plan_within(state, limits, change.clone());
+    let Err(ChangeError::Locked(_)) = &planned else { return planned };
+    // An app that does not exist is being removed by the deployment, and the new one continues that.
+    let is_own = |app: &AppId| state.apps.get(app).is_none_or(|record| declaration.owns(&record.ownership));
+    let mut forced = change::plan_within(state, limits, change::Request { force: true, ..change })?;
+    let replaced = forced.deployment.apps().into_iter().flat_map(|app| state.deployments_of(app));
+    let replaced: BTreeMap<_, _> = replaced.map(|deployment| (&deployment.id, deployment)).collect();
+    if !replaced.values().flat_map(|deployment| deployment.apps()).all(is_own) {
+        return planned;
+    }
+    forced.take_over_steps(state);
+    Ok(forced)
+}
+
+/// The commands that define the jobs that change, and then those that remove the owner's other jobs.
+fn plan_jobs(state: &ClusterState, request: &Request, jobs_max: usize, errors: &mut Vec<Error>) -> Vec<Command> {
+    let Some(jobs) = &request.jobs else { return Vec::new() };
+    let complete = |job: &Job| {
+        let current = state.jobs.get(&job.name).filter(|_| !request.says_disabled.contains(&job.name));
+        Job { disabled: current.map_or(job.disabled, |current| current.job.disabled), ..job.clone() }
+    };
+    let removed: BTreeSet<&JobName> =
+        request.declaration.iter().flat_map(|declaration| declaration.removed_jobs(state)).collect();
+    let mut commands = Vec::new();
+    match plan_set(state, jobs.iter().map(complete).collect(), &removed, jobs_max, request.now) {
+        Ok(definitions) => commands.extend(definitions.into_iter().flatten()),
+        Err(rejected) => errors.extend(rejected.into_iter().map(|(index, error)| Error::Job(index, error))),
+    }
+    match plan_removals(state, &removed, &jobs.iter().map(|job| &job.name).collect(), request.now) {
+        Ok(removals) => commands.extend(removals),
+        Err(rejected) => errors.extend(rejected.into_iter().map(Error::Removal)),
+    }
+    commands
+}
+
+/// A warning if the time zone in the start of a job's schedule has no effect.
+fn ignored_offset(job: &Job) -> Option<String> {
+    match &job.trigger {
+        Trigger::Schedule(schedule) => Some(format!("job {}: {}", job.name, schedule.ignored_offset()?)),
+        Trigger::Parents(_) => None,
+    }
+}
+
+/// A warning if a job gets a new schedule or new parents that will not start it, unless the file disables the job.
+fn never_due(state: &ClusterState, request: &Request, command: &Command) -> Option<String> {
+    let Command::PutJob { job, next, .. } = command else { return None };
+    let name = &job.name;
+    let is_new = state.jobs.get(name).is_none_or(|before| before.job.trigger != job.trigger);
+    let is_intended = job.disabled && request.says_disabled.contains(name);
+    if !is_new || is_intended {
+        return None;
+    }
+    let when = match &job.trigger {
+        // `R0` means no slots.
+        Trigger::Schedule(schedule) if schedule.repeats() == Some(0) => return None,
+        Trigger::Schedule(_) if next.is_none() => {
+            return Some(format!("job {name}: all times of its schedule are in the past; it only runs manually"));
+        }
+        Trigger::Schedule(_) => "by its new schedule",
+        Trigger::Parents(_) => "after its new parents",
+    };
+    let warning = || format!("job {name}: it is disabled, so it will not run {when}; set \"disabled\": false to run it");
+    job.disabled.then(warning)
+}

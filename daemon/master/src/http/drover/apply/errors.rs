@@ -1,0 +1,86 @@
+//! The response to a request that cannot be applied: all its errors, each with its path in the request.
+
+use super::definitions::{id_of, name_of, validation_error};
+use crate::http::problem::ProblemResponse;
+use crate::http::v2;
+use drover_api::chronos;
+use drover_api::drover::{ApplyRequest, ValidationError, code};
+use drover_core::definition_change::Error;
+use drover_core::ids::{AppId, DeploymentId, JobName, OwnerName};
+use drover_core::job_change::JobChangeError;
+use hyper::StatusCode;
+use std::collections::BTreeMap;
+
+/// More than the readers of apps and jobs report together, so that only conflicts with the state are left out. These can be as
+/// many as the definitions.
+const LISTED_MAX: usize = 1100;
+
+/// The response to the errors of the readers, which are `listed`, and to those of the planner. An error that has no path, such as
+/// a lock, is only reported if there are no others.
+pub(super) fn problem(request: &ApplyRequest, mut listed: Vec<ValidationError>, errors: Vec<Error>) -> ProblemResponse {
+    let apps = || request.apps.iter().enumerate().filter_map(|(index, app)| Some((id_of(app)?, format!("/apps/{index}"))));
+    let jobs = || request.jobs.iter().enumerate().filter_map(|(index, job)| Some((name_of(job)?, format!("/jobs/{index}"))));
+    let paths: BTreeMap<AppId, String> = apps().collect();
+    let path_of = |id: &AppId| paths.get(id).cloned().unwrap_or_default();
+    let mut list = |path: &str, message: &str| listed.push(validation_error(path, message));
+    let mut without_path = None;
+    for error in errors {
+        match error {
+            Error::UnknownVersion(id) => list(&format!("{}/version", path_of(&id)), &format!("is not kept of {id}")),
+            Error::OtherOwners { apps: of_apps, jobs: of_jobs } => {
+                let apps = apps().filter_map(|(id, path)| Some((path, of_apps.get(&id)?)));
+                let jobs = jobs().filter_map(|(name, path)| Some((path, of_jobs.get(&name)?)));
+                apps.chain(jobs).for_each(|(path, other)| list(&path, &belongs_to(other, request)));
+            }
+            Error::Apps(error) => match v2::change_error(error, &path_of) {
+                drover_api::v2::Error::Invalid(invalid) => invalid.iter().for_each(|(path, message)| list(path, message)),
+                other => without_path = Some(deployment_problem(other)),
+            },
+            Error::Job(index, error) => match chronos::Error::from(error) {
+                chronos::Error::Invalid(invalid) => {
+                    invalid.iter().for_each(|(member, message)| list(&format!("/jobs/{index}{member}"), message));
+                }
+                other => list(&format!("/jobs/{index}"), &other.to_string()),
+            },
+            Error::Removal(JobChangeError::HasChildren { parent, children }) => {
+                let children = children.iter().map(JobName::as_str).collect::<Vec<_>>().join(", ");
+                list(
+                    "/jobs",
+                    &format!("{parent} is not among them any more and cannot be removed: others depend on it: {children}"),
+                );
+            }
+            Error::Removal(other) => list("/jobs", &other.to_string()),
+            Error::Outdated(owner, at) => {
+                let error = format!("newer files of {owner} were applied at {at}, while these waited");
+                let problem = ProblemResponse::new(StatusCode::CONFLICT, code::OUTDATED, error);
+                without_path = Some(problem.remedy("apply them again if they are the right ones"));
+            }
+        }
+    }
+    if listed.len() > LISTED_MAX {
+        let more = listed.split_off(LISTED_MAX).len();
+        listed.push(validation_error("/", &format!("has {more} more errors")));
+    }
+    without_path.filter(|_| listed.is_empty()).unwrap_or_else(|| ProblemResponse::invalid(listed))
+}
+
+fn belongs_to(other: &OwnerName, request: &ApplyRequest) -> String {
+    let owner = request.owner.as_deref().unwrap_or_default();
+    format!(
+        "belongs to {other}, not to {owner}: take it out of the files of one of them, or give it to {owner} with --take-over"
+    )
+}
+
+/// The response if a deployment is not possible, although all definitions are valid.
+fn deployment_problem(error: drover_api::v2::Error) -> ProblemResponse {
+    match error {
+        drover_api::v2::Error::Locked(deployments) => {
+            let ids: Vec<&str> = deployments.iter().map(DeploymentId::as_str).collect();
+            ProblemResponse::conflict("another deployment is at work there")
+                .because(format!("deployment {}", ids.join(", ")))
+                .remedy("repeat the command with --force, which cancels that deployment")
+        }
+        drover_api::v2::Error::LimitReached(message) => ProblemResponse::limit(StatusCode::FORBIDDEN, message),
+        other => ProblemResponse::conflict(other.to_string()),
+    }
+}
