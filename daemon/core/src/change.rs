@@ -275,8 +275,10 @@ pub fn edits_to_revert(state: &ClusterState, deployment: &Deployment) -> BTreeMa
 fn only_settles(state: &ClusterState, app: &App) -> bool {
     let is_awaited = |action: &Action| action.app == app.id && action.kind != ActionKind::StartApplication;
     state.deployments_of(&app.id).flat_map(Deployment::current_actions).any(is_awaited)
-        && state.task_count_of_app(&app.id) == app.instances as usize
-        && state.tasks_of_app(&app.id).all(|task| task.is_running() && task.passes_checks() && is_current(app, task))
+        && state.instance_count_of_app(&app.id) == app.instances as usize
+        && state
+            .instances_of_app(&app.id)
+            .all(|instance| instance.is_running() && instance.passes_checks() && is_current(app, instance))
 }
 
 fn is_restart(from: &App, to: &App) -> bool {

@@ -23,6 +23,7 @@ pub mod failures_by_agent;
 pub mod framework;
 pub mod health;
 pub mod image;
+pub mod instance;
 pub mod job;
 pub mod join_token;
 pub mod ownership;

@@ -9,11 +9,12 @@ use crate::app::{App, Backoff, Failures, KillSelection, Operator};
 use crate::deployment::{Action, ActionKind, Deployment};
 use crate::health::Verdict;
 use crate::ids::{AppId, DeploymentId, TaskId};
+use crate::instance::Instance;
 use crate::sandbox;
 use crate::settling::{Settling, is_current, is_outdated};
 use crate::state::{AppRecord, ClusterState, Command};
 use crate::store_paths;
-use crate::task::{Task, TaskState};
+use crate::task::TaskState;
 use crate::time::{Millis, Timestamp, clock_was_set_back};
 use std::cell::LazyCell;
 use std::cmp::Reverse;
@@ -115,9 +116,10 @@ pub fn decide<'a>(
             Some(_) if waiting.contains(id) => {}
             Some(record) => scaling.decide_app(state, record, restart_pause, now),
             None => {
-                let remaining =
-                    state.tasks_of_app(id).filter(|task| task.kill.is_none() && !is_killed_at_deadline(state, task, now));
-                scaling.commands.extend(remaining.map(|task| kill(task, "its app was deleted", now)));
+                let remaining = state
+                    .instances_of_app(id)
+                    .filter(|instance| !instance.is_being_killed() && !is_killed_at_deadline(state, *instance, now));
+                scaling.commands.extend(remaining.map(|instance| kill(instance, "its app was deleted", now)));
             }
         }
     }
@@ -142,23 +144,23 @@ pub fn decide<'a>(
 impl Scaling {
     fn decide_app(&mut self, state: &ClusterState, record: &AppRecord, restart_pause: Millis, now: Timestamp) {
         let app = &record.app;
-        let tasks = Instances::of(state, app, now);
-        self.wakes.extend(tasks.wake_at.map(|at| (at, app.id.clone())));
+        let instances = Instances::of(state, app, now);
+        self.wakes.extend(instances.wake_at.map(|at| (at, app.id.clone())));
         let desired = app.instances as usize;
         let kill_first: BTreeSet<&TaskId> = state.deployments_of(&app.id).flat_map(|d| &d.kill_first).collect();
 
-        for task in &tasks.overdue {
-            self.commands.push(kill(task, "it did not start in time", now));
+        for &instance in &instances.overdue {
+            self.commands.push(kill(instance, "it did not start in time", now));
         }
-        if tasks.new.len() > desired {
-            let victims = victims(state, app, &tasks, tasks.new.len() - desired, &kill_first);
-            self.commands.extend(victims.into_iter().map(|task| kill(task, "the app was scaled down", now)));
-        } else if let Some(unhealthy) = tasks.unhealthy(record) {
+        if instances.new.len() > desired {
+            let victims = victims(state, app, &instances, instances.new.len() - desired, &kill_first);
+            self.commands.extend(victims.into_iter().map(|instance| kill(instance, "the app was scaled down", now)));
+        } else if let Some(unhealthy) = instances.unhealthy(record) {
             self.unhealthy.insert(app.id.clone(), unhealthy);
         }
-        let moved = self.replace_old(state, app, &tasks, now);
-        let missing = desired.min(tasks.new_max(app)).saturating_sub(tasks.new.len());
-        let unreplaced = desired.saturating_sub(tasks.new.len() + tasks.old.len() + missing).min(tasks.drained);
+        let moved = self.replace_old(state, app, &instances, now);
+        let missing = desired.min(instances.new_max(app)).saturating_sub(instances.new.len());
+        let unreplaced = desired.saturating_sub(instances.new.len() + instances.old.len() + missing).min(instances.drained);
         if !moved.is_empty() || unreplaced > 0 {
             let terminating = u32::try_from(unreplaced).unwrap_or(u32::MAX);
             self.moves.insert(app.id.clone(), Moves { instances: moved, terminating });
@@ -180,37 +182,39 @@ impl Scaling {
 
     /// Kills as many instances of older versions, and on draining agents, as the limits allow now. Returns those on draining agents
     /// whose replacements can only be launched afterwards.
-    fn replace_old(&mut self, state: &ClusterState, app: &App, tasks: &Instances<'_>, now: Timestamp) -> Vec<TaskId> {
-        if tasks.old.is_empty() {
+    fn replace_old(&mut self, state: &ClusterState, app: &App, instances: &Instances<'_>, now: Timestamp) -> Vec<TaskId> {
+        if instances.old.is_empty() {
             return Vec::new();
         }
         let desired = app.instances as usize;
         let limits = ReplacementLimits::of(app);
         // Instances that do not run do not count as healthy and can always be killed.
-        let (mut running, mut killed): (Vec<&Task>, Vec<&Task>) = tasks.old.iter().partition(|task| task.is_running());
-        let new_up = tasks.new.iter().filter(|task| tasks.is_up(task)).count();
-        let old_up = running.iter().filter(|task| tasks.is_up(task)).count();
+        let (mut running, mut killed): (Vec<Instance<'_>>, Vec<Instance<'_>>) =
+            instances.old.iter().copied().partition(|instance| instance.is_running());
+        let new_up = instances.new.iter().filter(|&&instance| instances.is_up(instance)).count();
+        let old_up = running.iter().filter(|&&instance| instances.is_up(instance)).count();
         // Instances in their settling time are not up yet, but they may be the only ones that work. They stay until enough
         // others are up.
         let spare = (old_up + new_up).checked_sub(limits.min_healthy).map_or(0, |spare| spare + running.len() - old_up);
         // Instances that do not pass their checks may also work, because the checks may be broken. But they may never be up,
         // and without capacity for additional instances the deployment would wait forever. So some of them are killed although
         // too few instances are up: together with those that are up, `min_healthy` remain.
-        let not_up = running.iter().filter(|task| tasks.is_settled_but_not_up(task)).count();
+        let not_up = running.iter().filter(|&&instance| instances.is_settled_but_not_up(instance)).count();
         let replaceable_not_up = (old_up + not_up + new_up).saturating_sub(limits.min_healthy).min(not_up);
         // If the app has also been scaled down, it does not need more than the desired number. Those that are up are killed
         // last.
         let surplus = running.len().saturating_sub(desired);
-        running.sort_by_key(|&task| tasks.kill_order(app, task));
+        running.sort_by_key(|&instance| instances.kill_order(app, instance));
         killed.extend(running.into_iter().take(spare.max(replaceable_not_up).max(surplus)));
-        let (drained, outdated): (Vec<&Task>, Vec<&Task>) = killed.into_iter().partition(|task| state.drain_of(task).is_some());
+        let (drained, outdated): (Vec<Instance<'_>>, Vec<Instance<'_>>) =
+            killed.into_iter().partition(|instance| state.drain_of(instance.task()).is_some());
         // Their replacements may fit on no other agent, so they stay at least until these have been launched.
-        let remaining = tasks.new.len().min(desired) + tasks.old.len() - outdated.len();
+        let remaining = instances.new.len().min(desired) + instances.old.len() - outdated.len();
         let (replaced, unreplaced) = drained.split_at(remaining.saturating_sub(desired).min(drained.len()));
-        self.commands.extend(outdated.into_iter().map(|task| kill(task, "a new version replaces it", now)));
-        self.commands.extend(replaced.iter().map(|task| kill_drained(task.id.clone(), DRAINED, now)));
+        self.commands.extend(outdated.into_iter().map(|instance| kill(instance, "a new version replaces it", now)));
+        self.commands.extend(replaced.iter().map(|instance| kill_drained(instance.task().id.clone(), DRAINED, now)));
         let allows_additional = limits.max_capacity > desired;
-        if allows_additional { Vec::new() } else { unreplaced.iter().map(|task| task.id.clone()).collect() }
+        if allows_additional { Vec::new() } else { unreplaced.iter().map(|instance| instance.task().id.clone()).collect() }
     }
 }
 
@@ -251,22 +255,22 @@ pub fn unhealthy_replaced_max(app: &App) -> usize {
     (app.instances as usize).saturating_sub(ReplacementLimits::of(app).min_healthy).max(1)
 }
 
-/// The tasks of an app, grouped for the decision.
+/// The instances of an app, grouped for the decision.
 #[derive(Default)]
 struct Instances<'a> {
-    /// Tasks of the current configuration without a kill request. Those on draining agents count as older ones.
-    new: Vec<&'a Task>,
-    /// Number of tasks of the current configuration with a kill request, and of those that get one now.
+    /// Instances of the current configuration without a kill request. Those on draining agents count as older ones.
+    new: Vec<Instance<'a>>,
+    /// Number of instances of the current configuration with a kill request, and of those that get one now.
     new_killed: usize,
-    /// Tasks of older configurations without a kill request.
-    old: Vec<&'a Task>,
+    /// Instances of older configurations without a kill request.
+    old: Vec<Instance<'a>>,
     /// Like `new_killed`, but for older configurations.
     old_killed: usize,
     /// Number of those of `old_killed` that are on draining agents.
     drained: usize,
-    /// Tasks that did not start within the launch timeout.
-    overdue: Vec<&'a Task>,
-    /// Tasks of `new` and `old` that are in their settling time: they have not been running for long enough to count as up.
+    /// Instances that did not start within the launch timeout.
+    overdue: Vec<Instance<'a>>,
+    /// Instances of `new` and `old` that are in their settling time: they have not been running for long enough to count as up.
     settling: BTreeSet<&'a TaskId>,
     wake_at: Option<Timestamp>,
 }
@@ -275,10 +279,10 @@ impl<'a> Instances<'a> {
     fn of(state: &'a ClusterState, app: &App, now: Timestamp) -> Self {
         // `Settling::of` goes through all instances, and most of them have been running for longer than the maximum.
         let (longest, settling) = (Settling::longest(app), LazyCell::new(|| Settling::of(state, app)));
-        let mut grouped = Self { new: Vec::with_capacity(state.task_count_of_app(&app.id)), ..Self::default() };
-        for task in state.tasks_of_app(&app.id) {
-            let (is_new, drain) = (!is_outdated(state, app, task), state.drain_of(task));
-            if task.kill.is_some() || is_killed_at_deadline(state, task, now) {
+        let mut grouped = Self { new: Vec::with_capacity(state.instance_count_of_app(&app.id)), ..Self::default() };
+        for instance in state.instances_of_app(&app.id) {
+            let (is_new, drain) = (!is_outdated(state, app, instance), state.drain_of(instance.task()));
+            if instance.is_being_killed() || is_killed_at_deadline(state, instance, now) {
                 *(if is_new { &mut grouped.new_killed } else { &mut grouped.old_killed }) += 1;
                 grouped.drained += usize::from(drain.is_some());
                 continue;
@@ -286,7 +290,7 @@ impl<'a> Instances<'a> {
             if let Some(drain) = drain {
                 grouped.wake(drain.deadline);
             }
-            if let Some(since) = task.unreachable_since {
+            if let Some(since) = instance.unreachable_since() {
                 match app.unreachable_strategy().inactive_at(since) {
                     // A delay of zero is over immediately, whatever the clock shows.
                     Some(at) if at <= now || at == since => continue,
@@ -294,49 +298,49 @@ impl<'a> Instances<'a> {
                     None => {}
                 }
             }
-            if matches!(task.state, TaskState::Staging | TaskState::Starting) {
+            if matches!(instance.state(), TaskState::Staging | TaskState::Starting) {
                 // A task that notifies systemd when it is ready has its own start timeout.
-                let own = Some(&task.spec.properties).filter(|properties| sandbox::notifies_ready(properties));
+                let own = Some(&instance.task().spec.properties).filter(|properties| sandbox::notifies_ready(properties));
                 let own = own.and_then(sandbox::start_timeout).unwrap_or_default();
                 // The task gets more time if its agent has reported a slow fetch of store paths or an image. That is an
                 // additional status before `Starting`, which otherwise is the first one and has `seq` 1. Changes of the `STATUS=` text
                 // also raise `seq`, but only tasks that name one of these have a fetch time.
-                let has_slow_fetch = task.seq > u64::from(task.state == TaskState::Starting);
-                let fetches = if has_slow_fetch { store_paths::fetch_time(&task.spec) } else { Millis(0) };
-                let due = task.staged_at + LAUNCH_TIMEOUT + own + fetches;
+                let has_slow_fetch = instance.task().seq > u64::from(instance.state() == TaskState::Starting);
+                let fetches = if has_slow_fetch { store_paths::fetch_time(&instance.task().spec) } else { Millis(0) };
+                let due = instance.staged_at() + LAUNCH_TIMEOUT + own + fetches;
                 if due <= now {
-                    grouped.overdue.push(task);
+                    grouped.overdue.push(instance);
                     *(if is_new { &mut grouped.new_killed } else { &mut grouped.old_killed }) += 1;
                     continue;
                 }
                 grouped.wake(due);
             }
-            if longest.settling_until(task, now).is_some()
-                && let Some(until) = settling.settling_until(task, now)
+            if longest.settling_until(instance, now).is_some()
+                && let Some(until) = settling.settling_until(instance, now)
             {
-                grouped.settling.insert(&task.id);
+                grouped.settling.insert(instance.id());
                 grouped.wake(until);
             }
-            if is_new { grouped.new.push(task) } else { grouped.old.push(task) }
+            if is_new { grouped.new.push(instance) } else { grouped.old.push(instance) }
         }
         grouped
     }
 
-    /// Whether the task is up. It must be one of `new` or `old`.
-    fn is_up(&self, task: &Task) -> bool {
-        task.is_running() && task.passes_checks() && !self.settling.contains(&task.id)
+    /// Whether the instance is up. It must be one of `new` or `old`.
+    fn is_up(&self, instance: Instance<'_>) -> bool {
+        instance.is_running() && instance.passes_checks() && !self.settling.contains(instance.id())
     }
 
-    /// Whether a running task is not up although its settling time has passed: it does not pass its checks.
-    fn is_settled_but_not_up(&self, task: &Task) -> bool {
-        !self.is_up(task) && !self.settling.contains(&task.id)
+    /// Whether a running instance is not up although its settling time has passed: it does not pass its checks.
+    fn is_settled_but_not_up(&self, instance: Instance<'_>) -> bool {
+        !self.is_up(instance) && !self.settling.contains(instance.id())
     }
 
     /// The order in which running instances of older configurations are killed.
-    fn kill_order<'b>(&self, app: &App, task: &'b Task) -> impl Ord + use<'b> {
+    fn kill_order<'b>(&self, app: &App, instance: Instance<'b>) -> impl Ord + use<'b> {
         // Verdicts are ordered from best to worst.
-        let is_failing = task.verdict() >= Verdict::Failing;
-        (self.is_up(task), !self.is_settled_but_not_up(task), !is_failing, age_order(app, task))
+        let is_failing = instance.verdict() >= Verdict::Failing;
+        (self.is_up(instance), !self.is_settled_but_not_up(instance), !is_failing, age_order(app, instance))
     }
 
     /// Maximum number of instances of the current configuration. While older ones are replaced, they count towards the limit of
@@ -353,35 +357,35 @@ impl<'a> Instances<'a> {
     /// one, are replaced at the same time; the others wait until the replacements are healthy. Instances that have never been
     /// healthy are killed first. If the checks are broken, these are the replacements, so the other instances stay.
     fn unhealthy(&self, record: &AppRecord) -> Option<Unhealthy> {
-        let has_failed = |task: &Task| task.is_running() && task.verdict() == Verdict::Failed;
-        let mut failed: Vec<&Task> = self.new.iter().copied().filter(|task| has_failed(task)).collect();
+        let has_failed = |instance: Instance<'_>| instance.is_running() && instance.verdict() == Verdict::Failed;
+        let mut failed: Vec<Instance<'_>> = self.new.iter().copied().filter(|&instance| has_failed(instance)).collect();
         if failed.is_empty() {
             return None;
         }
-        failed.sort_by_key(|task| (task.health.has_passed(), Reverse(task.staged_at), &task.id));
+        failed.sort_by_key(|instance| (instance.has_been_healthy(), Reverse(instance.staged_at()), instance.id()));
         let remaining = || self.new.iter().chain(&self.old).copied();
-        let present = remaining().filter(|task| has_failed(task) || self.counts_as_present(task)).count();
+        let present = remaining().filter(|&instance| has_failed(instance) || self.counts_as_present(instance)).count();
         let last_failure = record.last_failure.as_ref().map(|last| last.at);
         Some(Unhealthy {
-            instances: failed.into_iter().map(|task| (task.id.clone(), failed_check(task))).collect(),
+            instances: failed.into_iter().map(|instance| (instance.task().id.clone(), failed_check(instance))).collect(),
             replaced_max: unhealthy_replaced_max(&record.app),
             being_replaced: (record.app.instances as usize).saturating_sub(present),
             terminating: self.new_killed + self.old_killed,
-            last_failure: last_failure.filter(|_| !remaining().any(|task| self.is_up(task))),
+            last_failure: last_failure.filter(|_| !remaining().any(|instance| self.is_up(instance))),
         })
     }
 
     /// Whether an instance that has not failed counts as present. Otherwise it counts as a replacement that is still
     /// starting. Readiness does not matter, because it only affects deployments. An instance that is unreachable, or whose
     /// failing checks never cause a replacement, may stay in that state permanently, so it counts as present.
-    fn counts_as_present(&self, task: &Task) -> bool {
-        match task.verdict() {
-            _ if task.state == TaskState::Unreachable => true,
-            _ if !task.is_running() || self.settling.contains(&task.id) => false,
+    fn counts_as_present(&self, instance: Instance<'_>) -> bool {
+        match instance.verdict() {
+            _ if instance.state() == TaskState::Unreachable => true,
+            _ if !instance.is_running() || self.settling.contains(instance.id()) => false,
             Verdict::Healthy => true,
             // The last probe of some checks failed. Each of these checks must be one that never causes a replacement.
             Verdict::Failing => {
-                let mut checks = task.spec.checks.health.iter().zip(&task.health.checks);
+                let mut checks = instance.task().spec.checks.health.iter().zip(&instance.task().health.checks);
                 checks.all(|(check, result)| result.verdict != Verdict::Failing || check.failures_allowed().is_none())
             }
             Verdict::Unknown | Verdict::Failed => false,
@@ -413,17 +417,18 @@ pub fn delayed_until(failures: Failures, backoff: Backoff) -> Option<Timestamp> 
 fn victims<'a>(
     state: &ClusterState,
     app: &App,
-    tasks: &Instances<'a>,
+    instances: &Instances<'a>,
     count: usize,
     kill_first: &BTreeSet<&TaskId>,
-) -> Vec<&'a Task> {
+) -> Vec<Instance<'a>> {
     let field = app.constraints.iter().find(|c| c.operator == Operator::GroupBy).map(|c| c.field.as_str());
-    let value = |task: &Task| field.and_then(|field| state.agents.get(&task.agent)?.attribute(field));
-    let order =
-        |task: &'a Task| (!kill_first.contains(&task.id), (condition_order(task), tasks.is_up(task), age_order(app, task)));
+    let value = |instance: Instance<'_>| field.and_then(|field| state.agents.get(instance.agent())?.attribute(field));
+    let order = |instance: Instance<'a>| {
+        (!kill_first.contains(instance.id()), (condition_order(instance), instances.is_up(instance), age_order(app, instance)))
+    };
     let mut groups: BTreeMap<Option<&str>, BinaryHeap<_>> = BTreeMap::new();
-    for (index, &task) in tasks.new.iter().enumerate() {
-        groups.entry(value(task)).or_default().push(Reverse((order(task), index)));
+    for (index, &instance) in instances.new.iter().enumerate() {
+        groups.entry(value(instance)).or_default().push(Reverse((order(instance), index)));
     }
     // The groups in the order of their next instance. Larger groups come first.
     let mut next = BTreeMap::new();
@@ -439,14 +444,14 @@ fn victims<'a>(
     while victims.len() < count
         && let Some((_, mut group)) = next.pop_first()
     {
-        victims.extend(group.pop().map(|Reverse((_, index))| tasks.new[index]));
+        victims.extend(group.pop().map(|Reverse((_, index))| instances.new[index]));
         enqueue(&mut next, group);
     }
     victims
 }
 
-fn condition_order(task: &Task) -> u8 {
-    match task.state {
+fn condition_order(instance: Instance<'_>) -> u8 {
+    match instance.state() {
         TaskState::Unreachable => 0,
         // An operator is stopping its unit on the node. It will exit soon, so another instance must be kept.
         TaskState::Killing => 1,
@@ -456,17 +461,17 @@ fn condition_order(task: &Task) -> u8 {
     }
 }
 
-fn age_order<'a>(app: &App, task: &'a Task) -> (i64, &'a TaskId) {
-    let at = task.staged_at.0;
+fn age_order<'a>(app: &App, instance: Instance<'a>) -> (i64, &'a TaskId) {
+    let at = instance.staged_at().0;
     let order = match app.kill_selection {
         KillSelection::YoungestFirst => -at,
         KillSelection::OldestFirst => at,
     };
-    (order, &task.id)
+    (order, instance.id())
 }
 
-fn kill(task: &Task, why: &str, now: Timestamp) -> Command {
-    Command::KillTask { task: task.id.clone(), why: why.to_owned(), at: now }
+fn kill(instance: Instance<'_>, why: &str, now: Timestamp) -> Command {
+    Command::KillTask { task: instance.task().id.clone(), why: why.to_owned(), at: now }
 }
 
 /// The command that kills a task on a draining agent.
@@ -474,14 +479,14 @@ pub fn kill_drained(task: TaskId, why: &str, now: Timestamp) -> Command {
     Command::KillDrained { task, why: why.to_owned(), at: now }
 }
 
-/// Whether [`draining`](crate::draining) kills the task now, because the deadline of its agent's drain has passed.
-fn is_killed_at_deadline(state: &ClusterState, task: &Task, now: Timestamp) -> bool {
-    state.drain_of(task).is_some_and(|drain| drain.is_overdue(now))
+/// Whether [`draining`](crate::draining) kills the instance now, because the deadline of its agent's drain has passed.
+fn is_killed_at_deadline(state: &ClusterState, instance: Instance<'_>, now: Timestamp) -> bool {
+    state.drain_of(instance.task()).is_some_and(|drain| drain.is_overdue(now))
 }
 
 /// The same message as Marathon's, because some tools look for it in `lastTaskFailure`.
-fn failed_check(task: &Task) -> String {
-    let cause = task.health.failure().and_then(|check| check.last_failure_cause.as_deref()).unwrap_or("unknown");
+fn failed_check(instance: Instance<'_>) -> String {
+    let cause = instance.task().health.failure().and_then(|check| check.last_failure_cause.as_deref()).unwrap_or("unknown");
     // Logs and the responses of Mesos' API repeat this message to everybody.
     let without_output = crate::health::replace_output(cause, "");
     format!("Task was killed since health check failed. Reason: {}", without_output.as_deref().unwrap_or(cause))
@@ -491,11 +496,11 @@ fn failed_check(task: &Task) -> String {
 fn is_complete(state: &ClusterState, action: &Action, now: Timestamp) -> bool {
     match action.kind {
         ActionKind::StartApplication => true,
-        ActionKind::StopApplication => state.tasks_of_app(&action.app).next().is_none(),
+        ActionKind::StopApplication => state.instances_of_app(&action.app).next().is_none(),
         ActionKind::ScaleApplication | ActionKind::RestartApplication => {
             // It is enough that each instance has come up, even if its last probe failed.
-            has_all_instances(state, &action.app, |app, settling, task| {
-                settling.has_come_up(task, now) || is_never_replaced(app, task)
+            has_all_instances(state, &action.app, |app, settling, instance| {
+                settling.has_come_up(instance, now) || is_never_replaced(app, instance)
             })
         }
     }
@@ -503,29 +508,31 @@ fn is_complete(state: &ClusterState, action: &Action, now: Timestamp) -> bool {
 
 /// Whether all instances of an app are up now and no others exist. For display only.
 pub fn is_fully_up(state: &ClusterState, app: &AppId, now: Timestamp) -> bool {
-    has_all_instances(state, app, |_, settling, task| settling.is_up(task, now))
+    has_all_instances(state, app, |_, settling, instance| settling.is_up(instance, now))
 }
 
-/// Whether a task was running, is unreachable, and is never replaced, so that a deployment would wait for its node.
-fn is_never_replaced(app: &App, task: &Task) -> bool {
+/// Whether an instance was running, is unreachable, and is never replaced, so that a deployment would wait for its node.
+fn is_never_replaced(app: &App, instance: Instance<'_>) -> bool {
     let is_replaced = |since| app.unreachable_strategy().inactive_at(since).is_some();
-    task.kill.is_none() && task.started_at.is_some() && task.unreachable_since.is_some_and(|since| !is_replaced(since))
+    !instance.is_being_killed()
+        && instance.has_started()
+        && instance.unreachable_since().is_some_and(|since| !is_replaced(since))
 }
 
 /// Whether an app has the desired number of instances, all of them satisfy `is_good` and have the current configuration, and no
-/// others exist. `is_good` must be false for tasks with a kill request.
-fn has_all_instances(state: &ClusterState, id: &AppId, is_good: impl Fn(&App, Settling, &Task) -> bool) -> bool {
+/// others exist. `is_good` must be false for instances with a kill request.
+fn has_all_instances(state: &ClusterState, id: &AppId, is_good: impl Fn(&App, Settling, Instance<'_>) -> bool) -> bool {
     let Some(record) = state.apps.get(id) else { return true };
     let app = &record.app;
-    let (desired, count) = (app.instances as usize, state.task_count_of_app(id));
-    // `Settling::of` goes through all tasks, so first try cheaper checks.
-    let is_terminating = |task: &Task| task.kill.is_some() && task.state != TaskState::Unreachable;
-    if count < desired || (count > desired && state.tasks_of_app(id).any(is_terminating)) {
+    let (desired, count) = (app.instances as usize, state.instance_count_of_app(id));
+    // `Settling::of` goes through all instances, so first try cheaper checks.
+    let is_terminating = |instance: Instance<'_>| instance.is_being_killed() && instance.state() != TaskState::Unreachable;
+    if count < desired || (count > desired && state.instances_of_app(id).any(is_terminating)) {
         return false;
     }
     let settling = Settling::of(state, app);
-    let is_good = |task: &&Task| is_current(app, task) && is_good(app, settling, task);
-    let (good, other): (Vec<&Task>, Vec<&Task>) = state.tasks_of_app(id).partition(is_good);
-    // Other unreachable tasks have been replaced, and must not block a deployment.
-    good.len() == desired && other.iter().all(|task| task.state == TaskState::Unreachable)
+    let is_good = |&instance: &Instance<'_>| is_current(app, instance) && is_good(app, settling, instance);
+    let (good, other): (Vec<Instance<'_>>, Vec<Instance<'_>>) = state.instances_of_app(id).partition(is_good);
+    // Other unreachable instances have been replaced, and must not block a deployment.
+    good.len() == desired && other.iter().all(|instance| instance.state() == TaskState::Unreachable)
 }

@@ -8,9 +8,9 @@
 use crate::app::App;
 use crate::deployment::ActionKind;
 use crate::health::Verdict;
+use crate::instance::Instance;
 use crate::sandbox;
 use crate::state::ClusterState;
-use crate::task::Task;
 use crate::time::{Millis, Timestamp, clock_was_set_back};
 
 /// Default settling time while instances of another version are replaced. Longer, because working instances are killed
@@ -31,7 +31,7 @@ impl Settling {
             let mut actions = state.deployments_of(&app.id).flat_map(|deployment| deployment.steps.iter().flatten());
             // Instances of an older version can also remain after a cancelled deployment.
             actions.any(|action| action.kind == ActionKind::RestartApplication && action.app == app.id)
-                || state.tasks_of_app(&app.id).any(|task| is_outdated(state, app, task))
+                || state.instances_of_app(&app.id).any(|instance| is_outdated(state, app, instance))
         };
         let default = || match () {
             () if reports_readiness(app) => Millis(0),
@@ -53,22 +53,22 @@ impl Settling {
         Self(if reports_readiness(app) { Millis(0) } else { app.settling.unwrap_or(FIRST).min(FIRST) })
     }
 
-    /// Whether the task is running, has been for long enough, and passes its checks.
-    pub fn is_up(self, task: &Task, now: Timestamp) -> bool {
-        task.is_running() && task.passes_checks() && self.settling_until(task, now).is_none()
+    /// Whether the instance is running, has been for long enough, and passes its checks.
+    pub fn is_up(self, instance: Instance<'_>, now: Timestamp) -> bool {
+        instance.is_running() && instance.passes_checks() && self.settling_until(instance, now).is_none()
     }
 
-    /// Whether the task has been up and has not failed too many checks since. Deployments wait for this instead of
+    /// Whether the instance has been up and has not failed too many checks since. Deployments wait for this instead of
     /// [`Settling::is_up`]: among hundreds of instances there is always one whose last check failed.
-    pub fn has_come_up(self, task: &Task, now: Timestamp) -> bool {
-        let has_passed = matches!(task.verdict(), Verdict::Healthy | Verdict::Failing) && task.health.has_passed();
-        task.is_running() && has_passed && task.is_ready() && self.settling_until(task, now).is_none()
+    pub fn has_come_up(self, instance: Instance<'_>, now: Timestamp) -> bool {
+        let has_passed = matches!(instance.verdict(), Verdict::Healthy | Verdict::Failing) && instance.has_been_healthy();
+        instance.is_running() && has_passed && instance.is_ready() && self.settling_until(instance, now).is_none()
     }
 
-    /// The end of a task's settling time; `None` if it has passed or the task is not running.
-    pub fn settling_until(self, task: &Task, now: Timestamp) -> Option<Timestamp> {
-        // A task without this time is from before version 2 and has been running for long enough.
-        let since = task.running_since.filter(|since| task.is_running() && !clock_was_set_back(*since, now))?;
+    /// The end of an instance's settling time; `None` if it has passed or the instance is not running.
+    pub fn settling_until(self, instance: Instance<'_>, now: Timestamp) -> Option<Timestamp> {
+        // An instance without this time is from before version 2 and has been running for long enough.
+        let since = instance.running_since().filter(|since| instance.is_running() && !clock_was_set_back(*since, now))?;
         Some(since + self.0).filter(|at| *at > now)
     }
 }
@@ -78,19 +78,19 @@ fn reports_readiness(app: &App) -> bool {
     !app.checks.is_empty() || sandbox::notifies_ready(&app.properties)
 }
 
-/// Whether `task` runs the app's current configuration.
-pub fn is_current(app: &App, task: &Task) -> bool {
-    task.app_version().is_some_and(|version| version >= app.last_config_change_at)
+/// Whether `instance` runs the app's current configuration.
+pub fn is_current(app: &App, instance: Instance<'_>) -> bool {
+    instance.version().is_some_and(|version| version >= app.last_config_change_at)
 }
 
-/// Whether `task` is to be replaced by another instance: it does not run the app's current configuration, or its agent is drained.
-pub fn is_outdated(state: &ClusterState, app: &App, task: &Task) -> bool {
-    !is_current(app, task) || state.drain_of(task).is_some()
+/// Whether `instance` is to be replaced by another instance: it does not run the app's current configuration, or its agent is drained.
+pub fn is_outdated(state: &ClusterState, app: &App, instance: Instance<'_>) -> bool {
+    !is_current(app, instance) || state.drain_of(instance.task()).is_some()
 }
 
 /// Number of instances with the app's current configuration that are up.
 pub fn count_up(state: &ClusterState, app: &App, now: Timestamp) -> u32 {
     let settling = Settling::of(state, app);
-    let up = state.tasks_of_app(&app.id).filter(|task| is_current(app, task) && settling.is_up(task, now));
+    let up = state.instances_of_app(&app.id).filter(|&instance| is_current(app, instance) && settling.is_up(instance, now));
     u32::try_from(up.count()).unwrap_or(u32::MAX)
 }

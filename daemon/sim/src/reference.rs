@@ -438,8 +438,8 @@ pub(crate) fn no_app_falls_below_its_minimum(
     for (id, record) in &state.apps {
         let app = &record.app;
         let settling = Settling::of(state, app);
-        let running = || state.tasks_of_app(id).filter(|task| settling.is_up(task, now));
-        let remaining = running().filter(|task| !killed.contains(&task.id)).count() as u64;
+        let running = || state.instances_of_app(id).filter(|&instance| settling.is_up(instance, now));
+        let remaining = running().filter(|instance| !killed.contains(&instance.task().id)).count() as u64;
         let minimum = (u64::from(app.instances) * u64::from(app.upgrade.min_health_milli)).div_ceil(1000);
         let minimum = if app.is_exclusive() { minimum.min(u64::from(app.instances.saturating_sub(1))) } else { minimum };
         if remaining < minimum && remaining < running().count() as u64 {

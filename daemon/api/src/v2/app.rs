@@ -11,6 +11,7 @@ use crate::template::options::OptionsView;
 use drover_core::app::{self, KillSelection};
 use drover_core::container::Network;
 use drover_core::ids::{AgentId, AppId, DeploymentId, Role, TaskId};
+use drover_core::instance::Instance;
 use drover_core::settling::{self, Settling};
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::task::{Program, TaskFailure, TaskState};
@@ -82,7 +83,7 @@ impl<'a> App<'a> {
         let task = |task: &'a drover_core::task::Task| {
             let view = Task::of(state, task)?;
             Some(match settling {
-                Some(settling) => view.with_own(&task.host, settling.is_up(task, now)),
+                Some(settling) => view.with_own(&task.host, settling.is_up(Instance::of(task), now)),
                 None => view,
             })
         };

@@ -38,7 +38,7 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
                     .flatten(),
             );
             let is_replaced = app.is_exclusive() && app.instances > 0 && !before.can_keep_instances(app);
-            if is_replaced && state.task_count_of_app(id) > 0 {
+            if is_replaced && state.instance_count_of_app(id) > 0 {
                 warnings.extend(stays_down(state, app, fits));
             }
         }

@@ -178,11 +178,11 @@ pub fn waits_for<'a>(state: &'a ClusterState, agent: &AgentId, now: Timestamp) -
     }
     for AppRecord { app, .. } in apps.keys().filter_map(|id| state.apps.get(id)) {
         let settling = Settling::of(state, app);
-        for task in state.tasks_of_app(&app.id).filter(|task| task.unreachable_since.is_none()) {
-            if task.kill.is_some() {
-                return Some(DrainWait::Stop(task));
-            } else if state.drain_of(task).is_none() && !settling.is_up(task, now) {
-                return Some(DrainWait::Start(task));
+        for instance in state.instances_of_app(&app.id).filter(|instance| instance.unreachable_since().is_none()) {
+            if instance.is_being_killed() {
+                return Some(DrainWait::Stop(instance.task()));
+            } else if state.drain_of(instance.task()).is_none() && !settling.is_up(instance, now) {
+                return Some(DrainWait::Start(instance.task()));
             }
         }
     }

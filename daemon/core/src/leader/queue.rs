@@ -7,6 +7,7 @@ use super::placement::LaunchRequest;
 use super::placement_preview::name_old_instances;
 use super::quotas::Quotas;
 use crate::ids::{AgentId, JobName, Role, RunId};
+use crate::instance::Instance;
 use crate::matcher::{NoMatchReason, no_match_reasons};
 use crate::quota::Limit;
 use crate::quota::QuotaReason;
@@ -101,7 +102,7 @@ impl LaunchQueue {
         {
             // The old instances of an exclusive app never wait for new ones.
             let app = &record.app;
-            let is_old = |task: &Task| task.kill.is_some() || !(is_current(app, task) || app.is_exclusive());
+            let is_old = |task: &Task| task.kill.is_some() || !(is_current(app, Instance::of(task)) || app.is_exclusive());
             name_old_instances(state, app, is_old, reasons.iter_mut());
         }
         reasons

@@ -2,18 +2,19 @@
 //! It uses the same functions as the decisions of the parent module, so that both agree.
 
 use super::{Instances, ReplacementLimits, next_launch_at};
+use crate::instance::Instance;
 use crate::settling::{Settling, is_outdated};
 use crate::state::{AppRecord, ClusterState};
-use crate::task::{Task, TaskState};
+use crate::task::TaskState;
 use crate::time::{Millis, Timestamp};
 
 /// The replacement of one instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InstanceReplacement<'a> {
     /// The instance of an older configuration. `None`: it has terminated, or there was none.
-    pub old: Option<&'a Task>,
+    pub old: Option<Instance<'a>>,
     /// The instance of the current configuration.
-    pub new: Option<&'a Task>,
+    pub new: Option<Instance<'a>>,
     /// What the replacement waits for; `None`: it is complete.
     pub waits_for: Option<WaitsFor>,
 }
@@ -63,35 +64,37 @@ pub fn replacements<'a>(
     now: Timestamp,
 ) -> Vec<InstanceReplacement<'a>> {
     let app = &record.app;
-    let tasks = Instances::of(state, app, now);
+    let instances = Instances::of(state, app, now);
     let desired = app.instances as usize;
     let is_waiting = state.deployments_of(&app.id).any(|deployment| deployment.waiting_apps().contains(&app.id));
 
-    let mut new = tasks.new.clone();
-    new.sort_by_key(|task| (!tasks.is_up(task), task.staged_at, &task.id));
-    let mut old: Vec<&Task> =
-        state.tasks_of_app(&app.id).filter(|task| task.kill.is_some() && is_outdated(state, app, task)).collect();
-    let mut remaining = tasks.old.clone();
-    remaining.sort_by_cached_key(|task| tasks.kill_order(app, task));
+    let mut new = instances.new.clone();
+    new.sort_by_key(|&instance| (!instances.is_up(instance), instance.staged_at(), instance.id()));
+    let mut old: Vec<Instance<'_>> = state
+        .instances_of_app(&app.id)
+        .filter(|&instance| instance.is_being_killed() && is_outdated(state, app, instance))
+        .collect();
+    let mut remaining = instances.old.clone();
+    remaining.sort_by_cached_key(|&instance| instances.kill_order(app, instance));
     old.extend(remaining);
 
-    let launchable = desired.min(tasks.new_max(app));
+    let launchable = desired.min(instances.new_max(app));
     let until = next_launch_at(record, restart_pause, now);
     let settling = Settling::of(state, app);
     let others = WaitsFor::Others { stay_up: ReplacementLimits::of(app).min_healthy };
-    let waits_for = |index: usize, old: Option<&Task>, new: Option<&Task>| {
-        let is_ending = old.is_some_and(|task| task.kill.is_some());
+    let waits_for = |index: usize, old: Option<Instance<'_>>, new: Option<Instance<'_>>| {
+        let is_ending = old.is_some_and(Instance::is_being_killed);
         match new {
             _ if is_waiting => Some(WaitsFor::EarlierStep),
-            Some(task) if tasks.is_up(task) => match old {
+            Some(instance) if instances.is_up(instance) => match old {
                 None => None,
                 Some(_) if is_ending => Some(WaitsFor::Termination),
                 Some(_) => Some(others),
             },
-            Some(task) => Some(match task.state {
+            Some(instance) => Some(match instance.state() {
                 TaskState::Unreachable => WaitsFor::Reconnection,
                 TaskState::Running => {
-                    settling.settling_until(task, now).map_or(WaitsFor::Checks, |until| WaitsFor::Settling { until })
+                    settling.settling_until(instance, now).map_or(WaitsFor::Checks, |until| WaitsFor::Settling { until })
                 }
                 TaskState::Killing => WaitsFor::Stop,
                 _ => WaitsFor::Start,

@@ -147,23 +147,24 @@ fn service_of(state: &ClusterState, record: &AppRecord, now: Timestamp) -> (Serv
     let settling = Settling::for_traffic(app);
     let mut service = Service { definition: ServiceDefinition::of(app), instances: BTreeMap::new() };
     let (mut ready_at, mut unreachable) = (None, Vec::new());
-    for task in state.tasks_of_app(&app.id).filter(|task| task.started_at.is_some()) {
+    for instance in state.instances_of_app(&app.id).filter(|instance| instance.has_started()) {
+        let task = instance.task();
         let Some(address) = task.address else { continue };
         let is_down = || state.agents.get(&task.agent).is_some_and(|agent| agent.is_down());
-        if let Some(at) = settling.settling_until(task, now) {
+        if let Some(at) = settling.settling_until(instance, now) {
             ready_at = Some(ready_at.map_or(at, |earlier: Timestamp| earlier.min(at)));
         }
-        let state = match task.state {
-            _ if task.kill.is_some() => InstanceState::Draining,
+        let state = match instance.state() {
+            _ if instance.is_being_killed() => InstanceState::Draining,
             TaskState::Killing => InstanceState::Draining,
-            TaskState::Running if settling.is_up(task, now) => InstanceState::Ready,
-            TaskState::Unreachable if task.passes_checks() && !is_down() => {
-                unreachable.push(task.id.clone());
+            TaskState::Running if settling.is_up(instance, now) => InstanceState::Ready,
+            TaskState::Unreachable if instance.passes_checks() && !is_down() => {
+                unreachable.push(instance.id().clone());
                 InstanceState::NotReady
             }
             _ => InstanceState::NotReady,
         };
-        service.instances.insert(task.id.clone(), ServiceInstance { address, ports: host_ports(record, task), state });
+        service.instances.insert(instance.id().clone(), ServiceInstance { address, ports: host_ports(record, task), state });
     }
     // If masters cannot reach any instance, they themselves are more likely to be disconnected. Traffic then goes to
     // the instances that were healthy last.

@@ -8,6 +8,7 @@ use crate::event::EventKind;
 use crate::failures_by_agent::FailuresByAgent;
 use crate::feature::Feature;
 use crate::ids::{AppId, DeploymentId, TaskId};
+use crate::instance::Instance;
 use crate::table::Table;
 use crate::task::Task;
 use std::collections::BTreeSet;
@@ -123,8 +124,8 @@ impl ClusterState {
             return Vec::new();
         };
         let versions = Some(last_match.last_config_change_at)..=Some(last_match.version);
-        let is_kept = |task: &&Task| task.kill.is_none() && versions.contains(&task.app_version());
-        self.tasks_of_app(&app.id).filter(is_kept).map(|task| task.id.clone()).collect()
+        let is_kept = |instance: &Instance<'_>| !instance.is_being_killed() && versions.contains(&instance.version());
+        self.instances_of_app(&app.id).filter(is_kept).map(|instance| instance.task().id.clone()).collect()
     }
 
     pub(super) fn advance_deployment(

@@ -6,6 +6,7 @@ use super::consumption::Consumption;
 use crate::deployment::Deployment;
 use crate::framework::StatusUpdates;
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, FrameworkTaskId, JobName, PrincipalName, TaskId};
+use crate::instance::Instance;
 use crate::principal::Principal;
 use crate::resources::Pools;
 use crate::task::{Task, Workload};
@@ -25,8 +26,8 @@ pub(super) struct Index {
     pub(super) free: OrdMap<AgentId, Arc<Pools>>,
     /// Tasks by app, for all its versions.
     pub(super) by_app: Groups<AppId, TaskId>,
-    /// Active tasks by app, without those on draining agents.
-    active: OrdMap<AppId, ActiveTasks>,
+    /// Active instances by app, without those on draining agents.
+    active: OrdMap<AppId, ActiveInstances>,
     /// Tasks by job.
     pub(super) by_job: Groups<JobName, TaskId>,
     /// Tasks with [`StatusUpdates`] by framework, with the framework's own ids.
@@ -56,8 +57,8 @@ pub(super) struct Index {
 /// Non-empty sets of values by key.
 pub(super) type Groups<K, V> = OrdMap<K, OrdSet<V>>;
 
-/// Tasks with their agents, by [version](Task::app_version). No set is empty.
-type ActiveTasks = LiteMap<Option<Timestamp>, OrdSet<(AgentId, TaskId)>>;
+/// The ids of instances with their agents, by [version](Instance::version). No set is empty.
+type ActiveInstances = LiteMap<Option<Timestamp>, OrdSet<(AgentId, TaskId)>>;
 
 /// Names in the order of a time.
 pub(super) type ByTime<K> = OrdSet<(Timestamp, K)>;
@@ -109,20 +110,21 @@ impl Index {
     /// Must be called when a task has become [active](Task::is_active) or inactive, or when its agent starts or stops draining.
     pub(super) fn update_active(&mut self, task: &Task) {
         let Workload::App { app, .. } = &task.spec.workload else { return };
-        if task.is_active() && !self.draining.contains(&task.agent) {
-            let tasks = self.active.entry(app.clone()).or_default().entry(task.app_version()).or_default();
-            tasks.insert((task.agent.clone(), task.id.clone()));
+        let instance = Instance::of(task);
+        if instance.is_active() && !self.draining.contains(instance.agent()) {
+            let instances = self.active.entry(app.clone()).or_default().entry(instance.version()).or_default();
+            instances.insert((instance.agent().clone(), instance.id().clone()));
         } else {
-            self.remove_active(app, task);
+            self.remove_active(app, instance);
         }
     }
 
-    fn remove_active(&mut self, app: &AppId, task: &Task) {
+    fn remove_active(&mut self, app: &AppId, instance: Instance<'_>) {
         let Some(versions) = self.active.get_mut(app) else { return };
-        if let Some(tasks) = versions.get_mut(&task.app_version()) {
-            tasks.remove(&(task.agent.clone(), task.id.clone()));
+        if let Some(instances) = versions.get_mut(&instance.version()) {
+            instances.remove(&(instance.agent().clone(), instance.id().clone()));
         }
-        versions.retain(|_, tasks| !tasks.is_empty());
+        versions.retain(|_, instances| !instances.is_empty());
         if versions.is_empty() {
             self.active.remove(app);
         }
@@ -134,7 +136,7 @@ impl Index {
         match &task.spec.workload {
             Workload::App { app, .. } => {
                 take(&mut self.by_app, app, &task.id);
-                self.remove_active(app, task);
+                self.remove_active(app, Instance::of(task));
             }
             Workload::Run { job, .. } => take(&mut self.by_job, job, &task.id),
             Workload::Framework { framework, .. } if task.spec.is_executor() => {
@@ -154,13 +156,13 @@ impl Index {
         self.byte_counts.change_framework(bytes_of_updates(updates), 0);
     }
 
-    /// Number of active tasks of an app, for `version` and later ones.
+    /// Number of active instances of an app, for `version` and later ones.
     pub(super) fn count_since(&self, app: &AppId, version: Timestamp) -> usize {
         let versions = self.active.get(app).into_iter().flat_map(LiteMap::iter);
-        versions.filter(|(own, _)| **own >= Some(version)).map(|(_, tasks)| tasks.len()).sum()
+        versions.filter(|(own, _)| **own >= Some(version)).map(|(_, instances)| instances.len()).sum()
     }
 
-    /// Number of active tasks of an app on an agent that is not draining.
+    /// Number of active instances of an app on an agent that is not draining.
     pub(super) fn count_on(&self, app: &AppId, agent: &AgentId) -> usize {
         static SMALLEST: LazyLock<TaskId> = LazyLock::new(|| TaskId::new(""));
         let first = (agent.clone(), SMALLEST.clone());

@@ -65,6 +65,7 @@ use crate::failures_by_agent::FailuresByAgent;
 use crate::feature::Feature;
 use crate::framework::{Framework, StatusUpdates};
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, OwnerName, PrincipalName, Role, RunId, TaskId};
+use crate::instance::Instance;
 use crate::job::{Job, JobRecord, Run};
 use crate::join_token::JoinToken;
 use crate::ownership::Ownership;
@@ -384,6 +385,11 @@ impl ClusterState {
         })
     }
 
+    /// The instances of all versions of an app.
+    pub fn instances_of_app<'a>(&'a self, app: &AppId) -> impl Iterator<Item = Instance<'a>> + use<'a> {
+        self.tasks_of_app(app).map(Instance::of)
+    }
+
     /// The tasks of a job's runs.
     pub fn tasks_of_job<'a>(&'a self, job: &JobName) -> impl Iterator<Item = &'a Task> + use<'a> {
         let ids = self.index.by_job.get(job).into_iter().flatten();
@@ -400,12 +406,12 @@ impl ClusterState {
         self.index.by_agent.get(agent).map_or(0, OrdSet::len)
     }
 
-    /// Number of tasks of all versions of an app.
-    pub fn task_count_of_app(&self, app: &AppId) -> usize {
+    /// Number of instances of all versions of an app.
+    pub fn instance_count_of_app(&self, app: &AppId) -> usize {
         self.index.by_app.get(app).map_or(0, OrdSet::len)
     }
 
-    /// Number of active tasks of an app on an agent. Zero if the agent is draining.
+    /// Number of active instances of an app on an agent. Zero if the agent is draining.
     pub fn active_count_on(&self, agent: &AgentId, app: &AppId) -> u32 {
         u32::try_from(self.index.count_on(app, agent)).unwrap_or(u32::MAX)
     }

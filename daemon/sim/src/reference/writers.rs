@@ -24,7 +24,7 @@ impl Writers {
                 for change in changes {
                     if !change.to.as_ref().is_some_and(|app| writes(app) && app.instances <= 1) {
                         self.single.remove(&change.id);
-                    } else if change.based_on.is_none() && state.task_count_of_app(&change.id) == 0 {
+                    } else if change.based_on.is_none() && state.instance_count_of_app(&change.id) == 0 {
                         self.single.insert(change.id.clone(), None);
                     }
                 }

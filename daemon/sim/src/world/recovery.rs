@@ -8,6 +8,7 @@ use drover_core::agent::Agent;
 use drover_core::app::App;
 use drover_core::data_nodes::DataNodes;
 use drover_core::ids::{AppId, Role, TaskId};
+use drover_core::instance::Instance;
 use drover_core::job::{Job, Run, RunState, Trigger};
 use drover_core::leader::{LaunchKey, role_of_app, role_of_jobs};
 use drover_core::resources::{Ports, Scalars};
@@ -266,7 +267,9 @@ impl World {
         // These instances will still cause log entries, even if a deployment waits for resources.
         for record in state.apps.values() {
             let settling = Settling::of(state, &record.app);
-            if let Some(task) = state.tasks_of_app(&record.app.id).find(|task| settling.settling_until(task, now).is_some()) {
+            if let Some(task) =
+                state.tasks_of_app(&record.app.id).find(|task| settling.settling_until(Instance::of(task), now).is_some())
+            {
                 return Some(format!("{} is still within its settling time", task.id));
             }
         }
@@ -340,7 +343,7 @@ impl World {
     fn fits_somewhere(&self, app: &App) -> bool {
         let state = &self.reference.state;
         let running = tasks_on_reachable_agents(state, &app.id);
-        let running = running.filter(|task| task.is_running() && settling::is_current(app, task)).count();
+        let running = running.filter(|task| task.is_running() && settling::is_current(app, Instance::of(task))).count();
         running >= app.instances as usize || fits_one_more(state, app)
     }
 

@@ -50,7 +50,7 @@ fn no_waiting_app_takes_the_room_of_a_writer_that_has_crashed() {
         let task = sim.state.tasks.values().next().unwrap().clone();
         sim.put_app("/batch", |app| app.instances = 30, false);
         sim.settle();
-        let batch = |sim: &Sim| sim.state.task_count_of_app(&AppId::parse("/batch").unwrap());
+        let batch = |sim: &Sim| sim.state.instance_count_of_app(&AppId::parse("/batch").unwrap());
         assert_eq!(batch(&sim), 23);
         sim.report(&task.agent, &task.id, task.seq + 1, TaskState::Failed);
         sim.settle();

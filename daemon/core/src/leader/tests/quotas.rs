@@ -39,7 +39,7 @@ impl Sim {
     }
 
     fn count(&self, path: &str) -> usize {
-        self.state.task_count_of_app(&AppId::parse(path).unwrap())
+        self.state.instance_count_of_app(&AppId::parse(path).unwrap())
     }
 
     fn quota_reason(&self, path: &str) -> Option<String> {

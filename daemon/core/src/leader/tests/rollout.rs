@@ -1,6 +1,7 @@
 //! What is said of each place of an app while its instances change.
 
 use super::*;
+use crate::instance::Instance;
 use crate::scaling::rollout::{InstanceReplacement, WaitsFor, replacements};
 
 impl Sim {
@@ -28,7 +29,7 @@ impl Sim {
                 WaitsFor::Settling { until } => format!(":{}ms", until.since(self.now).0),
                 WaitsFor::Reconnection => ":answer".to_owned(),
             });
-            format!("{}>{}{waits_for}", state(old), state(new))
+            format!("{}>{}{waits_for}", state(old.map(Instance::task)), state(new.map(Instance::task)))
         };
         let places = replacements(&self.state, record, RESTART_PAUSE, self.now);
         places.into_iter().map(word).collect::<Vec<_>>().join(" ")

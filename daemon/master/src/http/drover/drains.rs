@@ -13,6 +13,7 @@ use drover_core::agent::{Agent, Cordon, Drain};
 use drover_core::data_nodes::with_data;
 use drover_core::feature::Feature;
 use drover_core::ids::{AgentId, AppId};
+use drover_core::instance::Instance;
 use drover_core::leader::drains::{for_drain, waits_for};
 use drover_core::leader::placement_preview;
 use drover_core::scaling::ReplacementLimits;
@@ -148,7 +149,7 @@ pub(super) fn preview(
         app.because = Some(why_immovable(&drained, &app.app));
     }
     let writers = state.apps.values().map(|record| &record.app).filter(|app| !WrittenPaths::of_app(app).is_empty());
-    let has_instance = |app: &AppId| state.tasks_of_app(app).any(|task| task.agent == agent.id);
+    let has_instance = |app: &AppId| state.instances_of_app(app).any(|instance| *instance.agent() == agent.id);
     let data_of =
         writers.filter(|app| has_instance(&app.id) || with_data(state, app).iter().any(|node| node.info.id == agent.id));
     Ok(DrainPreview {
@@ -170,8 +171,8 @@ pub(super) fn preview(
 /// How many instances of an app are missing if those on draining agents are not counted.
 fn missing_after(drained: &ClusterState, app: &AppId) -> u32 {
     let Some(record) = drained.apps.get(app) else { return 0 };
-    let stays = |task: &&Task| task.is_active() && drained.drain_of(task).is_none();
-    let staying = drained.tasks_of_app(app).filter(stays).count();
+    let stays = |instance: &Instance<'_>| instance.is_active() && drained.drain_of(instance.task()).is_none();
+    let staying = drained.instances_of_app(app).filter(stays).count();
     record.app.instances.saturating_sub(u32::try_from(staying).unwrap_or(u32::MAX))
 }
 
@@ -179,7 +180,7 @@ fn missing_after(drained: &ClusterState, app: &AppId) -> u32 {
 fn instances_up(state: &ClusterState, app: &AppId, now: Timestamp) -> (u32, u32) {
     let Some(record) = state.apps.get(app) else { return (0, 0) };
     let settling = Settling::of(state, &record.app);
-    let up = state.tasks_of_app(app).filter(|task| settling.is_up(task, now)).count();
+    let up = state.instances_of_app(app).filter(|&instance| settling.is_up(instance, now)).count();
     let minimum = ReplacementLimits::of(&record.app).min_healthy;
     let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
     (count(up).min(record.app.instances), count(minimum))

@@ -37,7 +37,7 @@ pub(super) async fn app(api: &Api, path: &str) -> Result<Why, ProblemResponse> {
         let record = state.apps.get(&id)?;
         let app = &record.app;
         let now = clock::now();
-        let running = count(state.tasks_of_app(&id).filter(|task| task.is_running()));
+        let running = count(state.instances_of_app(&id).filter(|instance| instance.is_running()));
         let up = settling::count_up(state, app, now);
         let launch = ExplainedLaunch::find(state, &queue, LaunchKey::App(id.clone()), now);
         let requirements = requirements(&app.resources, app.ports.len(), &app.constraints);
@@ -102,7 +102,7 @@ fn last_failure(record: &AppRecord) -> Option<String> {
 
 /// What happens to an app without a problem, of which `up` instances are up.
 fn in_progress(state: &ClusterState, app: &App, up: u32) -> String {
-    let stopping = count(state.tasks_of_app(&app.id).filter(|task| task.kill.is_some()));
+    let stopping = count(state.instances_of_app(&app.id).filter(|instance| instance.is_being_killed()));
     let (number, what) = match app.instances.saturating_sub(up) {
         0 => (stopping.max(1), "stopped"),
         missing => (missing, "started"),

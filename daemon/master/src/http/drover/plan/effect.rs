@@ -60,7 +60,7 @@ impl<'a> Effects<'a> {
     pub(super) fn app(&mut self, id: &str) -> Vec<String> {
         let Some(app) = self.changed_apps.get(id).copied() else { return Vec::new() };
         let before = self.state.apps.get(id).map(|record| &record.app);
-        let instances = self.state.tasks_of_app(&app.id).filter(|task| task.is_active()).count();
+        let instances = self.state.instances_of_app(&app.id).filter(|instance| instance.is_active()).count();
         let is_restart = self.restarts.contains(&app.id);
         let kept = if is_restart { self.state.instances_to_keep(app).len() } else { instances };
         let replaced = instances.saturating_sub(kept).min(app.instances as usize);
@@ -114,7 +114,7 @@ impl<'a> Effects<'a> {
     /// What happens to the instances of a removed app.
     pub(super) fn removed_app(&self, id: &str) -> Vec<String> {
         let Some(record) = self.state.apps.get(id) else { return Vec::new() };
-        let instances = self.state.tasks_of_app(&record.app.id).filter(|task| task.is_active()).count();
+        let instances = self.state.instances_of_app(&record.app.id).filter(|instance| instance.is_active()).count();
         let mut effect = self.cancelled_deployments(&record.app.id);
         effect.extend((instances > 0).then(|| instances_are(instances, "", "ended")));
         effect

@@ -7,8 +7,8 @@ use super::{count, words};
 use drover_api::drover::{AppState, Instance, Replacement, Rollout, RolloutStep, StepAction, StepApp, StepState, health_cause};
 use drover_core::deployment::{Action, ActionKind, Deployment};
 use drover_core::ids::AppId;
+use drover_core::instance;
 use drover_core::scaling::rollout::{InstanceReplacement, WaitsFor, replacements};
-use drover_core::task::Task;
 use drover_core::time::Millis;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -93,19 +93,20 @@ fn step_app(states: &AppStates<'_>, deployment: &Deployment, Action { kind, app:
     };
     let (up, instances) = match states.state.apps.get(id) {
         Some(record) => (states.one(record).tasks.up_new, record.app.instances),
-        None => (count(states.state.tasks_of_app(id)), 0),
+        None => (count(states.state.instances_of_app(id)), 0),
     };
     StepApp { app: id.to_string(), action, up, instances }
 }
 
-fn instance(task: &Task) -> Instance {
-    let state = if task.kill.is_some() { "ending" } else { task.state() };
+fn instance(instance: instance::Instance<'_>) -> Instance {
+    let task = instance.task();
+    let state = if instance.is_being_killed() { "ending" } else { task.state() };
     Instance { task: task.id.to_string(), node: task.host.clone(), state: state.to_owned() }
 }
 
 /// Describes what an instance waits for.
 fn describe_wait(states: &AppStates<'_>, row: &AppRow<'_>, replacement: &InstanceReplacement<'_>, what: WaitsFor) -> String {
-    let now = states.now;
+    let (now, new_task) = (states.now, replacement.new.map(instance::Instance::task));
     match what {
         WaitsFor::EarlierStep => {
             let others = states.held_back_by(&row.record.app.id);
@@ -130,16 +131,16 @@ fn describe_wait(states: &AppStates<'_>, row: &AppRow<'_>, replacement: &Instanc
             let (wait, next) = (words::span(until.since(now)), words::ordinal(failures.saturating_add(1)));
             format!("{wait}, then a {next} attempt")
         }
-        WaitsFor::Start => match replacement.new.filter(|task| task.is_fetching()) {
+        WaitsFor::Start => match new_task.filter(|task| task.is_fetching()) {
             Some(task) => format!("its node, which is {}", task.message),
             None => "its unit to start".to_owned(),
         },
         WaitsFor::Stop => "its unit to stop".to_owned(),
-        WaitsFor::Checks => match replacement.new.and_then(health_cause) {
+        WaitsFor::Checks => match new_task.and_then(health_cause) {
             Some(cause) => format!("its checks to pass: {cause}"),
             None => "its checks to pass".to_owned(),
         },
         WaitsFor::Settling { until } => format!("{} more without an end", words::span(until.since(now))),
-        WaitsFor::Reconnection => format!("{} to answer", replacement.new.map_or("its node", |task| &task.host)),
+        WaitsFor::Reconnection => format!("{} to answer", new_task.map_or("its node", |task| &task.host)),
     }
 }

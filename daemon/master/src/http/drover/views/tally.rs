@@ -2,6 +2,7 @@
 
 use drover_core::app::App;
 use drover_core::health::Verdict;
+use drover_core::instance::Instance;
 use drover_core::settling::{Settling, is_outdated};
 use drover_core::state::ClusterState;
 use drover_core::task::{Task, TaskState};
@@ -9,7 +10,7 @@ use drover_core::time::Timestamp;
 use std::cell::LazyCell;
 use std::sync::Arc;
 
-/// Numbers of tasks of one app.
+/// Numbers of instances of one app.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Tally {
     pub(super) running: u32,
@@ -33,34 +34,37 @@ impl Tally {
     /// Counts the instances of an app.
     pub(super) fn new(state: &ClusterState, app: &App, now: Timestamp) -> Self {
         let (longest, settling) = (Settling::longest(app), LazyCell::new(|| Settling::of(state, app)));
-        let is_up =
-            |task: &Task| longest.is_up(task, now) || longest.settling_until(task, now).is_some() && settling.is_up(task, now);
+        let is_up = |instance: Instance<'_>| {
+            longest.is_up(instance, now) || longest.settling_until(instance, now).is_some() && settling.is_up(instance, now)
+        };
         let mut tally = Self::default();
-        state.tasks_of_app(&app.id).for_each(|task| tally.add(task, is_up(task), is_outdated(state, app, task)));
-        let unreachable = || state.tasks_of_app(&app.id).filter(|task| task.state == TaskState::Unreachable);
+        state
+            .instances_of_app(&app.id)
+            .for_each(|instance| tally.add(instance, is_up(instance), is_outdated(state, app, instance)));
+        let unreachable = || state.instances_of_app(&app.id).filter(|instance| instance.state() == TaskState::Unreachable);
         if tally.unreachable > 0 {
-            let first = unreachable().min_by_key(|task| task.unreachable_since);
-            tally.first_unreachable = first.and_then(|task| state.tasks.share(&task.id));
+            let first = unreachable().min_by_key(|instance| instance.unreachable_since());
+            tally.first_unreachable = first.and_then(|instance| state.tasks.share(&instance.task().id));
         }
         tally
     }
 
-    fn add(&mut self, task: &Task, is_up: bool, is_outdated: bool) {
-        if task.state == TaskState::Unreachable {
+    fn add(&mut self, instance: Instance<'_>, is_up: bool, is_outdated: bool) {
+        if instance.state() == TaskState::Unreachable {
             self.unreachable += 1;
             return;
         }
-        if task.kill.is_some() {
+        if instance.is_being_killed() {
             self.ending += 1;
             return;
         }
-        self.running += u32::from(task.is_running());
-        let verdict = task.verdict();
+        self.running += u32::from(instance.is_running());
+        let verdict = instance.verdict();
         if is_up {
             *(if is_outdated { &mut self.up_old } else { &mut self.up_new }) += 1;
-        } else if task.is_running() && verdict >= Verdict::Failing {
+        } else if instance.is_running() && verdict >= Verdict::Failing {
             self.failing += 1;
-            let is_kept = || task.spec.checks.health.iter().any(|check| check.failures_allowed().is_none());
+            let is_kept = || instance.task().spec.checks.health.iter().any(|check| check.failures_allowed().is_none());
             self.unhealthy += u32::from(verdict == Verdict::Failed || is_kept());
         } else {
             self.starting += 1;

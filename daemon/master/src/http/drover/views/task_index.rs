@@ -90,7 +90,7 @@ impl TaskIndex {
             };
             // An upper bound of the current settling time, so no instance is missed.
             let settling = Settling::longest(&record.app);
-            if state.tasks_of_app(&id).any(|task| settling.settling_until(task, now).is_some()) {
+            if state.instances_of_app(&id).any(|instance| settling.settling_until(instance, now).is_some()) {
                 self.settling.insert(id.clone());
             }
             self.tallies.insert(id, Tally::new(state, &record.app, now));

@@ -8,6 +8,7 @@ use crate::http::problem::ProblemResponse;
 use drover_api::drover::{Amounts, ApiVersion, Task, TaskHealth, TaskState, Tasks, Use, ValidationError, health_cause};
 use drover_core::health::Verdict;
 use drover_core::ids::{AgentId, AppId, JobName};
+use drover_core::instance::Instance;
 use drover_core::settling::Settling;
 use drover_core::state::ClusterState;
 use drover_core::task::{self, Workload};
@@ -159,7 +160,7 @@ fn to_api(state: &ClusterState, tasks: Vec<&task::Task>, now: Timestamp) -> Vec<
     let mut settling: BTreeMap<&AppId, Option<Settling>> = BTreeMap::new();
     let mut is_up = |task: &task::Task, app| {
         let settling = settling.entry(app).or_insert_with(|| Some(Settling::of(state, &state.apps.get(app)?.app)));
-        settling.is_some_and(|settling| settling.is_up(task, now))
+        settling.is_some_and(|settling| settling.is_up(Instance::of(task), now))
     };
     let tasks = tasks.into_iter().map(|task| match &task.spec.workload {
         Workload::App { app, .. } => task_to_api(state, task, is_up(task, app)),
