@@ -1,15 +1,12 @@
 //! `drover access`: API tokens, for clients that use the network and not a master's socket.
 
-use crate::client::{decode, encode};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{KeyValueList, Listing, StatusDot, Table};
 use crate::text;
 use clap::ValueEnum;
-use drover_api::drover::{AccessGrant, AccessList, AccessPrincipal, AccessRequest, AccessRole, WhoAmI};
-use hyper::Method;
-
-const PATH: &str = "/drover/v1/access";
+use drover_api::drover::{AccessPrincipal, AccessRequest, AccessRole};
+use drover_api::routes;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum AccessCommand {
@@ -97,7 +94,7 @@ pub(crate) async fn run(context: &CommandContext, command: AccessCommand) -> Res
         }
         AccessCommand::List => list(context).await,
         AccessCommand::Revoke { name } => {
-            context.client.send(Method::DELETE, &format!("{PATH}/{}", encode(&name)), None).await?;
+            context.client.call(routes::RevokeAccess::at(&name)).await?;
             context.screen.notice(&format!("the token of {name} is revoked"));
             Ok(Exit::Ok)
         }
@@ -106,11 +103,10 @@ pub(crate) async fn run(context: &CommandContext, command: AccessCommand) -> Res
 }
 
 async fn create(context: &CommandContext, request: AccessRequest) -> Result<Exit, Failure> {
-    let body = serde_json::to_value(&request).expect("a request is plain data");
-    let response = context.client.send(Method::POST, PATH, Some(&body)).await?;
-    let grant: AccessGrant = decode(PATH, response.body.clone())?;
+    let reply = context.client.send(routes::GrantAccess::at(), &request).await?;
+    let grant = reply.decode()?;
     let screen = &context.screen;
-    screen.object(&response.body, &grant.token, || format!("{}\n", grant.token))?;
+    screen.object(&reply.json, &grant.token, || format!("{}\n", grant.token))?;
     let until = text::instant(grant.principal.expires_at, &screen.zone);
     screen.notice(&format!(
         "{} {}, until {until}; the token is not shown again",
@@ -122,9 +118,8 @@ async fn create(context: &CommandContext, request: AccessRequest) -> Result<Exit
 }
 
 async fn list(context: &CommandContext) -> Result<Exit, Failure> {
-    let response = context.client.get(PATH).await?;
-    let items = response["principals"].as_array().cloned().unwrap_or_default();
-    let list: AccessList = decode(PATH, response)?;
+    let reply = context.client.call(routes::ListAccess::at()).await?;
+    let list = reply.decode()?;
     let screen = &context.screen;
     let now = screen.now();
     let mut table = Table::new(&["NAME", "ROLE", "PATH", "CREATED", "EXPIRES", "RESOURCE ROLES"]);
@@ -145,7 +140,7 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     let names = list.principals.iter().map(|principal| principal.name.clone()).collect();
     screen.list(&Listing {
         kind: "principals",
-        items: &items,
+        items: reply.items("principals"),
         names,
         table,
         empty: "No tokens: the API is only available on the masters' sockets.",
@@ -154,10 +149,9 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
 }
 
 async fn whoami(context: &CommandContext) -> Result<Exit, Failure> {
-    let path = "/drover/v1/whoami";
-    let response = context.client.get(path).await?;
-    let me: WhoAmI = decode(path, response.clone())?;
-    context.screen.object(&response, &me.name, || {
+    let reply = context.client.call(routes::WhoAmI::at()).await?;
+    let me = reply.decode()?;
+    context.screen.object(&reply.json, &me.name, || {
         let mut list = KeyValueList::default();
         list.line("Name", &me.name);
         list.line("Role", label(me.role));

@@ -2,7 +2,6 @@
 
 use crate::apply_request::{OwnerArgs, request_of, send};
 use crate::changes::{kind_of, print_change};
-use crate::client::decode;
 use crate::context::CommandContext;
 use crate::copy_to::{self, CopyArgs};
 use crate::documents::Documents;
@@ -12,8 +11,8 @@ use crate::sources::SourceArgs;
 use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
 use crate::{plan, service, text};
-use drover_api::drover::{self, Applied, ChangeKind, Status, code};
-use hyper::Method;
+use drover_api::drover::{self, ChangeKind, code};
+use drover_api::routes;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -106,14 +105,13 @@ async fn run_once(
     mut wait: WaitArgs,
 ) -> Result<Exit, Failure> {
     if let (Some(attempt), Some(owner)) = (&mut request.attempt, &request.owner.owner) {
-        let path = "/drover/v1/status?stale=1";
-        let response = loop {
-            match context.client.send(Method::GET, path, None).await {
-                Ok(response) => break response,
+        let reply = loop {
+            match context.client.call(routes::ShowStatus::at().with("stale", 1)).await {
+                Ok(reply) => break reply,
                 Err(failure) => attempt.wait_for_leader(&context.screen, failure).await?,
             }
         };
-        attempt.set_cluster(decode::<Status>(path, response.body)?.cluster, response.date);
+        attempt.set_cluster(reply.decode()?.cluster, reply.date());
         let print = |what: &str| context.screen.notice(&format!("the files of {owner} are {what}"));
         if !attempt.is_at_boot() {
             print("applied and waited for: the machine is up");
@@ -158,9 +156,9 @@ pub(crate) async fn apply_documents(
         let sent = async {
             // The client checks this, so that it works with masters of every release.
             if !protected.is_empty() {
-                protected.check(&send(context, "/drover/v1/plan", documents, &body).await?)?;
+                protected.check(&send(context, routes::Plan::at(), documents, &body).await?)?;
             }
-            send::<Applied>(context, "/drover/v1/apply", documents, &body).await
+            send(context, routes::Apply::at(), documents, &body).await
         };
         let failure = match sent.await {
             Ok(applied) => break (watch, applied),

@@ -1,11 +1,10 @@
 //! Requests to `/drover/v1/apply` and `/drover/v1/plan`.
 
-use crate::client::decode;
 use crate::context::CommandContext;
 use crate::documents::{Documents, Protected};
 use crate::exit::{Exit, Failure};
-use drover_api::drover::{Applied, ApplyRequest, code};
-use hyper::Method;
+use drover_api::drover::{ApplyRequest, code};
+use drover_api::routes::{Call, Target};
 use serde::de::DeserializeOwned;
 
 /// The remedy for files that are too large for one request.
@@ -43,13 +42,13 @@ pub(crate) fn request_of(documents: &Documents, force: bool, owner: &OwnerArgs) 
 }
 
 /// Sends the request to `/apply` or `/plan`. Errors name the file and the app or job.
-pub(crate) async fn send<T: DeserializeOwned>(
+pub(crate) async fn send<C: Call<Request = ApplyRequest, Response: DeserializeOwned>>(
     context: &CommandContext,
-    path: &str,
+    target: Target<C>,
     documents: &Documents,
     request: &ApplyRequest,
-) -> Result<T, Failure> {
-    post(context, path, request).await.map_err(|mut failure| {
+) -> Result<C::Response, Failure> {
+    context.client.send(target, request).await.and_then(|reply| reply.decode()).map_err(|mut failure| {
         let lines = failure.because.iter().map(|line| documents.with_source(line));
         failure.because = lines.collect();
         // A leader of the previous release does not support owners. The next leader may.
@@ -66,14 +65,4 @@ pub(crate) async fn send<T: DeserializeOwned>(
         }
         failure
     })
-}
-
-/// Sends a request to `/drover/v1/apply`.
-pub(crate) async fn apply(context: &CommandContext, request: &ApplyRequest) -> Result<Applied, Failure> {
-    post(context, "/drover/v1/apply", request).await
-}
-
-async fn post<T: DeserializeOwned>(context: &CommandContext, path: &str, request: &ApplyRequest) -> Result<T, Failure> {
-    let body = serde_json::to_value(request).expect("plain data encodes");
-    decode(path, context.client.send(Method::POST, path, Some(&body)).await?.body)
 }

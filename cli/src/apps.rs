@@ -3,9 +3,8 @@
 mod view;
 
 use crate::apply::{ApplyOptions, Request, apply_documents};
-use crate::apply_request::apply;
 use crate::changes::field_line;
-use crate::client::{ApiResponse, decode, encode, own_code};
+use crate::client::{Reply, own_code};
 use crate::context::CommandContext;
 use crate::documents;
 use crate::exit::{Exit, Failure};
@@ -14,8 +13,9 @@ use crate::screen::{Format, Listing, StatusDot, Table};
 use crate::text;
 use crate::wait::{self, Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
-use drover_api::drover::{AppDetail, AppItem, AppState, ApplyRequest, Apps, changed_fields};
-use hyper::Method;
+use drover_api::drover::{AppItem, AppState, ApplyRequest, changed_fields};
+use drover_api::routes;
+use drover_api::v2::DeploymentResult;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -163,18 +163,19 @@ pub(crate) async fn run(context: &CommandContext, command: AppsCommand) -> Resul
         AppsCommand::Scale { targets, force, wait } => scale(context, &targets, force, &wait).await,
         AppsCommand::Restart { app, force, wait } => {
             let id = names::exact_app(&context.client, &app).await?;
-            let path = format!("/v2/apps{}/restart?force={force}", encode(&id));
-            change(context, Method::POST, &path, None, vec![id], false, &wait).await
+            let request = context.client.call(routes::RestartApp::at(&id).with("force", force));
+            change(context, request, vec![id], false, &wait).await
         }
         AppsCommand::Stop { app, force, wait } => {
             if let Some(group) = group_of(&app)? {
                 let ids: Vec<String> = apps_in(context, &group).await?.iter().map(id_of).collect();
-                let body = ids.iter().map(|id| json!({"id": id, "instances": 0})).collect();
-                return change(context, Method::PATCH, &format!("/v2/apps?force={force}"), Some(body), ids, false, &wait).await;
+                let body: Value = ids.iter().map(|id| json!({"id": id, "instances": 0})).collect();
+                let request = context.client.send(routes::PatchApps::at().with("force", force), &body);
+                return change(context, request, ids, false, &wait).await;
             }
             let id = names::exact_app(&context.client, &app).await?;
-            let path = format!("/v2/apps{}?force={force}", encode(&id));
-            change(context, Method::PUT, &path, Some(json!({"instances": 0})), vec![id], false, &wait).await
+            let target = routes::PutApp::at(&id).with("force", force);
+            change(context, context.client.send(target, &json!({"instances": 0})), vec![id], false, &wait).await
         }
         AppsCommand::Delete { app, yes, wait } => delete(context, &app, yes, &wait).await,
         AppsCommand::History { app } => history(context, &app).await,
@@ -185,30 +186,16 @@ pub(crate) async fn run(context: &CommandContext, command: AppsCommand) -> Resul
 /// Sends a change, and waits until it is deployed.
 async fn change(
     context: &CommandContext,
-    method: Method,
-    path: &str,
-    body: Option<Value>,
+    request: impl Future<Output = Result<Reply<DeploymentResult>, Failure>>,
     apps: Vec<String>,
     removes: bool,
     wait: &WaitArgs,
 ) -> Result<Exit, Failure> {
     let watch = Watch::open(context, wait).await;
-    let response = context.client.send(method, path, body.as_ref()).await?;
-    follow(context, watch, &response, apps, removes, wait).await
-}
-
-/// Waits until a change is deployed.
-async fn follow(
-    context: &CommandContext,
-    watch: Watch,
-    response: &ApiResponse,
-    apps: Vec<String>,
-    removes: bool,
-    wait: &WaitArgs,
-) -> Result<Exit, Failure> {
-    warn(&context.screen, &response.warnings);
-    let text = |key: &str| response.body.get(key).and_then(Value::as_str).map(str::to_owned);
-    let deployment = response.deployment.clone().or_else(|| text("deploymentId"));
+    let reply = request.await?;
+    warn(&context.screen, &reply.warnings());
+    let text = |key: &str| reply.json[key].as_str().map(str::to_owned);
+    let deployment = reply.header("marathon-deployment-id").map(str::to_owned).or_else(|| text("deploymentId"));
     let (apps, removed) = if removes { (Vec::new(), apps) } else { (apps, Vec::new()) };
     let change = Change { deployment, version: text("version"), apps, removed, ..Change::default() };
     finish(context, watch, change, wait).await
@@ -223,14 +210,13 @@ fn is_active(app: &Value) -> bool {
 }
 
 async fn list(context: &CommandContext) -> Result<Exit, Failure> {
-    let response = context.client.get("/v2/apps?embed=apps.settling").await?;
-    let mut apps = response.get("apps").and_then(Value::as_array).cloned().unwrap_or_default();
+    let mut apps = context.client.call(routes::GetApps::at().with("embed", "apps.settling")).await?.items("apps").to_vec();
     apps.sort_by(|a, b| a["id"].as_str().cmp(&b["id"].as_str()));
     let screen = &context.screen;
     let states = if screen.is_for_programs() { BTreeMap::new() } else { states(context).await };
     let listing = Listing {
         kind: "apps",
-        names: apps.iter().map(|app| app["id"].as_str().unwrap_or_default().to_owned()).collect(),
+        names: apps.iter().map(id_of).collect(),
         table: table(&apps, &states, screen.format == Format::Wide, screen.now()),
         items: &apps,
         empty: "No apps. Create one: drover apps deploy -f FILE",
@@ -239,21 +225,18 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-/// The state of each app, as the masters see it. Those of the previous release do not return it.
+/// The state of each app, as the masters see it. Those of the first release do not return it.
 async fn states(context: &CommandContext) -> BTreeMap<String, AppItem> {
-    let path = "/drover/v1/apps";
-    let response = context.client.get(path).await.and_then(|response| decode::<Apps>(path, response));
+    let response = context.client.read(routes::ListApps::at()).await;
     response.map(|response| response.apps.into_iter().map(|app| (app.id.clone(), app)).collect()).unwrap_or_default()
 }
 
 /// Shows one app. Returns whether it [is active](is_active).
 pub(crate) async fn show(context: &CommandContext, id: &str) -> Result<bool, Failure> {
-    let response = context.client.get(&wait::app_path(id)).await?;
-    let app = response.get("app").cloned().unwrap_or(Value::Null);
+    let app = context.client.call(wait::app_target(id)).await?.json["app"].clone();
     let screen = &context.screen;
-    let path = format!("/drover/v1/apps{}", encode(id));
-    // Masters of the previous release do not have this route.
-    let detail = context.client.get(&path).await.and_then(|response| decode::<AppDetail>(&path, response)).ok();
+    // Masters of the first release do not have this route.
+    let detail = context.client.read(routes::ShowApp::at(id)).await.ok();
     let owner = detail.as_ref().and_then(|detail| detail.app.owner.as_deref());
     let mut value = json!({"apiVersion": "drover/v1", "app": app});
     if let Some(owner) = owner {
@@ -292,7 +275,7 @@ async fn scale_once(context: &CommandContext, targets: &[String], force: bool, w
                 .remedy(format!("drover apps scale {target}=2"))
         })?;
         let id = names::exact_app(&context.client, name).await?;
-        let response = context.client.get(&format!("/v2/apps{}", encode(&id))).await?;
+        let response = context.client.call(routes::GetApp::at(&id)).await?.json;
         let current = response["app"]["instances"].as_u64().unwrap_or(0);
         let instances = scaled(current, amount)
             .map_err(|why| Failure::new(Exit::Usage, why).remedy(format!("drover apps scale {name}=2")))?;
@@ -301,17 +284,16 @@ async fn scale_once(context: &CommandContext, targets: &[String], force: bool, w
         must_match |= is_relative(amount);
         bodies.push((id, instances));
     }
-    let watch = Watch::open(context, wait).await;
-    let if_match = must_match.then(|| versions.join(", "));
-    let put = async |path: &str, body: Value| context.client.send_if(Method::PUT, path, Some(&body), if_match.as_deref()).await;
-    if let [(id, instances)] = bodies.as_slice() {
-        let response = put(&format!("/v2/apps{}?force={force}", encode(id)), json!({"instances": instances})).await?;
-        return follow(context, watch, &response, vec![id.clone()], false, wait).await;
-    }
-    let body = bodies.iter().map(|(id, instances)| json!({"id": id, "instances": instances})).collect();
-    let apps = bodies.into_iter().map(|(id, _)| id).collect();
-    let response = put(&format!("/v2/apps?force={force}"), Value::Array(body)).await?;
-    follow(context, watch, &response, apps, false, wait).await
+    let (client, if_match) = (&context.client, must_match.then(|| versions.join(", ")));
+    let request = async {
+        if let [(id, instances)] = bodies.as_slice() {
+            let target = routes::PutApp::at(id).with("force", force);
+            return client.send_if(target, &json!({"instances": instances}), if_match.as_deref()).await;
+        }
+        let body: Value = bodies.iter().map(|(id, instances)| json!({"id": id, "instances": instances})).collect();
+        client.send_if(routes::PutApps::at().with("force", force), &body, if_match.as_deref()).await
+    };
+    change(context, request, bodies.iter().map(|(id, _)| id.clone()).collect(), false, wait).await
 }
 
 /// The new number of instances for `6`, `+2`, `-1` or `50%`, rounded up.
@@ -346,8 +328,7 @@ fn group_of(name: &str) -> Result<Option<String>, Failure> {
 
 /// All apps in a group and its subgroups. A group without apps does not exist.
 async fn apps_in(context: &CommandContext, group: &str) -> Result<Vec<Value>, Failure> {
-    let mut found = context.client.get(&format!("/v2/apps{}/*", encode(group))).await?;
-    let apps: Vec<Value> = decode("/v2/apps", found["*"].take())?;
+    let apps = context.client.call(routes::GetAppsBelow::at(group)).await?.items("*").to_vec();
     if apps.is_empty() {
         return Err(Failure::new(Exit::NotFound, format!("there is no app in {group}")).remedy("drover apps list"));
     }
@@ -370,10 +351,8 @@ async fn delete_group(context: &CommandContext, group: &str, yes: bool, wait: &W
     context.confirm(&format!("{what} in {group} and deletes them"), yes)?;
     // Fails if an app in the group was changed or created since.
     let version = apps.iter().filter_map(|app| app["version"].as_str()).max().map(|version| format!("\"{version}\""));
-    let watch = Watch::open(context, wait).await;
-    let path = format!("/v2/groups{}?force=true", encode(group));
-    let response = context.client.send_if(Method::DELETE, &path, None, version.as_deref()).await?;
-    follow(context, watch, &response, ids, true, wait).await
+    let request = context.client.send_if(routes::DeleteGroup::at(group).with("force", true), &(), version.as_deref());
+    change(context, request, ids, true, wait).await
 }
 
 async fn delete(context: &CommandContext, name: &str, yes: bool, wait: &WaitArgs) -> Result<Exit, Failure> {
@@ -381,22 +360,20 @@ async fn delete(context: &CommandContext, name: &str, yes: bool, wait: &WaitArgs
         return delete_group(context, &group, yes, wait).await;
     }
     let id = names::exact_app(&context.client, name).await?;
-    let response = context.client.get(&format!("/v2/apps{}", encode(&id))).await?;
+    let response = context.client.call(routes::GetApp::at(&id)).await?.json;
     let instances = response["app"]["tasksRunning"].as_u64().unwrap_or(0);
     context.confirm(&format!("This kills {} of {id} and deletes the app", text::count(instances, "instance")), yes)?;
-    change(context, Method::DELETE, &format!("/v2/apps{}", encode(&id)), None, vec![id], true, wait).await
+    change(context, context.client.call(routes::DeleteApp::at(&id)), vec![id], true, wait).await
 }
 
 async fn versions(context: &CommandContext, id: &str) -> Result<Vec<String>, Failure> {
-    let response = context.client.get(&format!("/v2/apps{}/versions", encode(id))).await?;
-    let listed = response["versions"].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned);
-    let mut listed: Vec<String> = listed.collect();
+    let mut listed = context.client.read(routes::GetVersions::at(id)).await?.versions;
     listed.sort_unstable_by(|a, b| b.cmp(a));
     Ok(listed)
 }
 
 async fn version(context: &CommandContext, id: &str, version: &str) -> Result<Value, Failure> {
-    context.client.get(&format!("/v2/apps{}/versions/{}?embed=unit", encode(id), encode(version))).await
+    Ok(context.client.call(routes::GetVersion::at(id, version).with("embed", "unit")).await?.json)
 }
 
 async fn history(context: &CommandContext, name: &str) -> Result<Exit, Failure> {
@@ -463,7 +440,8 @@ async fn rollback(
     let force = force || has_own_deployment(context, &id).await?;
     let watch = Watch::open(context, wait).await;
     let apps = vec![json!({"id": id, "version": to})];
-    let applied = apply(context, &ApplyRequest { apps, force, ..ApplyRequest::default() }).await?;
+    let request = ApplyRequest { apps, force, ..ApplyRequest::default() };
+    let applied = context.client.send(routes::Apply::at(), &request).await?.decode()?;
     warn(&context.screen, &applied.warnings);
     let change = Change { deployment: applied.deployment, version: applied.version, apps: vec![id], ..Change::default() };
     finish(context, watch, change, wait).await
@@ -471,7 +449,7 @@ async fn rollback(
 
 /// Whether the deployments of an app contain no other apps. A rollback may cancel those.
 async fn has_own_deployment(context: &CommandContext, id: &str) -> Result<bool, Failure> {
-    let deployments = context.client.get("/v2/deployments").await?;
+    let deployments = context.client.call(routes::GetDeployments::at()).await?.json;
     let affected = deployments.as_array().into_iter().flatten().filter_map(|deployment| deployment["affectedApps"].as_array());
     let conflicting: Vec<&Vec<Value>> = affected.filter(|apps| apps.iter().any(|app| app == id)).collect();
     Ok(!conflicting.is_empty() && conflicting.iter().all(|apps| apps.len() == 1))

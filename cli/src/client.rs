@@ -1,27 +1,25 @@
 //! The HTTP client. It sends requests to the first master that responds, and converts the errors of all three APIs to [`Failure`].
 
+mod calls;
 mod failures;
 mod request;
 mod streams;
 
-pub(crate) use failures::{decode, own_code};
+pub(crate) use calls::Reply;
+pub(crate) use failures::own_code;
 pub(crate) use streams::{ByteStream, EventStream, LineStream};
 
 use crate::endpoint::{Connections, Endpoint, LOOPBACK, SOCKET, tls};
 use crate::exit::{Exit, Failure};
-use crate::stream::{Events, Lines};
-use crate::warning;
 use bytes::Bytes;
-use drover_api::drover::{PROBLEM_JSON, Time, code};
+use drover_api::drover::{PROBLEM_JSON, code};
 use failures::{combine, connection_lost, failure_of, redirected, stalled, timed_out, unreachable, with_tls};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use nix::unistd::{Uid, geteuid};
-use request::{EVENTS, FILE, JSON, LINES, RequestTemplate, Timeouts};
-use serde::de::DeserializeOwned;
-use serde_json::Value;
+use request::{JSON, RequestTemplate, Timeouts};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -71,21 +69,6 @@ struct Master {
     connections: Connections,
     /// Whether its last response did not come in time. It is then tried after the others.
     is_unresponsive: AtomicBool,
-}
-
-/// A complete response with a status below 400.
-#[derive(Debug, Clone)]
-pub(crate) struct ApiResponse {
-    /// Header `Marathon-Deployment-Id`.
-    pub(crate) deployment: Option<String>,
-    /// For a change that must not overwrite the change of another client.
-    pub(crate) etag: Option<String>,
-    /// Warnings of the master.
-    pub(crate) warnings: Vec<String>,
-    /// The master's clock, to the second.
-    pub(crate) date: Option<Time>,
-    /// The body as JSON; null when empty.
-    pub(crate) body: Value,
 }
 
 impl Client {
@@ -150,84 +133,6 @@ impl Client {
         self.stale
     }
 
-    /// Reads a document.
-    pub(crate) async fn get(&self, path: &str) -> Result<Value, Failure> {
-        Ok(self.send(Method::GET, path, None).await?.body)
-    }
-
-    /// Reads and decodes a document of drover's own API.
-    pub(crate) async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
-        decode(path, self.get(path).await?)
-    }
-
-    /// Reads a document that may not exist.
-    pub(crate) async fn find(&self, path: &str) -> Result<Option<Value>, Failure> {
-        match self.get(path).await {
-            Ok(value) => Ok(Some(value)),
-            Err(failure) if failure.exit == Exit::NotFound => Ok(None),
-            Err(failure) => Err(failure),
-        }
-    }
-
-    /// Sends a request and reads the complete response. An error status becomes a failure.
-    pub(crate) async fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<ApiResponse, Failure> {
-        self.send_if(method, path, body, None).await
-    }
-
-    /// As [`Client::send`], with `If-Match`. If the versions have changed, the failure's code is [`own_code::CHANGED`].
-    pub(crate) async fn send_if(
-        &self,
-        method: Method,
-        path: &str,
-        body: Option<&Value>,
-        if_match: Option<&str>,
-    ) -> Result<ApiResponse, Failure> {
-        let template = RequestTemplate { if_match, ..RequestTemplate::new(method, path, JSON, body) };
-        let (master, response) = self.send_to_any(&template).await?;
-        let header = |name| response.headers().get(name).and_then(|value: &HeaderValue| value.to_str().ok());
-        let deployment = header("marathon-deployment-id").map(str::to_owned);
-        let etag = header(header::ETAG.as_str()).map(str::to_owned);
-        let date = header(header::DATE.as_str()).and_then(|date| jiff::fmt::rfc2822::parse(date).ok());
-        let date = date.map(|date| Time(date.timestamp().as_microsecond()));
-        let warnings = warning::read(response.headers());
-        let body = self.read_body(&master, response.into_body()).await.map_err(|failure| template.lost(failure))?;
-        let body = match body.is_empty() {
-            true => Value::Null,
-            // Some responses of the Chronos API are plain text with the content type of JSON.
-            false => {
-                serde_json::from_slice(&body).unwrap_or_else(|_| Value::String(String::from_utf8_lossy(&body).into_owned()))
-            }
-        };
-        Ok(ApiResponse { deployment, etag, warnings, date, body })
-    }
-
-    /// Reads a file, without a limit of size or time.
-    pub(crate) async fn download(&self, path: &str) -> Result<Bytes, Failure> {
-        let (master, response) = self.send_to_any(&RequestTemplate::new(Method::GET, path, FILE, None)).await?;
-        let body = response.into_body().collect().await;
-        body.map(|body| body.to_bytes()).map_err(|error| connection_lost(&master, &error))
-    }
-
-    /// Opens a file that may be too large for the memory.
-    pub(crate) async fn open_file(&self, path: &str) -> Result<ByteStream, Failure> {
-        let (master, response) = self.send_to_any(&RequestTemplate::new(Method::GET, path, FILE, None)).await?;
-        Ok(ByteStream { master, body: response.into_body() })
-    }
-
-    /// Opens a stream of lines. A request that is too long for a path has a `body`.
-    pub(crate) async fn open_lines(&self, path: &str, body: Option<&Value>) -> Result<LineStream, Failure> {
-        let method = if body.is_some() { Method::POST } else { Method::GET };
-        let (master, response) = self.send_to_any(&RequestTemplate::new(method, path, LINES, body)).await?;
-        Ok(LineStream { master, body: response.into_body(), lines: Lines::ndjson() })
-    }
-
-    /// Opens a stream of the events after `last_event_id`.
-    pub(crate) async fn open_events(&self, path: &str, last_event_id: Option<&str>) -> Result<EventStream, Failure> {
-        let template = RequestTemplate { last_event_id, ..RequestTemplate::new(Method::GET, path, EVENTS, None) };
-        let (master, response) = self.send_to_any(&template).await?;
-        Ok(EventStream { master, body: response.into_body(), events: Events::default() })
-    }
-
     /// Sends the request to one master after the other until one accepts it. A write is only repeated if it certainly had no effect on the
     /// master before.
     async fn send_to_any(&self, template: &RequestTemplate<'_>) -> Result<(String, Response<Incoming>), Failure> {
@@ -246,7 +151,7 @@ impl Client {
             master.is_unresponsive.store(result.is_err(), Ordering::Relaxed);
             let result = result.unwrap_or_else(|_| {
                 let failure = timed_out(&master.endpoint, &template.method, template.path, timeout);
-                Err(RequestError { may_try_another: template.is_read(), failure: template.lost(failure) })
+                Err(RequestError { may_try_another: template.is_read, failure: template.lost(failure) })
             });
             match result {
                 Ok(response) => {
@@ -265,7 +170,7 @@ impl Client {
     }
 
     async fn send_to_one(&self, master: &Master, template: &RequestTemplate<'_>) -> Result<Response<Incoming>, RequestError> {
-        let is_read = template.is_read();
+        let is_read = template.is_read;
         let stale = match (self.stale && template.method == Method::GET, template.path.contains('?')) {
             (false, _) => "",
             (true, false) => "?stale=1",
@@ -399,23 +304,11 @@ fn read_token(path: &Path) -> Result<HeaderValue, Failure> {
     Ok(value)
 }
 
-/// Percent-encodes text for a path or a query.
-pub(crate) fn encode(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' | b'/' | b':' | b'@' => {
-                out.push(char::from(byte))
-            }
-            _ => out.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    out
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use drover_api::drover::ApplyRequest;
+    use drover_api::routes::{Apply, Events, ShowStatus};
     use std::io::{Read, Write};
     use std::net::TcpListener;
     use std::time::Duration;
@@ -475,15 +368,15 @@ mod tests {
         let reads = async {
             let hour = Duration::from_secs(3600);
             let client = impatient(&format!("{},{live}", frozen.0), hour);
-            assert_eq!(client.get("/drover/v1/status").await.unwrap(), serde_json::json!({}));
+            assert_eq!(client.call(ShowStatus::at()).await.unwrap().json, serde_json::json!({}));
             assert!(client.masters[0].is_unresponsive.load(Ordering::Relaxed), "it is tried last from now on");
-            let events = impatient(&frozen.0, hour).open_events("/drover/v1/events", None).await;
+            let events = impatient(&frozen.0, hour).open_events(Events::at(), None).await;
             assert_eq!(events.unwrap_err().code.as_deref(), Some(own_code::UNREACHABLE), "there is no other master");
         };
         tokio::time::timeout(Duration::from_secs(30), reads).await.expect("the client does not wait for an hour");
         // Another master must not get a write that may have taken effect.
         let client = impatient(&format!("{},{}", frozen.0, frozen.0), Duration::from_millis(300));
-        let write = client.send(Method::POST, "/drover/v1/apply", Some(&Value::Null)).await;
+        let write = client.send(Apply::at(), &ApplyRequest::default()).await;
         assert_eq!(write.unwrap_err().code.as_deref(), Some(code::UNKNOWN));
     }
 
@@ -492,12 +385,22 @@ mod tests {
         const HEAD: &str = "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n";
         let address = serve_slowly(&[HEAD, "[1", ",2", ",3", ",4", "]"], Duration::from_millis(200));
         assert_eq!(
-            impatient(&address, Duration::from_millis(600)).get("/x").await.unwrap().as_array().unwrap().len(),
+            impatient(&address, Duration::from_millis(600))
+                .call(ShowStatus::at())
+                .await
+                .unwrap()
+                .json
+                .as_array()
+                .unwrap()
+                .len(),
             4,
             "after 1 s"
         );
         let address = serve_slowly(&[HEAD, "[1"], Duration::from_secs(5));
-        assert_eq!(impatient(&address, Duration::from_millis(600)).get("/x").await.unwrap_err().exit, Exit::Unavailable);
+        assert_eq!(
+            impatient(&address, Duration::from_millis(600)).call(ShowStatus::at()).await.unwrap_err().exit,
+            Exit::Unavailable
+        );
     }
 
     #[test]
@@ -552,12 +455,5 @@ mod tests {
         let marathon =
             r#"{"message":"This cluster may have 2 apps at most, and has 2. Raise [master.limits] apps, or remove some."}"#;
         assert_eq!(of(403, false, marathon).exit, Exit::Failed);
-    }
-
-    #[test]
-    fn reserved_characters_are_escaped() {
-        assert_eq!(encode("ct:1:0:a b:"), "ct:1:0:a%20b:");
-        assert_eq!(encode("/prod/web"), "/prod/web");
-        assert_eq!(encode("a&b=ü"), "a%26b%3D%C3%BC");
     }
 }

@@ -1,17 +1,15 @@
 //! `drover cluster …`: creates, restores and upgrades clusters.
 
-use crate::client::decode;
 use crate::context::CommandContext;
 use crate::defaults::DATA_DIR;
 use crate::exit::{Exit, Failure};
 use crate::init::{self, InitArgs};
 use crate::machine::{MachineArgs, print_identity, print_next};
 use crate::{cluster_wait, masters, recover, secrets, text};
-use drover_api::drover::{Masters, RaiseRequest};
+use drover_api::drover::RaiseRequest;
+use drover_api::routes;
 use drover_pki::Role;
 use drover_pki::directory;
-use hyper::Method;
-use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -166,7 +164,7 @@ pub(crate) async fn run(context: &CommandContext, command: ClusterCommand) -> Re
 }
 
 async fn raise_version(context: &CommandContext, to: Option<u32>, yes: bool) -> Result<Exit, Failure> {
-    let before: Masters = context.client.read("/drover/v1/masters").await?;
+    let before = context.client.read(routes::ListMasters::at()).await?;
     let newest = before.masters.iter().filter_map(|master| master.knows).max();
     let to = to.or(newest).unwrap_or(before.version);
     if to > before.version {
@@ -176,15 +174,13 @@ async fn raise_version(context: &CommandContext, to: Option<u32>, yes: bool) -> 
         );
         context.confirm(&what, yes)?;
     }
-    let path = "/drover/v1/version/raise";
-    let request = json!(RaiseRequest { to: Some(to) });
-    let response = context.client.send(Method::POST, path, Some(&request)).await?;
-    let after: Masters = decode(path, response.body.clone())?;
+    let reply = context.client.send(routes::RaiseVersion::at(), &RaiseRequest { to: Some(to) }).await?;
+    let after = reply.decode()?;
     context.screen.notice(&match after.version == before.version {
         true => format!("the cluster already has version {}", after.version),
         false => format!("the cluster now has version {}", after.version),
     });
-    masters::show(context, path, response.body)
+    masters::show(context, &reply)
 }
 
 async fn restore(context: &CommandContext, file: &Path, machine: &MachineArgs, yes: bool) -> Result<Exit, Failure> {

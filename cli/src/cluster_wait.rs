@@ -5,15 +5,14 @@ use crate::exit::{Exit, Failure};
 use crate::retry::{AttemptError, retry};
 use crate::text;
 use drover_api::drover::Status;
+use drover_api::routes;
 use std::time::Duration;
-
-/// The status as one master knows it. The request does not wait for a leader.
-const STATUS_PATH: &str = "/drover/v1/status?stale=1";
 
 /// `drover cluster wait`.
 pub(crate) async fn wait(context: &CommandContext, nodes: u32, timeout: Option<Duration>) -> Result<Exit, Failure> {
     let attempt = async || {
-        let status = context.client.read::<Status>(STATUS_PATH).await;
+        // With `stale`, the request does not wait for a leader.
+        let status = context.client.read(routes::ShowStatus::at().with("stale", 1)).await;
         match status.and_then(|status| check(&status, nodes).map(|()| status.agents.up)) {
             Err(failure) if failure.is_transient() => {
                 Err(AttemptError::Temporary(vec![Failure { exit: Exit::TimedOut, ..failure }]))

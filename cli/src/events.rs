@@ -9,6 +9,7 @@ use crate::stream::SseEvent;
 use crate::text;
 use drover_api::drover::{Event, EventType, Time};
 use drover_api::members::near;
+use drover_api::routes;
 use jiff::tz::TimeZone;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -107,7 +108,7 @@ impl EventPrinter<'_> {
     /// Prints the events that the master has.
     async fn print_old(&mut self) -> Result<(), Failure> {
         let after = self.after.get_or_insert_with(|| "0".to_owned());
-        let mut stream = self.context.client.open_events("/drover/v1/events?follow=0", Some(after)).await?;
+        let mut stream = self.context.client.open_events(routes::Events::at().with("follow", 0), Some(after)).await?;
         self.last = self.args.lines.map(|_| VecDeque::new());
         while let Some(raw) = tokio::time::timeout(IDLE_TIMEOUT, stream.next()).await.unwrap_or(Ok(None))? {
             self.print(raw)?;
@@ -117,8 +118,8 @@ impl EventPrinter<'_> {
 
     /// Prints events until an error occurs that does not pass.
     async fn print_new(&mut self) -> Result<Exit, Failure> {
-        let (path, CommandContext { client, screen }) = ("/drover/v1/events", self.context);
-        let mut stream = client.open_events(path, self.after.as_deref()).await?;
+        let CommandContext { client, screen } = self.context;
+        let mut stream = client.open_events(routes::Events::at(), self.after.as_deref()).await?;
         loop {
             match stream.next().await {
                 Ok(Some(raw)) => {
@@ -132,7 +133,7 @@ impl EventPrinter<'_> {
             let mut tries = 0;
             stream = loop {
                 tokio::time::sleep(REOPEN_DELAY).await;
-                match client.open_events(path, self.after.as_deref()).await {
+                match client.open_events(routes::Events::at(), self.after.as_deref()).await {
                     Err(failure) if failure.is_transient() && tries < REOPEN_TRIES_MAX => tries += 1,
                     other => break other?,
                 }

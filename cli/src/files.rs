@@ -1,12 +1,11 @@
 //! `drover files`: the files in the directory of a task. It uses the endpoints `/files` of Mesos.
 
-use crate::client::{decode, encode};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Listing, Table};
 use crate::{names, text};
 use drover_api::drover::Time;
-use hyper::Method;
+use drover_api::routes;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -68,7 +67,7 @@ pub(crate) async fn run(context: &CommandContext, command: FilesCommand) -> Resu
         FilesCommand::List { task, directory } => list(context, &path_of(context, task, &directory).await?).await?,
         FilesCommand::Cat { task, file } => {
             let path = path_of(context, task, &file).await?;
-            let mut download = context.client.open_file(&format!("/files/download?path={}", encode(&path))).await?;
+            let mut download = context.client.open_file(routes::DownloadFile::at().with("path", path)).await?;
             while let Some(bytes) = download.next().await? {
                 context.screen.print_bytes(&bytes)?;
             }
@@ -90,13 +89,12 @@ async fn list(context: &CommandContext, directory: &str) -> Result<(), Failure> 
     let (mut items, mut names) = (Vec::<Value>::new(), Vec::<String>::new());
     let mut table = Table::new(&["MODE", "SIZE", "MODIFIED", "NAME"]);
     loop {
-        let after = names.last().map(|name| format!("&after={}", encode(name))).unwrap_or_default();
-        let path = format!("/files/browse?path={}{after}", encode(directory));
-        let response = context.client.send(Method::GET, &path, None).await?;
-        items.extend(response.body.as_array().into_iter().flatten().cloned());
-        let entries: Vec<Entry> = decode(&path, response.body)?;
+        let target = routes::BrowseFiles::at().with("path", directory).with_all("after", names.last());
+        let reply = context.client.call(target).await?;
+        items.extend(reply.json.as_array().into_iter().flatten().cloned());
+        let entries: Vec<Entry> = reply.decode_as()?;
         // The warning says that there are more entries.
-        let is_last = response.warnings.is_empty() || entries.is_empty();
+        let is_last = reply.warnings().is_empty() || entries.is_empty();
         for Entry { path, mode, size, mtime } in entries {
             let name = path.rsplit('/').next().unwrap_or_default();
             let modified = text::instant(Time(mtime.clamp(0, SECONDS_MAX) * 1_000_000), &context.screen.zone);

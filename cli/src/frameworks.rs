@@ -1,17 +1,14 @@
 //! `drover frameworks`: programs that launch tasks themselves, with the resources that the leader offers to them.
 
-use crate::client::{decode, encode};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Format, KeyValueList, Listing, StatusDot, Style, Table};
 use crate::{names, tasks, text};
-use drover_api::drover::{Framework, FrameworkState, FrameworkWhy, Frameworks, NodesWithoutOffer, Tasks};
-use hyper::Method;
+use drover_api::drover::{Framework, FrameworkState, FrameworkWhy, Frameworks, NodesWithoutOffer};
+use drover_api::routes;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::json;
-
-const PATH: &str = "/drover/v1/frameworks";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct FrameworksArgs {
@@ -68,15 +65,14 @@ pub(crate) async fn run(context: &CommandContext, args: FrameworksArgs) -> Resul
 }
 
 async fn list(context: &CommandContext) -> Result<Exit, Failure> {
-    let response = context.client.get(PATH).await?;
-    let items = response["frameworks"].as_array().cloned().unwrap_or_default();
-    let Frameworks { frameworks, .. } = decode(PATH, response)?;
+    let reply = context.client.call(routes::ListFrameworks::at()).await?;
+    let Frameworks { frameworks, .. } = reply.decode()?;
     let screen = &context.screen;
     let listing = Listing {
         kind: "frameworks",
         names: frameworks.iter().map(|framework| framework.id.clone()).collect(),
         table: table(&frameworks, screen.format == Format::Wide, screen.now()),
-        items: &items,
+        items: reply.items("frameworks"),
         empty: "No frameworks are registered.",
     };
     screen.list(&listing)?;
@@ -86,14 +82,12 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
 /// Shows one framework. Returns whether it is connected.
 pub(crate) async fn show(context: &CommandContext, text: &str) -> Result<bool, Failure> {
     let framework = names::framework(context, text).await?;
-    let path = format!("/drover/v1/tasks?framework={}", encode(&framework.id));
-    let own: Tasks = context.client.read(&path).await?;
+    let own = context.client.read(routes::ListTasks::at().with("framework", &framework.id)).await?;
     // Masters of earlier releases do not explain it.
-    let path = why_path(&framework.id);
-    let why = context.client.find(&path).await?;
-    let explained: Option<FrameworkWhy> = why.clone().map(|why| decode(&path, why)).transpose()?;
+    let why = context.client.find(routes::WhyFramework::at(&framework.id)).await?;
+    let explained = why.as_ref().map(|why| why.decode()).transpose()?;
     let screen = &context.screen;
-    let value = json!({"apiVersion": "drover/v1", "framework": framework, "tasks": own.tasks, "why": why});
+    let value = json!({"apiVersion": "drover/v1", "framework": framework, "tasks": own.tasks, "why": why.map(|why| why.json)});
     screen.object(&value, &framework.id, || {
         let mut out = page(&framework, explained.as_ref(), screen.out, &screen.zone, screen.now());
         if !own.tasks.is_empty() {
@@ -104,17 +98,12 @@ pub(crate) async fn show(context: &CommandContext, text: &str) -> Result<bool, F
     Ok(framework.state == FrameworkState::Connected)
 }
 
-fn why_path(id: &str) -> String {
-    format!("/drover/v1/why/frameworks/{}", encode(id))
-}
-
 /// `drover why` for a framework.
 pub(crate) async fn explain(context: &CommandContext, id: &str) -> Result<Exit, Failure> {
-    let path = why_path(id);
-    let value = context.client.get(&path).await?;
-    let why: FrameworkWhy = decode(&path, value.clone())?;
+    let reply = context.client.call(routes::WhyFramework::at(id)).await?;
+    let why = reply.decode()?;
     let screen = &context.screen;
-    screen.object(&value, id, || explanation(&why, screen.out, screen.now()))?;
+    screen.object(&reply.json, id, || explanation(&why, screen.out, screen.now()))?;
     Ok(if why.offers > 0 { Exit::Ok } else { Exit::NotActive })
 }
 
@@ -157,7 +146,7 @@ async fn remove(context: &CommandContext, text: &str, yes: bool) -> Result<Exit,
     let Framework { id, name, .. } = &framework;
     let tasks = text::count(task_count(&framework), "task");
     context.confirm(&format!("This removes framework {id} ({name}, {}) and kills {tasks}", framework.state.label()), yes)?;
-    context.client.send(Method::POST, &format!("{PATH}/{}/remove", encode(id)), None).await?;
+    context.client.call(routes::RemoveFramework::at(id)).await?;
     context.screen.notice(&format!("{id} is removed"));
     Ok(Exit::Ok)
 }

@@ -1,20 +1,20 @@
 //! `drover jobs graph`: the dependencies between jobs.
 
-use crate::client::encode;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names;
 use crate::screen::{Format, StatusDot, Style};
 use drover_api::drover::{JobGraph, JobState};
+use drover_api::routes;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// `drover jobs graph [JOB]`.
 pub(crate) async fn run(context: &CommandContext, job: Option<&str>) -> Result<Exit, Failure> {
-    let path = match job {
-        None => "/drover/v1/graph".to_owned(),
-        Some(job) => format!("/drover/v1/graph?job={}", encode(&names::job(context, job).await?.job.name)),
-    };
-    let graph: JobGraph = context.client.read(&path).await?;
+    let mut target = routes::ShowGraph::at();
+    if let Some(job) = job {
+        target = target.with("job", names::job(context, job).await?.job.name);
+    }
+    let graph = context.client.read(target).await?;
     let screen = &context.screen;
     if screen.format == Format::Dot {
         screen.print(&dot(&graph))?;

@@ -1,14 +1,14 @@
 //! `drover images`: the OCI images on nodes. Each node gets requests of its own, a few nodes at a time.
 
-use crate::client::{decode, encode};
+use crate::client::Reply;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names::exact_node;
 use crate::screen::{Format, Listing, Table};
 use crate::text;
-use drover_api::drover::{ImageOperation, Images, Node, NodeState, Nodes, code};
+use drover_api::drover::{ImageOperation, Images, Node, NodeState, PullRequest, code};
+use drover_api::routes;
 use futures_util::{StreamExt, stream};
-use hyper::Method;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -83,17 +83,20 @@ pub(crate) async fn run(context: &CommandContext, command: ImagesCommand) -> Res
     match command {
         ImagesCommand::List(selection) => list(context, &selection).await,
         ImagesCommand::Pull { image, selection, timeout } => {
-            operate(context, &selection, "pull", Some(json!({"image": image})), timeout).await
+            let request = PullRequest { image };
+            let start = async |node: &Node| context.client.send(routes::PullImage::at(&node.id), &request).await;
+            operate(context, &selection, "pull", start, timeout).await
         }
         ImagesCommand::Prune { selection, timeout, yes } => {
             context.confirm("all nodes remove the images that no task uses", yes || !selection.nodes.is_empty())?;
-            operate(context, &selection, "prune", None, timeout).await
+            let start = async |node: &Node| context.client.call(routes::PruneImages::at(&node.id)).await;
+            operate(context, &selection, "prune", start, timeout).await
         }
     }
 }
 
 async fn list(context: &CommandContext, selection: &Selection) -> Result<Exit, Failure> {
-    let read = async |node: &Node| context.client.read::<Images>(&path(node)).await;
+    let read = async |node: &Node| context.client.read(routes::ListImages::at(&node.id)).await;
     let (lists, exit) = on_nodes(context, selection, read).await?;
     let screen = &context.screen;
     let mut table = Table::new(&["NODE", "IMAGE", "DIGEST", "SIZE", "LAST USE"]);
@@ -121,12 +124,11 @@ async fn operate(
     context: &CommandContext,
     selection: &Selection,
     action: &str,
-    body: Option<Value>,
+    start: impl AsyncFn(&Node) -> Result<Reply<ImageOperation>, Failure>,
     timeout: Duration,
 ) -> Result<Exit, Failure> {
     let run = async |node: &Node| {
-        let path = format!("{}/{action}", path(node));
-        let started = decode(&path, context.client.send(Method::POST, &path, body.as_ref()).await?.body)?;
+        let started = start(node).await?.decode()?;
         let late = || Failure::new(Exit::TimedOut, format!("the {action} has not ended in time; it continues"));
         tokio::time::timeout(timeout, wait(context, node, started)).await.map_err(|_| late())?
     };
@@ -147,11 +149,10 @@ async fn operate(
 
 /// Waits until an operation has succeeded.
 async fn wait(context: &CommandContext, node: &Node, mut operation: ImageOperation) -> Result<ImageOperation, Failure> {
-    let path = format!("{}/operations/{}", path(node), encode(&operation.id));
     let (mut answered_at, mut printed_at) = (Instant::now(), Instant::now());
     while !operation.done {
         tokio::time::sleep(POLL_INTERVAL).await;
-        match context.client.read(&path).await {
+        match context.client.read(routes::ShowImageOperation::at(&node.id, &operation.id)).await {
             Ok(current) => (operation, answered_at) = (current, Instant::now()),
             Err(failure) if failure.is_transient() && answered_at.elapsed() < UNAVAILABLE_MAX => continue,
             Err(failure) => return Err(failure),
@@ -173,7 +174,7 @@ async fn on_nodes<T>(
     selection: &Selection,
     request: impl AsyncFn(&Node) -> Result<T, Failure>,
 ) -> Result<Results<T>, Failure> {
-    let all: Nodes = context.client.read("/drover/v1/nodes").await?;
+    let all = context.client.read(routes::ListNodes::at()).await?;
     let is_all = selection.nodes.is_empty();
     let named = selection.nodes.iter().map(|text| exact_node(&all.nodes, text, |node| node.state == NodeState::Up));
     let named = named.collect::<Result<Vec<_>, _>>()?;
@@ -213,10 +214,6 @@ fn summarize(failed: &[(String, Failure)], succeeded: usize) -> Option<Failure> 
         summary = summary.because(format!("{node}: {error}{because}"));
     }
     (!failed.is_empty()).then_some(summary)
-}
-
-fn path(node: &Node) -> String {
-    format!("/drover/v1/nodes/{}/images", encode(&node.id))
 }
 
 /// The first 12 digits of a digest.

@@ -2,7 +2,7 @@
 
 mod view;
 
-use crate::client::{EventStream, decode, encode, own_code};
+use crate::client::{EventStream, own_code};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names;
@@ -12,8 +12,8 @@ use crate::termination::{exit_of, has_details};
 use crate::warning::warn;
 use crate::{graph, logs, text, wait, why};
 use clap::ValueEnum;
-use drover_api::drover::{Job, JobDetail, JobState, Jobs, Run, RunStarted, RunState, TaskState, Why};
-use hyper::Method;
+use drover_api::drover::{ApplyRequest, ChangeKind, Job, JobDetail, JobState, Run, RunRequest, RunState, TaskState};
+use drover_api::routes;
 use serde_json::{Value, json};
 use std::time::Duration;
 use view::{duration, has_failed, is_blocked, outcome, page, run_dot, runs_table, table};
@@ -166,14 +166,11 @@ pub(crate) async fn run(context: &CommandContext, command: JobsCommand) -> Resul
 }
 
 async fn list(context: &CommandContext) -> Result<Exit, Failure> {
-    let path = "/drover/v1/jobs";
-    let response = context.client.get(path).await?;
-    let mut items = response["jobs"].as_array().cloned().unwrap_or_default();
-    let jobs: Jobs = decode(path, response)?;
-    let mut order: Vec<(usize, &Job)> = jobs.jobs.iter().enumerate().collect();
-    order.sort_by(|(_, a), (_, b)| (a.next.is_none(), a.next, &a.name).cmp(&(b.next.is_none(), b.next, &b.name)));
-    items = order.iter().map(|(at, _)| items[*at].clone()).collect();
-    let sorted: Vec<&Job> = order.into_iter().map(|(_, job)| job).collect();
+    let reply = context.client.call(routes::ListJobs::at()).await?;
+    let jobs = reply.decode()?.jobs;
+    let mut order: Vec<(&Job, Value)> = jobs.iter().zip(reply.items("jobs").iter().cloned()).collect();
+    order.sort_by(|(a, _), (b, _)| (a.next.is_none(), a.next, &a.name).cmp(&(b.next.is_none(), b.next, &b.name)));
+    let (sorted, items): (Vec<&Job>, Vec<Value>) = order.into_iter().unzip();
     let screen = &context.screen;
     let listing = Listing {
         kind: "jobs",
@@ -202,7 +199,7 @@ pub(crate) fn is_run_active(run: &Run) -> bool {
 
 /// Shows one job.
 pub(crate) async fn show(context: &CommandContext, detail: &JobDetail) -> Result<(), Failure> {
-    let definition = context.client.get(&format!("/v1/scheduler/job/{}", encode(&detail.job.name))).await?;
+    let definition = context.client.call(routes::GetJob::at(&detail.job.name)).await?.json;
     let screen = &context.screen;
     let value = json!({"apiVersion": "drover/v1", "job": detail.job, "runs": detail.runs, "definition": definition});
     screen.object(&value, &detail.job.name, || page(detail, &definition, screen.out, &screen.zone, screen.now()))
@@ -236,13 +233,12 @@ async fn start(
     arguments: Vec<String>,
 ) -> Result<Exit, Failure> {
     let detail = names::exact_job(&context.client, name).await?;
-    let events = if wait { context.client.open_events("/drover/v1/events", None).await.ok() } else { None };
-    let path = format!("/drover/v1/jobs/{}/run", encode(&detail.job.name));
-    let response = context.client.send(Method::POST, &path, Some(&json!({"arguments": arguments}))).await?;
-    let started: RunStarted = decode(&path, response.body.clone())?;
+    let events = if wait { context.client.open_events(routes::Events::at(), None).await.ok() } else { None };
+    let reply = context.client.send(routes::RunJob::at(&detail.job.name), &RunRequest { arguments }).await?;
+    let started = reply.decode()?;
     let screen = &context.screen;
     if !wait {
-        screen.object(&response.body, &started.run.id, || {
+        screen.object(&reply.json, &started.run.id, || {
             format!("{} {}  queued\n", screen.out.dot(StatusDot::Busy), started.run.id)
         })?;
         screen.hint(&format!("next: drover logs -f {}", started.run.id));
@@ -278,7 +274,6 @@ async fn wait_for_run(
     timeout: Option<Duration>,
 ) -> Result<Run, Failure> {
     let screen = &context.screen;
-    let path = format!("/drover/v1/jobs/{}", encode(&run.job));
     let deadline = async {
         match timeout {
             Some(timeout) => tokio::time::sleep(timeout).await,
@@ -292,7 +287,7 @@ async fn wait_for_run(
     let mut printed = String::new();
     let mut is_placed = false;
     loop {
-        match context.client.read::<JobDetail>(&path).await {
+        match context.client.read(routes::ShowJob::at(&run.job)).await {
             Ok(detail) => {
                 let Some(current) = detail.runs.iter().find(|known| known.id == run.id) else {
                     return Err(Failure::new(Exit::Failed, format!("the masters no longer have run {}", run.id))
@@ -346,7 +341,7 @@ async fn wait_for_run(
 /// The failure of a run that no node can take, with the reasons.
 async fn no_node(context: &CommandContext, run: &Run) -> Option<Failure> {
     // Without a response, the caller reports a timeout.
-    let why = context.client.read::<Why>(&format!("/drover/v1/why/jobs/{}", encode(&run.job))).await.ok()?;
+    let why = context.client.read(routes::WhyJob::at(&run.job)).await.ok()?;
     let is_held = why.waiting.iter().all(|waiting| waiting.held.is_some());
     if why.waiting.is_empty() || (is_held && !wait::has_no_nodes(&context.client).await) {
         return None;
@@ -393,13 +388,16 @@ async fn switch(context: &CommandContext, name: &str, disabled: bool) -> Result<
 
 /// Sends the complete definition, which masters of earlier releases need. Fails if another client has changed the job since it was read.
 async fn set_disabled(context: &CommandContext, name: &str, disabled: bool) -> Result<(), Failure> {
-    let read = context.client.send(Method::GET, &format!("/v1/scheduler/job/{}", encode(name)), None).await?;
-    let mut definition = read.body;
+    let client = &context.client;
+    let read = client.call(routes::GetJob::at(name)).await?;
+    let (mut definition, etag) = (read.json.clone(), read.header("etag"));
     let mut warnings: Vec<String> = keep_command_line(context, &mut definition).await?.into_iter().collect();
     definition["disabled"] = Value::Bool(disabled);
-    let has_parents = definition["parents"].as_array().is_some_and(|parents| !parents.is_empty());
-    let path = format!("/v1/scheduler/{}?only=disabled", if has_parents { "dependency" } else { "iso8601" });
-    warnings.extend(context.client.send_if(Method::POST, &path, Some(&definition), read.etag.as_deref()).await?.warnings);
+    let written = match definition["parents"].as_array().is_some_and(|parents| !parents.is_empty()) {
+        true => client.send_if(routes::PutDependentJob::at().with("only", "disabled"), &definition, etag).await?,
+        false => client.send_if(routes::PutScheduledJob::at().with("only", "disabled"), &definition, etag).await?,
+    };
+    warnings.extend(written.warnings());
     warn(&context.screen, &warnings);
     Ok(())
 }
@@ -412,8 +410,9 @@ async fn keep_command_line(context: &CommandContext, definition: &mut Value) -> 
     if arguments.is_empty() || definition["shell"] != true {
         return Ok(None);
     }
-    let is_hidden = match context.client.send(Method::POST, "/drover/v1/plan", Some(&json!({"jobs": [definition]}))).await {
-        Ok(plan) => plan.body["changes"][0]["change"] == "update" && plan.body["changes"][0]["fields"] == json!([]),
+    let request = ApplyRequest { jobs: vec![definition.clone()], ..ApplyRequest::default() };
+    let is_hidden = match context.client.send(routes::Plan::at(), &request).await.and_then(|reply| reply.decode()) {
+        Ok(plan) => plan.changes.first().is_some_and(|job| job.change == ChangeKind::Update && job.fields.is_empty()),
         Err(failure) if failure.is_transient() => return Err(failure),
         // The first release has no plans, and keeps the command line. An invalid definition is reported when it is sent.
         Err(_) => false,
@@ -428,7 +427,7 @@ async fn keep_command_line(context: &CommandContext, definition: &mut Value) -> 
 
 async fn delete(context: &CommandContext, name: &str, dependents: Option<Children>, yes: bool) -> Result<Exit, Failure> {
     let detail = names::exact_job(&context.client, name).await?;
-    let jobs: Jobs = context.client.read("/drover/v1/jobs").await?;
+    let jobs = context.client.read(routes::ListJobs::at()).await?;
     let children: Vec<&str> =
         jobs.jobs.iter().filter(|job| job.parents.iter().any(|parent| parent == name)).map(|job| job.name.as_str()).collect();
     let mut what = format!("This deletes job {name} and its history");
@@ -449,17 +448,10 @@ async fn delete(context: &CommandContext, name: &str, dependents: Option<Childre
         }
     }
     context.confirm(&what, yes)?;
-    let query = match dependents {
-        None => "",
-        Some(Children::Inherit) => "?children=inherit",
-        Some(Children::Detach) => "?children=detach",
-    };
-    let response = context.client.send(Method::DELETE, &format!("/v1/scheduler/job/{}{query}", encode(name)), None).await?;
-    warn(&context.screen, &response.warnings);
+    let fate = dependents.map(|fate| if fate == Children::Inherit { "inherit" } else { "detach" });
+    let reply = context.client.call(routes::DeleteJob::at(name).with_all("children", fate)).await?;
+    warn(&context.screen, &reply.warnings());
     let value = json!({"apiVersion": "drover/v1", "job": name, "outcome": "deleted"});
     context.screen.object(&value, name, || format!("{} {name}  deleted\n", context.screen.out.dot(StatusDot::Off)))?;
     Ok(Exit::Ok)
 }
-
-#[cfg(test)]
-mod tests {}

@@ -1,6 +1,6 @@
 //! `drover logs`: the journals of all nodes in one stream. The stream of a task or run ends with it, and prints its exit status.
 
-use crate::client::{LineStream, encode, own_code};
+use crate::client::{LineStream, own_code};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names::{self, Target, short_task};
@@ -8,8 +8,8 @@ use crate::screen::{Color, Format, Screen, Style};
 use crate::termination::{describe_task, exit_of};
 use crate::text;
 use drover_api::drover::{LogEntry, LogItem, LogPosition, Time, code};
+use drover_api::routes::{self, Call};
 use jiff::tz::TimeZone;
-use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -128,15 +128,13 @@ pub(crate) async fn run(context: &CommandContext, args: LogsArgs) -> Result<Exit
             selection.push(selected);
         }
     }
-    let selected_count = selection.len();
-    let selection: Vec<String> = selection.iter().map(|(key, value)| format!("{key}={}", encode(value))).collect();
     // `--since` shows all lines since then.
     let lines = args.lines.unwrap_or(match (since, args.follow) {
         (Some(_), _) => Lines::All,
         (None, true) => Lines::Newest(LINES_DEFAULT_FOLLOW),
         (None, false) => Lines::Newest(LINES_DEFAULT),
     });
-    let tail = LogTail { context, args: &args, selection: selection.join("&"), selected_count, is_finite, unknown };
+    let tail = LogTail { context, args: &args, selection, is_finite, unknown };
     let interrupt = tokio::signal::ctrl_c();
     tokio::select! {
         outcome = tail.run(since, lines) => outcome,
@@ -148,10 +146,10 @@ pub(crate) async fn run(context: &CommandContext, args: LogsArgs) -> Result<Exit
 /// The newest log lines of an app, job, run, task or node, for the output of other commands. After a short timeout, it returns the lines
 /// received until then.
 pub(crate) async fn newest(context: &CommandContext, key: &str, value: &str, lines: u64, style: Style) -> Vec<String> {
-    let path = format!("/drover/v1/logs?{key}={}&lines={lines}", encode(value));
+    let target = routes::Logs::at().with(key, value).with("lines", lines);
     let mut newest = Vec::new();
     let read = async {
-        let Ok(mut stream) = context.client.open_lines(&path, None).await else { return };
+        let Ok(mut stream) = context.client.open_lines(target, &()).await else { return };
         while let Ok(Some(line)) = stream.next().await {
             if let Ok(LogItem::Entry(entry)) = serde_json::from_str(&line) {
                 newest.push(render(&entry, style, &context.screen.zone, false));
@@ -166,9 +164,8 @@ pub(crate) async fn newest(context: &CommandContext, key: &str, value: &str, lin
 struct LogTail<'a> {
     context: &'a CommandContext,
     args: &'a LogsArgs,
-    selection: String,
-    /// Number of different targets in `selection`.
-    selected_count: usize,
+    /// The kind and the name of each target.
+    selection: Vec<(&'static str, String)>,
     /// Whether the stream ends by itself: all targets are tasks or runs.
     is_finite: bool,
     /// The failure for a target that the masters do not have, if the journals do not contain it either.
@@ -208,7 +205,7 @@ impl LogTail<'_> {
                 Err(failure) if failure.is_transient() => Some(failure),
                 Err(failure) => return Err(failure),
             };
-            if (self.is_finite && progress.terminated.len() >= self.selected_count)
+            if (self.is_finite && progress.terminated.len() >= self.selection.len())
                 || (lost.is_none() && (self.is_finite || !self.args.follow))
             {
                 break;
@@ -232,7 +229,7 @@ impl LogTail<'_> {
             }
             self.context.screen.notice(&self.note(&format!("-- {} does not exist any more --", self.args.targets[0])));
         }
-        let is_result_unknown = self.args.follow && self.is_finite && progress.terminated.len() < self.selected_count;
+        let is_result_unknown = self.args.follow && self.is_finite && progress.terminated.len() < self.selection.len();
         match progress.exit {
             Some(exit) if exit != Exit::Ok || !is_result_unknown => Ok(exit),
             _ if progress.missing.is_empty() && is_result_unknown => {
@@ -250,25 +247,23 @@ impl LogTail<'_> {
     }
 
     async fn open(&self, since: Option<Time>, lines: Lines, progress: &Progress) -> Result<LineStream, Failure> {
-        let mut path = format!("/drover/v1/logs?{}", self.selection);
-        if self.args.follow {
-            path.push_str("&follow=1");
+        let client = &self.context.client;
+        if progress.cursors.is_empty() {
+            return client.open_lines(self.with_query(routes::Logs::at(), since, lines), &()).await;
         }
-        if let Lines::Newest(lines) = lines {
-            path.push_str(&format!("&lines={lines}"));
-        }
-        // The nodes count the newest lines, so they have to apply the filters.
-        if let Some(priority) = self.args.priority {
-            path.push_str(&format!("&priority={priority}"));
-        }
-        if self.args.raw {
-            path.push_str("&programs=1");
-        }
-        if let Some(since) = since {
-            path.push_str(&format!("&since={}", encode(&since.to_string())));
-        }
-        let position = (!progress.cursors.is_empty()).then(|| json!(LogPosition { after: progress.cursors.clone() }));
-        self.context.client.open_lines(&path, position.as_ref()).await
+        let position = LogPosition { after: progress.cursors.clone() };
+        client.open_lines(self.with_query(routes::ResumeLogs::at(), since, lines), &position).await
+    }
+
+    fn with_query<C: Call>(&self, target: routes::Target<C>, since: Option<Time>, lines: Lines) -> routes::Target<C> {
+        let target = self.selection.iter().fold(target, |target, (key, value)| target.with(key, value));
+        target
+            .with_all("follow", self.args.follow.then_some(1))
+            .with_all("lines", if let Lines::Newest(lines) = lines { Some(lines) } else { None })
+            // The nodes count the newest lines, so they have to apply the filters.
+            .with_all("priority", self.args.priority)
+            .with_all("programs", self.args.raw.then_some(1))
+            .with_all("since", since)
     }
 
     async fn reopen(&self, since: Option<Time>, lines: Lines, progress: &mut Progress) -> Result<LineStream, Failure> {

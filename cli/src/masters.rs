@@ -1,15 +1,12 @@
 //! `drover masters`: the members of the Raft cluster.
 
-use crate::client::{decode, encode};
+use crate::client::Reply;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Listing, StatusDot, Table};
 use crate::text;
 use drover_api::drover::{LogEnd, Master, MasterRole, Masters, code};
-use hyper::Method;
-use serde_json::Value;
-
-const PATH: &str = "/drover/v1/masters";
+use drover_api::routes;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum MastersCommand {
@@ -41,11 +38,11 @@ Examples:
 
 /// `drover masters …`.
 pub(crate) async fn run(context: &CommandContext, command: MastersCommand) -> Result<Exit, Failure> {
-    let response = context.client.get(PATH).await?;
+    let reply = context.client.call(routes::ListMasters::at()).await?;
     match command {
-        MastersCommand::List => show(context, PATH, response),
+        MastersCommand::List => show(context, &reply),
         MastersCommand::Remove { name, yes } => {
-            let masters: Masters = decode(PATH, response)?;
+            let masters = reply.decode()?;
             let Some(master) = masters.masters.iter().find(|master| master.name == name) else {
                 let known: Vec<&str> = masters.masters.iter().map(|master| master.name.as_str()).collect();
                 return Err(Failure::new(Exit::NotFound, format!("there is no master {name:?}"))
@@ -55,37 +52,33 @@ pub(crate) async fn run(context: &CommandContext, command: MastersCommand) -> Re
             };
             let left: Vec<&Master> = masters.masters.iter().filter(|other| other.name != master.name).collect();
             context.confirm(&format!("This removes master {name} permanently (then {})", tolerance(&left)), yes)?;
-            let path = format!("/drover/v1/masters/{}/remove", encode(&name));
-            let remaining = match context.client.send(Method::POST, &path, None).await {
-                Ok(response) => response.body,
+            let remaining = match context.client.call(routes::RemoveMaster::at(&name)).await {
                 // A leader that removes itself may stop before its response is forwarded.
                 Err(failure) if failure.code.as_deref() == Some(code::UNKNOWN) => {
                     list_without(context, master).await.ok_or(failure)?
                 }
-                Err(failure) => return Err(failure),
+                reply => reply?,
             };
             context.screen.notice(&format!("{name} is removed"));
-            show(context, &path, remaining)
+            show(context, &remaining)
         }
     }
 }
 
 /// The list of masters, if it can be read and lacks this one.
-async fn list_without(context: &CommandContext, removed: &Master) -> Option<Value> {
-    let response = context.client.get(PATH).await.ok()?;
-    let masters: Masters = decode(PATH, response.clone()).ok()?;
-    masters.masters.iter().all(|master| master.id != removed.id).then_some(response)
+async fn list_without(context: &CommandContext, removed: &Master) -> Option<Reply<Masters>> {
+    let reply = context.client.call(routes::ListMasters::at()).await.ok()?;
+    reply.decode().ok()?.masters.iter().all(|master| master.id != removed.id).then_some(reply)
 }
 
-pub(crate) fn show(context: &CommandContext, path: &str, response: Value) -> Result<Exit, Failure> {
-    let items = response["masters"].as_array().cloned().unwrap_or_default();
-    let masters: Masters = decode(path, response)?;
+pub(crate) fn show(context: &CommandContext, reply: &Reply<Masters>) -> Result<Exit, Failure> {
+    let masters = reply.decode()?;
     let screen = &context.screen;
     let listing = Listing {
         kind: "masters",
         names: masters.masters.iter().map(|master| master.name.clone()).collect(),
         table: table(&masters.masters),
-        items: &items,
+        items: reply.items("masters"),
         empty: "No masters.",
     };
     screen.list(&listing)?;

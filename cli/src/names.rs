@@ -5,11 +5,12 @@
 //! of apps a unique end of the path, such as `web` for `/shop/web`; they print the name that matched. If several match, the
 //! error lists them.
 
-use crate::client::{Client, encode, own_code};
+use crate::client::{Client, Reply, own_code};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
-use drover_api::drover::{Framework, Frameworks, JobDetail, Jobs, Node, Nodes, Role, Roles, Run, Task, Tasks, code};
-use serde_json::Value;
+use drover_api::drover::{Framework, Frameworks, JobDetail, Node, Role, Roles, Run, Task, code};
+use drover_api::routes;
+use drover_api::v2::envelope;
 
 /// Matches that an error lists at most.
 const CANDIDATES_MAX: usize = 12;
@@ -105,9 +106,8 @@ fn is_similar(name: &str, text: &str) -> bool {
     rest(1, 1) || rest(1, 0) || rest(0, 1) || swapped
 }
 
-fn strings<'a>(list: &'a Value, kind: &str, key: &str) -> Vec<&'a str> {
-    let items = list.get(kind).and_then(Value::as_array).into_iter().flatten();
-    items.filter_map(|item| item.get(key).and_then(Value::as_str)).collect()
+fn app_ids<'a>(apps: &'a Reply<envelope::Apps<'_>>) -> Vec<&'a str> {
+    apps.items("apps").iter().filter_map(|app| app["id"].as_str()).collect()
 }
 
 /// Prints the name that was selected, if the user typed only a part of it.
@@ -119,12 +119,11 @@ fn print_match(context: &CommandContext, noun: &str, text: &str, name: &str) {
 
 async fn find_app(client: &Client, text: &str, choice: Choice) -> Result<String, Failure> {
     let path = format!("/{}", text.trim_matches('/'));
-    if path != "/" && client.find(&format!("/v2/apps{}", encode(&path))).await?.is_some_and(|found| found.get("app").is_some())
-    {
+    if path != "/" && client.find(routes::GetApp::at(&path)).await?.is_some_and(|found| found.json.get("app").is_some()) {
         return Ok(path);
     }
-    let all = client.get("/v2/apps").await?;
-    choice("app", &path, &strings(&all, "apps", "id")).map(str::to_owned)
+    let all = client.call(routes::GetApps::at()).await?;
+    choice("app", &path, &app_ids(&all)).map(str::to_owned)
 }
 
 /// The node with this name or id. A reinstalled machine is in the list twice: then it is the one that `is_meant`.
@@ -158,16 +157,15 @@ pub(crate) async fn app(context: &CommandContext, text: &str) -> Result<String, 
 }
 
 async fn find_job(client: &Client, text: &str, choice: Choice) -> Result<JobDetail, Failure> {
-    let path = |name: &str| format!("/drover/v1/jobs/{}", encode(name));
     if !text.is_empty()
         && !text.contains('/')
-        && let Some(found) = client.find(&path(text)).await?
+        && let Some(found) = client.find(routes::ShowJob::at(text)).await?
     {
-        return crate::client::decode(&path(text), found);
+        return found.decode();
     }
-    let all: Jobs = client.read("/drover/v1/jobs").await?;
+    let all = client.read(routes::ListJobs::at()).await?;
     let names: Vec<&str> = all.jobs.iter().map(|job| job.name.as_str()).collect();
-    client.read(&path(choice("job", text, &names)?)).await
+    client.read(routes::ShowJob::at(choice("job", text, &names)?)).await
 }
 
 /// A job that a command changes or runs, with its runs.
@@ -221,7 +219,7 @@ fn exact_task<'a>(noun: &str, text: &str, ids: &[&'a str]) -> Result<&'a str, Fa
 }
 
 async fn find_task(client: &Client, text: &str, choice: Choice) -> Result<Task, Failure> {
-    let all: Tasks = client.read("/drover/v1/tasks").await?;
+    let all = client.read(routes::ListTasks::at()).await?;
     let ids: Vec<&str> = all.tasks.iter().map(|task| task.id.as_str()).collect();
     let id = choice("task", text, &ids)?.to_owned();
     Ok(all.tasks.into_iter().find(|task| task.id == id).expect("it is in the list"))
@@ -243,7 +241,7 @@ pub(crate) async fn task(context: &CommandContext, text: &str) -> Result<Task, F
 
 /// A node, by name or id.
 pub(crate) async fn node(context: &CommandContext, text: &str) -> Result<Node, Failure> {
-    let all: Nodes = context.client.read("/drover/v1/nodes").await?;
+    let all = context.client.read(routes::ListNodes::at()).await?;
     if let Some(by_id) = all.nodes.iter().find(|node| node.id == text) {
         return Ok(by_id.clone());
     }
@@ -254,7 +252,7 @@ pub(crate) async fn node(context: &CommandContext, text: &str) -> Result<Node, F
 }
 
 async fn find_framework(client: &Client, text: &str, choice: Choice) -> Result<Framework, Failure> {
-    let Frameworks { frameworks, .. } = client.read("/drover/v1/frameworks").await?;
+    let Frameworks { frameworks, .. } = client.read(routes::ListFrameworks::at()).await?;
     let id = framework_id(&frameworks, text, choice)?.to_owned();
     Ok(frameworks.into_iter().find(|framework| framework.id == id).expect("it is in the list"))
 }
@@ -283,7 +281,7 @@ pub(crate) async fn framework(context: &CommandContext, text: &str) -> Result<Fr
 }
 
 async fn find_role(client: &Client, text: &str, choice: Choice) -> Result<Role, Failure> {
-    let Roles { roles, .. } = client.read("/drover/v1/roles").await?;
+    let Roles { roles, .. } = client.read(routes::ListRoles::at()).await?;
     let names: Vec<&str> = roles.iter().map(|role| role.name.as_str()).collect();
     let name = choice("role", text, &names)?.to_owned();
     Ok(roles.into_iter().find(|role| role.name == name).expect("it is in the list"))
@@ -326,21 +324,21 @@ pub(crate) async fn any(context: &CommandContext, text: &str) -> Result<Target, 
         return job_or_run(context, text).await;
     }
     let (apps, jobs, tasks, nodes, frameworks) = tokio::try_join!(
-        client.get("/v2/apps"),
-        client.get("/drover/v1/jobs"),
-        client.get("/drover/v1/tasks"),
-        client.get("/drover/v1/nodes"),
+        client.call(routes::GetApps::at()),
+        client.read(routes::ListJobs::at()),
+        client.read(routes::ListTasks::at()),
+        client.read(routes::ListNodes::at()),
         // Masters of earlier releases have none.
-        client.find("/drover/v1/frameworks")
+        client.find(routes::ListFrameworks::at())
     )?;
     let mut known: Vec<(String, Target)> = Vec::new();
-    known.extend(
-        strings(&apps, "apps", "id").into_iter().map(|id| (id.trim_start_matches('/').to_owned(), Target::App(id.to_owned()))),
-    );
-    known.extend(strings(&jobs, "jobs", "name").into_iter().map(|name| (name.to_owned(), Target::Job(name.to_owned()))));
-    known.extend(strings(&nodes, "nodes", "name").into_iter().map(|name| (name.to_owned(), Target::Node(name.to_owned()))));
-    known.extend(strings(&tasks, "tasks", "id").into_iter().map(|id| (id.to_owned(), Target::Task(id.to_owned()))));
-    known.extend(known_frameworks(&frameworks.unwrap_or_default()));
+    known.extend(app_ids(&apps).into_iter().map(|id| (id.trim_start_matches('/').to_owned(), Target::App(id.to_owned()))));
+    known.extend(jobs.jobs.into_iter().map(|job| (job.name.clone(), Target::Job(job.name))));
+    known.extend(nodes.nodes.into_iter().map(|node| (node.name.clone(), Target::Node(node.name))));
+    known.extend(tasks.tasks.into_iter().map(|task| (task.id.clone(), Target::Task(task.id))));
+    if let Some(reply) = frameworks {
+        known.extend(known_frameworks(&reply.decode()?.frameworks));
+    }
     let target = choose_any(text, &known)?;
     if !known.iter().any(|(name, known)| name == text && *known == target) {
         context.screen.notice(&format!("{text}: {}", describe(&target)));
@@ -370,11 +368,10 @@ pub(crate) fn in_journals(text: &str) -> Vec<(&'static str, String)> {
 }
 
 /// The ids of frameworks, and their names unless the id starts with it.
-fn known_frameworks(frameworks: &Value) -> Vec<(String, Target)> {
-    let (ids, names) = (strings(frameworks, "frameworks", "id"), strings(frameworks, "frameworks", "name"));
-    let named = ids.iter().zip(&names).filter(|(id, name)| !id.starts_with(**name)).map(|(id, name)| (*name, *id));
-    let all = ids.iter().map(|id| (*id, *id)).chain(named);
-    all.map(|(name, id)| (name.to_owned(), Target::Framework(id.to_owned()))).collect()
+fn known_frameworks(frameworks: &[Framework]) -> Vec<(String, Target)> {
+    let named = frameworks.iter().filter(|one| !one.id.starts_with(&one.name)).map(|one| (&one.name, one));
+    let all = frameworks.iter().map(|one| (&one.id, one)).chain(named);
+    all.map(|(name, one)| (name.clone(), Target::Framework(one.id.clone()))).collect()
 }
 
 fn choose_any(text: &str, known: &[(String, Target)]) -> Result<Target, Failure> {
@@ -453,6 +450,12 @@ mod tests {
     use super::*;
     use serde_json::json;
 
+    fn framework(id: &str, name: &str) -> Framework {
+        let at = "2026-11-22T10:00:00.000Z";
+        let framework = json!({"id": id, "name": name, "roles": [], "state": "connected", "since": at, "registeredAt": at});
+        serde_json::from_value(framework).unwrap()
+    }
+
     fn chosen(text: &str, names: &[&str]) -> Result<String, Failure> {
         choose("app", text, names).map(str::to_owned)
     }
@@ -497,11 +500,6 @@ mod tests {
 
     #[test]
     fn a_framework_is_found_by_its_id_or_its_unique_name() {
-        let framework = |id: &str, name: &str| -> Framework {
-            let at = "2026-11-22T10:00:00.000Z";
-            let framework = json!({"id": id, "name": name, "roles": [], "state": "connected", "since": at, "registeredAt": at});
-            serde_json::from_value(framework).unwrap()
-        };
         let all = [framework("Spark-01", "Spark"), framework("Spark-02", "Spark"), framework("storm-03", "storm")];
         for (text, choice, expect) in [
             ("Spark-02", exact as Choice, Some("Spark-02")),
@@ -550,8 +548,7 @@ mod tests {
 
     #[test]
     fn a_framework_is_found_by_its_name_if_its_id_does_not_start_with_it() {
-        let all = json!({"frameworks": [{"id": "render-01", "name": "render"}, {"id": "7", "name": "CI"}]});
-        let known = known_frameworks(&all);
+        let known = known_frameworks(&[framework("render-01", "render"), framework("7", "CI")]);
         assert_eq!(known.len(), 3);
         for (text, id) in [("render", "render-01"), ("CI", "7"), ("7", "7")] {
             assert_eq!(choose_any(text, &known), Ok(Target::Framework(id.into())), "{text}");

@@ -1,6 +1,5 @@
 //! `drover nodes`: the machines that run tasks; and `node join`, which adds this machine to a cluster.
 
-use crate::client::decode;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::join::{self, JoinArgs};
@@ -8,8 +7,8 @@ use crate::names::{self, exact_node};
 use crate::screen::{Format, KeyValueList, Listing, StatusDot, Style, Table};
 use crate::{tasks, text, top};
 use drain::DrainArgs;
-use drover_api::drover::{CordonState, DrainPreview, Node, NodeState, Nodes, Resources, Tasks};
-use hyper::Method;
+use drover_api::drover::{CordonState, DrainPreview, Node, NodeRemoval, NodeState, Resources};
+use drover_api::routes::{self, Call, Target};
 use jiff::Timestamp;
 use serde_json::json;
 
@@ -109,25 +108,23 @@ pub(crate) async fn run(context: &CommandContext, command: NodesCommand) -> Resu
             let node = names::node(context, &node).await?;
             show(context, &node).await.map(|_| Exit::Ok)
         }
-        NodesCommand::Cordon { nodes } => change(context, &nodes, "cordon", "is cordoned").await,
+        NodesCommand::Cordon { nodes } => change(context, &nodes, routes::CordonNode::at, "is cordoned").await,
         NodesCommand::Drain(args) => drain::run(context, args).await,
-        NodesCommand::Resume { nodes } => change(context, &nodes, "resume", "can run tasks again").await,
+        NodesCommand::Resume { nodes } => change(context, &nodes, routes::ResumeNode::at, "can run tasks again").await,
         NodesCommand::Remove { node, force, yes } => remove(context, &node, force, yes).await,
         NodesCommand::Join(args) => join::join(context, args).await,
     }
 }
 
 async fn list(context: &CommandContext) -> Result<Exit, Failure> {
-    let path = "/drover/v1/nodes";
-    let response = context.client.get(path).await?;
-    let items = response["nodes"].as_array().cloned().unwrap_or_default();
-    let nodes: Nodes = decode(path, response)?;
+    let reply = context.client.call(routes::ListNodes::at()).await?;
+    let nodes = reply.decode()?;
     let screen = &context.screen;
     let listing = Listing {
         kind: "nodes",
         names: nodes.nodes.iter().map(|node| node.name.clone()).collect(),
         table: table(&nodes.nodes, screen.format == Format::Wide),
-        items: &items,
+        items: reply.items("nodes"),
         empty: "No nodes. Add one: drover token create",
     };
     screen.list(&listing)?;
@@ -135,33 +132,35 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
 }
 
 /// Cordons or resumes nodes. `action`: the last part of the path.
-async fn change(context: &CommandContext, names: &[String], action: &str, done: &str) -> Result<Exit, Failure> {
-    let all: Nodes = context.client.read("/drover/v1/nodes").await?;
+async fn change<C: Call<Request = ()>>(
+    context: &CommandContext,
+    names: &[String],
+    route: fn(&str) -> Target<C>,
+    done: &str,
+) -> Result<Exit, Failure> {
+    let all = context.client.read(routes::ListNodes::at()).await?;
     let nodes = names.iter().map(|text| exact_node(&all.nodes, text, |node| node.state == NodeState::Up));
     // All of them first, so that an unknown name changes nothing.
     for node in nodes.collect::<Result<Vec<_>, _>>()? {
-        let path = format!("/drover/v1/nodes/{}/{action}", crate::client::encode(&node.id));
-        context.client.send(Method::POST, &path, None).await?;
+        context.client.call(route(&node.id)).await?;
         context.screen.notice(&format!("{} {done}", node.name));
     }
     Ok(Exit::Ok)
 }
 
 async fn remove(context: &CommandContext, text: &str, force: bool, yes: bool) -> Result<Exit, Failure> {
-    let all: Nodes = context.client.read("/drover/v1/nodes").await?;
+    let all = context.client.read(routes::ListNodes::at()).await?;
     let node = exact_node(&all.nodes, text, |node| node.state != NodeState::Up)?;
     let tasks = text::count(u64::from(node.tasks), "task");
     // Masters of the first release do not have this route.
-    let preview =
-        context.client.read::<DrainPreview>(&format!("/drover/v1/nodes/{}/drain", crate::client::encode(&node.id))).await;
+    let preview = context.client.read(routes::PreviewDrain::at(&node.id)).await;
     if let Some(DrainPreview { data_of, .. }) = preview.ok().filter(|preview| !preview.data_of.is_empty()) {
         let warning =
             format!("{} has the data of {}; new instances start on other nodes, without it", node.name, data_of.join(", "));
         crate::warning::warn(&context.screen, &[warning]);
     }
     context.confirm(&format!("This removes node {} ({}, {tasks}) permanently", node.name, label(node)), yes)?;
-    let path = format!("/drover/v1/nodes/{}/remove", crate::client::encode(&node.id));
-    context.client.send(Method::POST, &path, Some(&json!({ "force": force }))).await?;
+    context.client.send(routes::RemoveNode::at(&node.id), &NodeRemoval { force }).await?;
     context.screen.notice(&format!("{} is removed", node.name));
     Ok(Exit::Ok)
 }
@@ -233,16 +232,13 @@ fn attributes(node: &Node) -> String {
 
 /// Shows one node. Returns whether it is up.
 pub(crate) async fn show(context: &CommandContext, node: &Node) -> Result<bool, Failure> {
-    let path = format!("/drover/v1/tasks?node={}", crate::client::encode(&node.name));
-    let there: Tasks = context.client.read(&path).await?;
+    let there = context.client.read(routes::ListTasks::at().with("node", &node.name)).await?;
     let screen = &context.screen;
     let left = match node.cordon.map(|cordon| cordon.state) {
         // Only administrators can read it.
-        Some(CordonState::Draining) if !screen.is_for_programs() => context
-            .client
-            .read::<DrainPreview>(&format!("/drover/v1/nodes/{}/drain", crate::client::encode(&node.id)))
-            .await
-            .ok(),
+        Some(CordonState::Draining) if !screen.is_for_programs() => {
+            context.client.read(routes::PreviewDrain::at(&node.id)).await.ok()
+        }
         _ => None,
     };
     let value = json!({"apiVersion": "drover/v1", "node": node, "tasks": there.tasks});

@@ -1,11 +1,11 @@
 //! `drover offers`: the resources that the leader offers to frameworks.
 
-use crate::client::decode;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Format, Listing, Table};
 use crate::text;
 use drover_api::drover::{Offer, Offers};
+use drover_api::routes;
 
 /// The end of `drover offers --help`.
 pub(crate) const AFTER_HELP: &str = "\
@@ -17,16 +17,14 @@ Examples:
 
 /// `drover offers`.
 pub(crate) async fn run(context: &CommandContext) -> Result<Exit, Failure> {
-    let path = "/drover/v1/offers";
-    let response = context.client.get(path).await?;
-    let items = response["offers"].as_array().cloned().unwrap_or_default();
-    let Offers { offers, .. } = decode(path, response)?;
+    let reply = context.client.call(routes::ListOffers::at()).await?;
+    let Offers { offers, .. } = reply.decode()?;
     let screen = &context.screen;
     let listing = Listing {
         kind: "offers",
         names: offers.iter().map(|offer| offer.id.clone()).collect(),
         table: table(&offers, screen.format == Format::Wide),
-        items: &items,
+        items: reply.items("offers"),
         empty: "No resources are offered to frameworks.",
     };
     screen.list(&listing)?;

@@ -9,6 +9,7 @@ use crate::screen::Style;
 use crate::sources::SourceArgs;
 use crate::warning::warn;
 use drover_api::drover::{ChangeKind, Plan, SubjectKind};
+use drover_api::routes;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -56,9 +57,8 @@ pub(crate) async fn request(
     force: bool,
     owner: &OwnerArgs,
 ) -> Result<Plan, Failure> {
-    let path = "/drover/v1/plan";
     if errors.is_empty() {
-        let plan = send(context, path, documents, &request_of(documents, force, owner)).await?;
+        let plan = send(context, routes::Plan::at(), documents, &request_of(documents, force, owner)).await?;
         return owner.protected(documents).check(&plan).map(|()| plan);
     }
     // Without the owner: the definitions are incomplete, and the plan would delete the missing ones.
@@ -66,7 +66,7 @@ pub(crate) async fn request(
     let is_empty = documents.apps.is_empty() && documents.jobs.is_empty();
     // If no master responds, the errors in the files are reported nevertheless.
     if !is_empty
-        && let Err(failure) = send::<Plan>(context, path, documents, &request_of(documents, force, &no_owner)).await
+        && let Err(failure) = send(context, routes::Plan::at(), documents, &request_of(documents, force, &no_owner)).await
         && failure.exit == Exit::Usage
     {
         errors.extend(failure.because);

@@ -1,11 +1,12 @@
 //! `drover proxy`: the edges, whose HAProxy routes requests to apps.
 
-use crate::client::{decode, own_code};
+use crate::client::own_code;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Listing, StatusDot, Table};
 use bytes::Bytes;
-use drover_api::drover::{Edge, EdgeList};
+use drover_api::drover::Edge;
+use drover_api::routes;
 use http_body_util::{BodyExt, Empty};
 use hyper::Request;
 use hyper::client::conn::http1;
@@ -70,10 +71,8 @@ pub(crate) async fn run(context: &CommandContext, command: ProxyCommand) -> Resu
 }
 
 async fn show(context: &CommandContext) -> Result<Exit, Failure> {
-    let path = "/drover/v1/edges";
-    let response = context.client.get(path).await?;
-    let items = response["edges"].as_array().cloned().unwrap_or_default();
-    let list: EdgeList = decode(path, response)?;
+    let reply = context.client.call(routes::ListEdges::at()).await?;
+    let list = reply.decode()?;
     let mut table = Table::new(&["EDGE", "ADDRESS", "UP TO DATE", "APPS WITH ERRORS"]);
     for edge in &list.edges {
         let (dot, current) = match edge.is_current {
@@ -89,7 +88,7 @@ async fn show(context: &CommandContext) -> Result<Exit, Failure> {
         kind: "edges",
         names: list.edges.iter().map(|edge| edge.host.clone()).collect(),
         table,
-        items: &items,
+        items: reply.items("edges"),
         empty: "No edge is connected. How to set one up: docs/traffic.md",
     })?;
     if !context.screen.is_for_programs() {

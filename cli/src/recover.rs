@@ -4,7 +4,8 @@
 use crate::client::own_code;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
-use drover_api::drover::{Masters, code};
+use drover_api::drover::code;
+use drover_api::routes;
 use drover_pki::backup::{self, Backup, BackupError};
 use drover_pki::directory::Error as DirectoryError;
 use drover_pki::{Credentials, Role};
@@ -38,7 +39,7 @@ pub(crate) async fn save(context: &CommandContext, file: &Path, data_dir: &Path)
         .caused_by(&error)
         .remedy("run the command on a master, as root")
     })?;
-    let snapshot = context.client.download("/drover/v1/snapshot").await?;
+    let snapshot = context.client.download(routes::Snapshot::at()).await?;
     backup::write(file, &credentials, &snapshot).map_err(|error| failure("the backup failed", &error))?;
     context.screen.notice(&format!("{}: keep it secret, it gives full control of this cluster", file.display()));
     Ok(Exit::Ok)
@@ -68,7 +69,7 @@ pub(crate) fn failure(what: &str, error: &BackupError) -> Failure {
 
 /// Fails if the cluster has a leader.
 async fn check_lost(context: &CommandContext) -> Result<(), Failure> {
-    let Ok(seen) = context.client.read::<Masters>("/drover/v1/masters").await else { return Ok(()) };
+    let Ok(seen) = context.client.read(routes::ListMasters::at()).await else { return Ok(()) };
     let others = seen.masters.iter().filter(|master| master.responds()).map(|master| master.name.as_str());
     Err(Failure::new(Exit::Failed, "the cluster has a leader, so it needs no recovery")
         .because(format!("{} respond", others.collect::<Vec<_>>().join(", ")))

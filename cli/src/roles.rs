@@ -1,14 +1,11 @@
 //! `drover roles`: how the cluster is shared between apps, jobs and frameworks. Also available as `drover quota`.
 
-use crate::client::decode;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Format, KeyValueList, Listing, StatusDot, Style, Table};
 use crate::{names, text};
 use drover_api::drover::{CustomAmount, QuotaAmounts, QuotaChanges, Resources, Role, RoleRequest, Roles, RolesRequest};
-use hyper::Method;
-
-const PATH: &str = "/drover/v1/roles";
+use drover_api::routes;
 
 /// The resources of a quota: the names that users write, and the one in the API.
 const RESOURCES: [(&[&str], &str); 4] =
@@ -90,9 +87,7 @@ pub(crate) async fn run(context: &CommandContext, args: RolesArgs) -> Result<Exi
         Some(RolesCommand::Show { role }) => show(context, &role).await,
         Some(RolesCommand::Set { role, weight, guarantee, limit, force }) => {
             let current = match [&guarantee, &limit].into_iter().flatten().any(QuotaChanges::is_empty) {
-                true => {
-                    decode::<Roles>(PATH, context.client.get(PATH).await?)?.roles.into_iter().find(|known| known.name == role)
-                }
+                true => context.client.read(routes::ListRoles::at()).await?.roles.into_iter().find(|known| known.name == role),
                 false => None,
             };
             let current = current.unwrap_or_default();
@@ -112,15 +107,14 @@ pub(crate) async fn run(context: &CommandContext, args: RolesArgs) -> Result<Exi
 }
 
 async fn list(context: &CommandContext) -> Result<Exit, Failure> {
-    let response = context.client.get(PATH).await?;
-    let items = response["roles"].as_array().cloned().unwrap_or_default();
-    let Roles { roles, .. } = decode(PATH, response)?;
+    let reply = context.client.call(routes::ListRoles::at()).await?;
+    let Roles { roles, .. } = reply.decode()?;
     let screen = &context.screen;
     let listing = Listing {
         kind: "roles",
         names: roles.iter().map(|role| role.name.clone()).collect(),
         table: table(&roles, screen.format == Format::Wide),
-        items: &items,
+        items: reply.items("roles"),
         empty: "No roles: there are neither apps nor jobs nor frameworks.",
     };
     screen.list(&listing)?;
@@ -137,9 +131,8 @@ async fn show(context: &CommandContext, text: &str) -> Result<Exit, Failure> {
 
 async fn set(context: &CommandContext, role: RoleRequest, force: bool) -> Result<Exit, Failure> {
     let name = role.role.clone();
-    let body = serde_json::to_value(RolesRequest { roles: vec![role], force }).expect("a request is plain data");
-    let response = context.client.send(Method::POST, PATH, Some(&body)).await?;
-    let Roles { roles, .. } = decode(PATH, response.body)?;
+    let request = RolesRequest { roles: vec![role], force };
+    let Roles { roles, .. } = context.client.send(routes::ChangeRoles::at(), &request).await?.decode()?;
     // A role without anything, such as one whose quota was removed, need not be listed.
     let settings =
         roles.iter().find(|role| role.name == name).map_or_else(|| "it has no weight and no quota".to_owned(), settings);

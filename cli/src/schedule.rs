@@ -1,11 +1,11 @@
 //! `drover jobs next` and `drover jobs explain`: when a job runs, or would run with a given schedule.
 
-use crate::client::encode;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{KeyValueList, Listing, Table};
 use crate::{names, text};
 use drover_api::drover::{Time, Upcoming};
+use drover_api::routes;
 use jiff::Timestamp;
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::TimeZone;
@@ -28,16 +28,15 @@ pub(crate) struct ScheduleArgs {
 impl ScheduleArgs {
     async fn request(&self, context: &CommandContext) -> Result<Upcoming, Failure> {
         // Every schedule contains one of these characters, and no name does.
-        let query = if self.what.contains(|c: char| c.is_whitespace() || "/@=".contains(c)) {
-            let zone = self.zone.as_ref().map(|zone| format!("&zone={}", encode(zone))).unwrap_or_default();
-            format!("schedule={}{zone}", encode(&self.what))
+        let target = if self.what.contains(|c: char| c.is_whitespace() || "/@=".contains(c)) {
+            routes::ShowSchedule::at().with("schedule", &self.what).with_all("zone", &self.zone)
         } else if self.zone.is_some() {
             return Err(Failure::new(Exit::Usage, "--zone is only for a schedule: a job has its own time zone")
                 .remedy(format!("drover jobs explain {}", self.what)));
         } else {
-            format!("job={}", encode(&names::job(context, &self.what).await?.job.name))
+            routes::ShowSchedule::at().with("job", names::job(context, &self.what).await?.job.name)
         };
-        context.client.read(&format!("/drover/v1/schedule?{query}&count={}", self.lines)).await
+        context.client.read(target.with("count", self.lines)).await
     }
 }
 

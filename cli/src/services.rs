@@ -1,13 +1,14 @@
 //! `drover services`: the service ports of apps and their endpoints, once or with all changes.
 
-use crate::client::{decode, own_code};
+use crate::client::own_code;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names::short_task;
 use crate::screen::{Format, Listing, Table};
 use drover_api::drover::{
-    InstanceState, ServiceChange, ServiceInstance, ServiceItem, ServiceLine, ServiceList, ServiceMark, Services, state_word,
+    InstanceState, ServiceChange, ServiceInstance, ServiceItem, ServiceLine, ServiceMark, Services, state_word,
 };
+use drover_api::routes;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -46,15 +47,13 @@ pub(crate) async fn run(context: &CommandContext, args: ServicesArgs) -> Result<
 }
 
 async fn list(context: &CommandContext) -> Result<Exit, Failure> {
-    let path = "/drover/v1/services";
-    let response = context.client.get(path).await?;
-    let items = response["services"].as_array().cloned().unwrap_or_default();
-    let list: ServiceList = decode(path, response)?;
+    let reply = context.client.call(routes::ListServices::at()).await?;
+    let list = reply.decode()?;
     let listing = Listing {
         kind: "services",
         names: list.services.iter().map(|item| item.app.to_string()).collect(),
         table: table(&list.services),
-        items: &items,
+        items: reply.items("services"),
         empty: "No app has a port.",
     };
     context.screen.list(&listing)?;
@@ -106,7 +105,7 @@ async fn follow(context: &CommandContext) -> Result<Exit, Failure> {
 }
 
 async fn read(context: &CommandContext, shown: &mut Services, tries: &mut u32) -> Result<(), Failure> {
-    let mut stream = context.client.open_lines("/drover/v1/services?follow=1", None).await?;
+    let mut stream = context.client.open_lines(routes::ListServices::at().with("follow", 1), &()).await?;
     // First the complete state, then changes.
     let (mut all, mut changes) = (None, Vec::new());
     while let Some(line) = stream.next().await? {
@@ -164,6 +163,7 @@ fn line(change: &ServiceChange) -> String {
 mod tests {
     use super::*;
     use crate::screen::tests::PLAIN;
+    use drover_api::drover::ServiceList;
     use serde_json::json;
 
     #[test]

@@ -1,12 +1,12 @@
 //! `drover` and `drover status`: the state of the cluster, or of an app, job, task or node with its last log lines, or of a framework.
 
-use crate::client::decode;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names::{self, Target};
 use crate::screen::{StatusDot, Style};
 use crate::{apps, frameworks, jobs, logs, nodes, tasks, text, warning};
 use drover_api::drover::{Master, MasterRole, Status};
+use drover_api::routes;
 use jiff::Timestamp;
 
 /// Log lines shown of an app, job, task or node.
@@ -74,11 +74,10 @@ pub(crate) async fn run(context: &CommandContext, args: StatusArgs) -> Result<Ex
 
 /// The state of the cluster.
 pub(crate) async fn overview(context: &CommandContext) -> Result<Exit, Failure> {
-    let path = "/drover/v1/status";
-    let response = context.client.get(path).await?;
-    let status: Status = decode(path, response.clone())?;
+    let reply = context.client.call(routes::ShowStatus::at()).await?;
+    let status = reply.decode()?;
     let screen = &context.screen;
-    screen.object(&response, &status.cluster, || page(&status, screen.out, screen.now()))?;
+    screen.object(&reply.json, &status.cluster, || page(&status, screen.out, screen.now()))?;
     if status.agents.total() == 0 {
         screen.hint("next: drover token create, and drover node join on another machine");
     } else if status.apps.total == 0 && status.jobs.total == 0 {

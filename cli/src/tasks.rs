@@ -1,13 +1,13 @@
 //! `drover tasks`: the tasks that run, or may run on an unreachable node.
 
-use crate::client::{decode, encode};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names::{self, short_task};
 use crate::screen::{Format, KeyValueList, Listing, StatusDot, Style, Table};
 use crate::{text, top};
-use drover_api::drover::{Task, TaskHealth, TaskState, Tasks};
-use hyper::Method;
+use drover_api::drover::{Task, TaskHealth, TaskState};
+use drover_api::routes;
+use drover_api::v2::envelope::TaskIds;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
@@ -82,33 +82,27 @@ async fn list(
     framework: Option<String>,
     node: Option<String>,
 ) -> Result<Exit, Failure> {
-    let client = &context.client;
-    let mut query = Vec::new();
+    let mut target = routes::ListTasks::at();
     if let Some(app) = app {
-        query.push(format!("app={}", encode(&names::app(context, &app).await?)));
+        target = target.with("app", names::app(context, &app).await?);
     }
     if let Some(job) = job {
-        query.push(format!("job={}", encode(&names::job(context, &job).await?.job.name)));
+        target = target.with("job", names::job(context, &job).await?.job.name);
     }
     if let Some(framework) = framework {
-        query.push(format!("framework={}", encode(&names::framework(context, &framework).await?.id)));
+        target = target.with("framework", names::framework(context, &framework).await?.id);
     }
     if let Some(node) = node {
-        query.push(format!("node={}", encode(&names::node(context, &node).await?.name)));
+        target = target.with("node", names::node(context, &node).await?.name);
     }
-    let path = match query.as_slice() {
-        [] => "/drover/v1/tasks".to_owned(),
-        parts => format!("/drover/v1/tasks?{}", parts.join("&")),
-    };
-    let response = client.get(&path).await?;
-    let items = response["tasks"].as_array().cloned().unwrap_or_default();
-    let tasks: Tasks = decode(&path, response)?;
+    let reply = context.client.call(target).await?;
+    let tasks = reply.decode()?;
     let screen = &context.screen;
     let listing = Listing {
         kind: "tasks",
         names: tasks.tasks.iter().map(|task| task.id.clone()).collect(),
         table: table(&tasks.tasks, screen.format == Format::Wide, screen.now()),
-        items: &items,
+        items: reply.items("tasks"),
         empty: "No tasks.",
     };
     screen.list(&listing)?;
@@ -214,11 +208,11 @@ async fn stop(context: &CommandContext, names: &[String], scale: bool) -> Result
         return Err(Failure::new(Exit::Usage, format!("{} belongs to a {owner}, and only apps can be scaled", task.id)));
     }
     if !of_apps.is_empty() {
-        let ids: Vec<&str> = of_apps.iter().map(|task| task.id.as_str()).collect();
-        context.client.send(Method::POST, &format!("/v2/tasks/delete?scale={scale}"), Some(&json!({"ids": ids}))).await?;
+        let ids = of_apps.iter().map(|task| task.id.clone()).collect();
+        context.client.send(routes::KillTasks::at().with("scale", scale), &TaskIds { ids }).await?;
     }
     for task in others {
-        context.client.send(Method::POST, &format!("/drover/v1/tasks/{}/stop", encode(&task.id)), None).await?;
+        context.client.call(routes::StopTask::at(&task.id)).await?;
     }
     let ids: Vec<Value> = tasks.iter().map(|task| json!(task.id)).collect();
     let value = json!({"apiVersion": "drover/v1", "outcome": "accepted", "tasks": ids});

@@ -1,18 +1,15 @@
 //! `drover token`: join tokens, which new machines need to join the cluster.
 
-use crate::client::decode;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Listing, StatusDot, Table};
 use crate::text;
 use clap::ValueEnum;
-use drover_api::drover::{MasterRole, Masters, NodeRole, Token, TokenRequest, Tokens, UnusedToken};
+use drover_api::drover::{MasterRole, NodeRole, TokenRequest, Tokens, UnusedToken};
+use drover_api::routes;
 use drover_pki::JoinToken;
 use drover_pki::token::ID_LENGTH;
-use hyper::Method;
 use std::time::Duration;
-
-const PATH: &str = "/drover/v1/tokens";
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum TokenCommand {
@@ -75,7 +72,7 @@ pub(crate) async fn run(context: &CommandContext, command: TokenCommand) -> Resu
         TokenCommand::List => list(context).await,
         TokenCommand::Revoke { token } => {
             let id = token_id(&token)?;
-            context.client.send(Method::DELETE, &format!("{PATH}/{id}"), None).await?;
+            context.client.call(routes::RevokeToken::at(&id)).await?;
             context.screen.notice(&format!("join token {id} is revoked"));
             Ok(Exit::Ok)
         }
@@ -95,9 +92,8 @@ fn token_id(text: &str) -> Result<String, Failure> {
 }
 
 async fn list(context: &CommandContext) -> Result<Exit, Failure> {
-    let response = context.client.get(PATH).await?;
-    let items = response["tokens"].as_array().cloned().unwrap_or_default();
-    let Tokens { tokens, .. } = decode(PATH, response)?;
+    let reply = context.client.call(routes::ListTokens::at()).await?;
+    let Tokens { tokens, .. } = reply.decode()?;
     let now = context.screen.now();
     let mut table = Table::new(&["ID", "ROLE", "USES", "EXPIRES"]);
     for token @ UnusedToken { id, role, uses_left, expires_at } in &tokens {
@@ -109,7 +105,7 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     }
     let names = tokens.iter().map(|token| token.id.clone()).collect();
     let empty = "No valid join tokens. Create one: drover token create";
-    context.screen.list(&Listing { kind: "tokens", items: &items, names, table, empty })?;
+    context.screen.list(&Listing { kind: "tokens", items: reply.items("tokens"), names, table, empty })?;
     Ok(Exit::Ok)
 }
 
@@ -132,11 +128,10 @@ async fn create(context: &CommandContext, role: RoleChoice, ttl: Duration, uses:
         );
     }
     let request = TokenRequest { role, ttl_seconds: ttl.as_secs(), uses };
-    let body = serde_json::to_value(&request).expect("a request is plain data");
-    let response = context.client.send(Method::POST, PATH, Some(&body)).await?;
-    let token: Token = decode(PATH, response.body.clone())?;
+    let reply = context.client.send(routes::CreateToken::at(), &request).await?;
+    let token = reply.decode()?;
     let screen = &context.screen;
-    screen.object(&response.body, &token.token, || format!("{}\n", token.token))?;
+    screen.object(&reply.json, &token.token, || format!("{}\n", token.token))?;
     let until = text::instant(token.expires_at, &screen.zone);
     screen.notice(&format!("valid for {} of role {role_word} until {until}", text::count(uses.into(), "machine")));
     if !screen.is_for_programs() {
@@ -149,8 +144,7 @@ async fn create(context: &CommandContext, role: RoleChoice, ttl: Duration, uses:
 
 /// The cluster address of a master, if possible of the leader.
 async fn address_to_join(context: &CommandContext) -> String {
-    let masters =
-        context.client.read::<Masters>("/drover/v1/masters").await.map(|response| response.masters).unwrap_or_default();
+    let masters = context.client.read(routes::ListMasters::at()).await.map(|response| response.masters).unwrap_or_default();
     let leader = masters.into_iter().min_by_key(|master| master.role != MasterRole::Leader);
     leader.map_or_else(|| "MASTER:7071".to_owned(), |master| master.address)
 }

@@ -1,12 +1,12 @@
 //! `drover top`: the tasks or nodes that use most CPU and memory, as systemd-cgtop does for one machine.
 
-use crate::client::decode;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names::short_task;
 use crate::screen::{Format, Listing, Table};
 use crate::text;
-use drover_api::drover::{Node, Nodes, Pressure, Task, Tasks, Use};
+use drover_api::drover::{Node, Pressure, Task, Use};
+use drover_api::routes;
 use serde_json::Value;
 use std::time::Duration;
 
@@ -58,18 +58,17 @@ pub(crate) async fn run(context: &CommandContext, args: TopArgs) -> Result<Exit,
     let screen = &context.screen;
     let is_once = args.once || !screen.out.terminal || !matches!(screen.format, Format::Table | Format::Wide);
     loop {
-        let (kind, empty) = match args.what {
-            What::Tasks => ("tasks", "No task has reported its usage."),
-            What::Nodes => ("nodes", "No node has reported its usage."),
+        let (kind, empty, (table, names, order), json) = match args.what {
+            What::Tasks => {
+                let reply = context.client.call(routes::ListTasks::at()).await?;
+                ("tasks", "No task has reported its usage.", tasks(&reply.decode()?.tasks, &args), reply.json)
+            }
+            What::Nodes => {
+                let reply = context.client.call(routes::ListNodes::at()).await?;
+                ("nodes", "No node has reported its usage.", nodes(&reply.decode()?.nodes, &args), reply.json)
+            }
         };
-        let path = format!("/drover/v1/{kind}");
-        let response = context.client.get(&path).await?;
-        let items = response[kind].as_array().cloned().unwrap_or_default();
-        let (table, names, order) = match args.what {
-            What::Tasks => tasks(&decode::<Tasks>(&path, response)?.tasks, &args),
-            What::Nodes => nodes(&decode::<Nodes>(&path, response)?.nodes, &args),
-        };
-        let items: Vec<Value> = order.into_iter().map(|number| items[number].clone()).collect();
+        let items: Vec<Value> = order.into_iter().map(|number| json[kind][number].clone()).collect();
         if !is_once {
             screen.print_raw(CLEAR)?;
         }

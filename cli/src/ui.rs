@@ -2,12 +2,12 @@
 //!
 //! Browsers need an API token. For a user of a master's socket, who has none, the command creates one.
 
-use crate::client::{self, Client, decode};
+use crate::client::{self, Client};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::text;
 use drover_api::drover::{AccessGrant, AccessRequest, LinkRequest, SessionLink, WhoAmI};
-use hyper::Method;
+use drover_api::routes;
 use serde_json::json;
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -38,7 +38,7 @@ pub(crate) struct UiArgs {
 /// `drover ui`.
 pub(crate) async fn run(context: &CommandContext, args: &UiArgs) -> Result<Exit, Failure> {
     let client = &context.client;
-    let me: WhoAmI = client.read("/drover/v1/whoami").await?;
+    let me = client.read(routes::WhoAmI::at()).await?;
     let (token, note) = match client.token() {
         Some(token) => (token.to_owned(), String::new()),
         None if me.via == "socket" => {
@@ -48,9 +48,7 @@ pub(crate) async fn run(context: &CommandContext, args: &UiArgs) -> Result<Exit,
         // The API is open to everyone.
         None => return show(context, args, &page(client, "/ui/")?, None, "sign-in is not needed"),
     };
-    let path = "/drover/v1/session/links";
-    let body = serde_json::to_value(LinkRequest { token }).expect("a request is plain data");
-    let link: SessionLink = decode(path, client.send(Method::POST, path, Some(&body)).await?.body)?;
+    let link = client.send(routes::CreateLink::at(), &LinkRequest { token }).await?.decode()?;
     let until = text::instant(link.expires_at, &context.screen.zone);
     let note = format!("valid for one browser, until {until}{note}");
     show(context, args, &page(client, &link.link)?, Some(&link), &note)
@@ -58,7 +56,6 @@ pub(crate) async fn run(context: &CommandContext, args: &UiArgs) -> Result<Exit,
 
 /// Creates a token for a user of the socket, with the name `page-anna-3f9a`.
 async fn make_token(client: &Client, me: &WhoAmI) -> Result<AccessGrant, Failure> {
-    let path = "/drover/v1/access";
     let user = me.name.split('@').next().unwrap_or_default();
     let request = AccessRequest {
         name: format!("page-{user:.32}-{}", drover_pki::random_hex(2)),
@@ -67,8 +64,7 @@ async fn make_token(client: &Client, me: &WhoAmI) -> Result<AccessGrant, Failure
         resource_roles: me.resource_roles.clone(),
         expires_in: Some(TOKEN_TTL.to_owned()),
     };
-    let body = serde_json::to_value(&request).expect("a request is plain data");
-    decode(path, client.send(Method::POST, path, Some(&body)).await?.body)
+    client.send(routes::GrantAccess::at(), &request).await?.decode()
 }
 
 /// The URL of a link: at the master that this client uses, or, if that is a socket, at the address that the masters return.

@@ -2,13 +2,14 @@
 //! reasons of failures. The event that the deployment has failed ends the wait with an error. ^C stops waiting; the change
 //! continues.
 
-use crate::client::{Client, EventStream, encode};
+use crate::client::{Client, EventStream};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names::short_task;
 use crate::screen::{Color, StatusDot};
 use crate::{logs, text, why};
-use drover_api::drover::{Event, EventType, Nodes, Tasks, Why};
+use drover_api::drover::{Event, EventType};
+use drover_api::routes::{self, Target};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -164,9 +165,9 @@ impl AppProgress {
     }
 }
 
-/// The path of an app, with the fields that say whether an instance has been running for its settling time.
-pub(crate) fn app_path(id: &str) -> String {
-    format!("/v2/apps{}?embed=app.settling", encode(id))
+/// An app, with the fields that say whether an instance has been running for its settling time.
+pub(crate) fn app_target(id: &str) -> Target<routes::GetApp> {
+    routes::GetApp::at(id).with("embed", "app.settling")
 }
 
 /// Whether an instance is up: it has been running for its settling time. Masters of earlier releases only return that it runs.
@@ -200,7 +201,7 @@ impl Watch {
     pub(crate) async fn open(context: &CommandContext, wait: &WaitArgs) -> Self {
         let events = match wait.no_block {
             true => None,
-            false => context.client.open_events("/drover/v1/events", None).await.ok(),
+            false => context.client.open_events(routes::Events::at(), None).await.ok(),
         };
         Self { events, started: Instant::now() }
     }
@@ -368,9 +369,8 @@ impl<'a> WaitState<'a> {
         let is_in_progress = match &self.change.deployment {
             None => false,
             Some(id) => {
-                let list = self.context.client.get("/v2/deployments").await?;
-                let ids = list.as_array().into_iter().flatten().filter_map(|deployment| deployment.get("id"));
-                ids.into_iter().any(|known| known.as_str() == Some(id))
+                let list = self.context.client.call(routes::GetDeployments::at()).await?.json;
+                list.as_array().into_iter().flatten().any(|deployment| deployment["id"] == *id)
             }
         };
         let mut apps = self.read_apps().await?;
@@ -409,7 +409,7 @@ impl<'a> WaitState<'a> {
         if self.change.removed_jobs.is_empty() {
             return Ok(true);
         }
-        let tasks: Tasks = self.context.client.read("/drover/v1/tasks").await?;
+        let tasks = self.context.client.read(routes::ListTasks::at()).await?;
         Ok(!tasks.tasks.iter().filter_map(|task| task.job.as_ref()).any(|job| self.change.removed_jobs.contains(job)))
     }
 
@@ -418,19 +418,14 @@ impl<'a> WaitState<'a> {
         let mut apps = BTreeMap::new();
         if self.change.all_apps().count() <= SINGLE_READS_MAX {
             for id in self.change.all_apps() {
-                let found = client.find(&app_path(id)).await?;
-                apps.insert(id.clone(), found.as_ref().and_then(|found| found.get("app")).map(AppProgress::from_app));
+                let found = client.find(app_target(id)).await?;
+                apps.insert(id.clone(), found.as_ref().and_then(|found| found.json.get("app")).map(AppProgress::from_app));
             }
             return Ok(apps);
         }
-        let all = client.get("/v2/apps?embed=apps.tasks&embed=apps.lastTaskFailure&embed=apps.settling").await?;
-        let all: BTreeMap<&str, &Value> = all
-            .get("apps")
-            .and_then(Value::as_array)
-            .into_iter()
-            .flatten()
-            .filter_map(|app| Some((app.get("id")?.as_str()?, app)))
-            .collect();
+        let embed = ["apps.tasks", "apps.lastTaskFailure", "apps.settling"];
+        let all = client.call(routes::GetApps::at().with_all("embed", embed)).await?;
+        let all: BTreeMap<&str, &Value> = all.items("apps").iter().filter_map(|app| Some((app["id"].as_str()?, app))).collect();
         for id in self.change.all_apps() {
             apps.insert(id.clone(), all.get(id.as_str()).map(|app| AppProgress::from_app(app)));
         }
@@ -493,7 +488,7 @@ impl<'a> WaitState<'a> {
         self.last_reason_at = Some(Instant::now());
         let Some(app) = self.pending.first() else { return };
         // Without a response, continue to wait.
-        let Ok(why) = self.context.client.read::<Why>(&format!("/drover/v1/why/apps{}", encode(app))).await else { return };
+        let Ok(why) = self.context.client.read(routes::WhyApp::at(app)).await else { return };
         if why.summary != self.printed_reason && !why.summary.is_empty() {
             let screen = &self.context.screen;
             screen.notice(&format!("{} {app}: {}  ({})", screen.err.dot(StatusDot::Busy), why.summary, self.elapsed()));
@@ -564,8 +559,8 @@ impl<'a> WaitState<'a> {
         let mut summary = String::new();
         let deadline = Instant::now() + REASONS_TIMEOUT;
         for app in self.pending.iter().take(REASONS_MAX) {
-            let path = format!("/drover/v1/why/apps{}", encode(app));
-            let Ok(Ok(why)) = tokio::time::timeout_at(deadline, self.context.client.read::<Why>(&path)).await else { continue };
+            let request = self.context.client.read(routes::WhyApp::at(app));
+            let Ok(Ok(why)) = tokio::time::timeout_at(deadline, request).await else { continue };
             // The leader does not look for a node during the back-off of the app, or while the cluster has no nodes.
             let is_held = why.waiting.iter().all(|waiting| waiting.held.is_some());
             let nodes_missing = tokio::time::timeout_at(deadline, has_no_nodes(&self.context.client));
@@ -589,7 +584,7 @@ impl<'a> WaitState<'a> {
 
 /// Whether no node has joined the cluster. Without a response, there may be nodes.
 pub(crate) async fn has_no_nodes(client: &Client) -> bool {
-    client.read::<Nodes>("/drover/v1/nodes?limit=1").await.is_ok_and(|nodes| nodes.nodes.is_empty())
+    client.read(routes::ListNodes::at().with("limit", 1)).await.is_ok_and(|nodes| nodes.nodes.is_empty())
 }
 
 #[cfg(test)]

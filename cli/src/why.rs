@@ -1,12 +1,12 @@
 //! `drover why`: why an app, job or task is not running, or why a framework gets no offers, with the reasons of each node.
 
-use crate::client::{decode, encode};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names::{self, Target};
 use crate::screen::{StatusDot, Style};
 use crate::{frameworks, text};
 use drover_api::drover::{NotServed, SubjectKind, Waiting, Why};
+use drover_api::routes;
 use jiff::Timestamp;
 use std::collections::BTreeMap;
 
@@ -25,21 +25,20 @@ pub(crate) struct WhyArgs {
 
 /// `drover why NAME`.
 pub(crate) async fn run(context: &CommandContext, args: WhyArgs) -> Result<Exit, Failure> {
-    let path = match names::any(context, &args.name).await? {
-        Target::App(id) => format!("/drover/v1/why/apps{}", encode(&id)),
-        Target::Job(name) | Target::Run { job: name, .. } => format!("/drover/v1/why/jobs/{}", encode(&name)),
-        Target::Task(id) => format!("/drover/v1/why/tasks/{}", encode(&id)),
+    let reply = match names::any(context, &args.name).await? {
+        Target::App(id) => context.client.call(routes::WhyApp::at(&id)).await?,
+        Target::Job(name) | Target::Run { job: name, .. } => context.client.call(routes::WhyJob::at(&name)).await?,
+        Target::Task(id) => context.client.call(routes::WhyTask::at(&id)).await?,
         Target::Framework(id) => return frameworks::explain(context, &id).await,
         Target::Node(name) => {
             return Err(Failure::new(Exit::Usage, format!("{name} is a node")).remedy(format!("drover nodes show {name}")));
         }
     };
-    let value = context.client.get(&path).await?;
-    let why: Why = decode(&path, value.clone())?;
+    let why = reply.decode()?;
     // Masters of earlier releases return only how many instances run, not how many are up.
-    let up = value["up"].as_u64().filter(|_| why.subject.kind == SubjectKind::App).unwrap_or(why.running.into());
+    let up = reply.json["up"].as_u64().filter(|_| why.subject.kind == SubjectKind::App).unwrap_or(why.running.into());
     let is_up = up >= why.wanted.into();
-    context.screen.object(&value, &why.subject.name, || render(&why, is_up, context.screen.out, context.screen.now()))?;
+    context.screen.object(&reply.json, &why.subject.name, || render(&why, is_up, context.screen.out, context.screen.now()))?;
     Ok(if is_up && why.waiting.is_empty() { Exit::Ok } else { Exit::NotActive })
 }
 

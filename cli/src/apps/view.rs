@@ -54,7 +54,7 @@ pub(super) fn table(apps: &[Value], states: &BTreeMap<String, AppItem>, wide: bo
     table
 }
 
-/// The state of an app. For masters of the previous release, which do not return it.
+/// The state of an app in the words of `apps show`, and in lists of masters of the first release, which do not return it.
 fn health(app: &Value) -> (StatusDot, &'static str) {
     let number = |key: &str| app.get(key).and_then(Value::as_u64).unwrap_or(0);
     let has = |key: &str| app.get(key).and_then(Value::as_array).is_some_and(|list| !list.is_empty());

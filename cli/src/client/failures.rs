@@ -7,7 +7,6 @@ use crate::stream::LineTooLong;
 use drover_api::drover::{Problem, code};
 use hyper::body::Incoming;
 use hyper::{Method, Response, StatusCode, header};
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
@@ -47,14 +46,12 @@ pub(super) fn combine(mut failures: Vec<Failure>) -> Failure {
     failure
 }
 
-/// Decodes a response of drover's own API.
-pub(crate) fn decode<T: DeserializeOwned>(path: &str, value: Value) -> Result<T, Failure> {
-    serde_json::from_value(value).map_err(|error| {
-        Failure::new(Exit::Failed, format!("the response to {path} is invalid"))
-            .caused_by(&error)
-            .remedy("drover --version   # and droverd --version on the master")
-            .code(own_code::INVALID_RESPONSE)
-    })
+/// A response does not have the type of its route.
+pub(super) fn invalid_response(path: &str, error: &serde_json::Error) -> Failure {
+    Failure::new(Exit::Failed, format!("the response to {path} is invalid"))
+        .caused_by(error)
+        .remedy("drover --version   # and droverd --version on the master")
+        .code(own_code::INVALID_RESPONSE)
 }
 
 /// The address with `https`.

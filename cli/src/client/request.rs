@@ -3,17 +3,15 @@
 use super::failures::with_unknown_outcome;
 use crate::exit::Failure;
 use bytes::Bytes;
+use drover_api::routes::{Call, Target};
 use hyper::Method;
-use serde_json::Value;
+use serde::Serialize;
 use std::time::Duration;
 
 pub(super) const JSON: &str = "application/json";
 pub(super) const LINES: &str = "application/x-ndjson";
 pub(super) const EVENTS: &str = "text/event-stream";
 pub(super) const FILE: &str = "application/octet-stream";
-
-/// Requests with a body that change nothing.
-const READS: [&str; 2] = ["/drover/v1/plan", "/drover/v1/logs"];
 
 /// The slowest connection on which a large request does not time out, in bytes per second.
 const UPLOAD_RATE_MIN: u64 = 32 << 10;
@@ -37,6 +35,8 @@ impl Default for Timeouts {
 #[derive(Debug)]
 pub(super) struct RequestTemplate<'a> {
     pub(super) method: Method,
+    /// Whether it changes nothing, so that another master may get it too.
+    pub(super) is_read: bool,
     pub(super) path: &'a str,
     pub(super) accept: &'static str,
     pub(super) body: Option<Bytes>,
@@ -45,19 +45,18 @@ pub(super) struct RequestTemplate<'a> {
 }
 
 impl<'a> RequestTemplate<'a> {
-    pub(super) fn new(method: Method, path: &'a str, accept: &'static str, body: Option<&Value>) -> Self {
-        let body = body.map(|value| Bytes::from(value.to_string()));
-        Self { method, path, accept, body, last_event_id: None, if_match: None }
-    }
-
-    /// Whether it changes nothing, so that another master may get it too.
-    pub(super) fn is_read(&self) -> bool {
-        self.method == Method::GET || READS.contains(&self.path.split('?').next().unwrap_or_default())
+    pub(super) fn new<C: Call<Request: Serialize>>(target: &'a Target<C>, accept: &'static str, body: &C::Request) -> Self {
+        let body = Bytes::from(serde_json::to_vec(body).expect("a request is plain data"));
+        // `()` stands for no body.
+        let body = (body != "null").then_some(body);
+        let method = target.method();
+        let is_read = method == Method::GET || C::ID.route().only_reads;
+        Self { method, is_read, path: target.as_str(), accept, body, last_event_id: None, if_match: None }
     }
 
     /// The failure if the response was lost.
     pub(super) fn lost(&self, failure: Failure) -> Failure {
-        if self.is_read() { failure } else { with_unknown_outcome(failure) }
+        if self.is_read { failure } else { with_unknown_outcome(failure) }
     }
 
     /// The timeout for the head of the response. `is_last`: there is no other master to try.
@@ -70,7 +69,7 @@ impl<'a> RequestTemplate<'a> {
             // The master first writes the file.
             FILE if is_last => Duration::MAX,
             FILE => timeouts.progress,
-            _ if self.is_read() && !is_last => timeouts.next_master + upload,
+            _ if self.is_read && !is_last => timeouts.next_master + upload,
             _ => timeouts.progress + upload,
         }
     }
@@ -79,15 +78,18 @@ impl<'a> RequestTemplate<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use drover_api::drover::ApplyRequest;
+    use drover_api::routes::Apply;
     use serde_json::json;
 
     #[test]
     fn a_large_request_has_the_time_that_a_slow_connection_needs() {
         let timeouts = Timeouts::default();
-        let timeout =
-            |body: &Value| RequestTemplate::new(Method::POST, "/drover/v1/apply", JSON, Some(body)).timeout(true, timeouts);
-        assert_eq!(timeout(&json!([])), timeouts.progress);
+        let timeout = |apps| {
+            RequestTemplate::new(&Apply::at(), JSON, &ApplyRequest { apps, ..ApplyRequest::default() }).timeout(true, timeouts)
+        };
+        assert_eq!(timeout(Vec::new()), timeouts.progress);
         let large = json!("x".repeat(3_600_000));
-        assert!(timeout(&large) > Duration::from_secs(120), "3.6 MB at 256 kbit/s");
+        assert!(timeout(vec![large]) > Duration::from_secs(120), "3.6 MB at 256 kbit/s");
     }
 }

@@ -8,6 +8,7 @@ use crate::machine::host_name;
 use crate::service::{Service, UnitState, is_nixos, run, systemctl};
 use drover_api::agent::JOURNAL_ERROR_FILE;
 use drover_api::drover::Masters;
+use drover_api::routes;
 use drover_pki::client::{ClientError, ClusterClient};
 use drover_pki::directory::{self, host_of};
 use drover_pki::tls::Expect;
@@ -155,9 +156,10 @@ fn free_bytes(data_dir: &Path) -> Option<u64> {
 
 /// The masters, as reported by the API. Without a leader, the state of the master that responds.
 async fn members(context: &CommandContext) -> Result<Masters, Failure> {
-    let path = "/drover/v1/masters";
-    match context.client.read(path).await {
-        Err(failure) if failure.is_transient() => context.client.read(&format!("{path}?stale=1")).await.map_err(|_| failure),
+    match context.client.read(routes::ListMasters::at()).await {
+        Err(failure) if failure.is_transient() => {
+            context.client.read(routes::ListMasters::at().with("stale", 1)).await.map_err(|_| failure)
+        }
         response => response,
     }
 }
@@ -165,7 +167,7 @@ async fn members(context: &CommandContext) -> Result<Masters, Failure> {
 /// Sends a request to the agent of this machine, which forwards it.
 async fn ping() -> Result<(), Failure> {
     let client = Client::new(&Access { addr: Some(LOOPBACK.to_owned()), ..Access::default() })?;
-    client.get("/ping").await.map(drop)
+    client.call(routes::Ping::at()).await.map(drop)
 }
 
 /// The addresses of the other masters, from the best source available: the API, what the agent learned, the identity.

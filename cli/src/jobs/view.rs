@@ -96,6 +96,7 @@ pub(super) fn page(detail: &JobDetail, definition: &Value, style: Style, zone: &
     let text_of = |key: &str| definition[key].as_str().unwrap_or_default().to_owned();
     let mut list = KeyValueList::default();
     list.line("About", job.description.clone());
+    list.line("Group", text_of("group"));
     for (label, text) in crate::container::lines(definition) {
         list.line(label, text);
     }
@@ -119,6 +120,8 @@ pub(super) fn page(detail: &JobDetail, definition: &Value, style: Style, zone: &
     // Chronos counts memory in MiB.
     list.line("Each", format!("cpu {}, mem {}", text::number(number("cpus")), text::size((number("mem") * 1048576.0) as u64)));
     list.line("Retries", definition["retries"].as_u64().map(|retries| retries.to_string()).unwrap_or_default());
+    let grace = definition["taskKillGracePeriodSeconds"].as_f64().map(|seconds| text::span((seconds * 1000.0) as i64));
+    list.line("Stop", grace.map(|grace| format!("SIGKILL {grace} after SIGTERM")).unwrap_or_default());
     list.line("Owner", job.owner.clone().unwrap_or_default());
     list.line("Contact", job.contact.clone());
     list.line("Usually", job.usual_ms.map(|usual| text::span(usual as i64)).unwrap_or_default());
@@ -249,16 +252,21 @@ mod tests {
             ],
             ..JobDetail::default()
         };
-        let definition = json!({"command": "/usr/bin/etl", "arguments": ["--all"], "cpus": 0.1, "mem": 128.0, "retries": 2});
+        let definition = json!({
+            "command": "/usr/bin/etl", "arguments": ["--all"], "cpus": 0.1, "mem": 128.0, "retries": 2,
+            "group": "/shop", "taskKillGracePeriodSeconds": 30,
+        });
         assert_eq!(
             page(&detail, &definition, PLAIN, &TimeZone::UTC, now()),
             "\
 × etl  exit 3
+     Group: /shop
    Command: /usr/bin/etl --all
   Schedule: R/2026-01-01T03:10:00Z/P1D
       Next: Mon 2026-11-23 03:10:00 UTC; in 16h
       Each: cpu 0.1, mem 128M
    Retries: 2
+      Stop: SIGKILL 30s after SIGTERM
       Runs: 0 ok, 0 failed
   RUN                STARTED                      PASSED     DURATION  RESULT  NODE  CAUSE     TRY  MESSAGE
 × etl@1795341600000  Sun 2026-11-22 10:00:02 UTC  55min ago  3.1s      exit 3  n04   schedule  1    exit 3

@@ -1,13 +1,12 @@
 //! `drover nodes drain`: shows what leaves the nodes, asks for confirmation, and waits until they are empty.
 
-use crate::client::encode;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names::exact_node;
 use crate::screen::{Color, Style};
 use crate::text;
-use drover_api::drover::{CordonState, DrainPreview, Node, NodeState, Nodes};
-use hyper::Method;
+use drover_api::drover::{CordonState, DrainPreview, DrainRequest, Node, NodeState};
+use drover_api::routes;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -37,7 +36,7 @@ pub(crate) struct DrainArgs {
 
 /// `drover nodes drain NODE…`.
 pub(crate) async fn run(context: &CommandContext, args: DrainArgs) -> Result<Exit, Failure> {
-    let all: Nodes = context.client.read("/drover/v1/nodes").await?;
+    let all = context.client.read(routes::ListNodes::at()).await?;
     let mut nodes: Vec<&Node> = Vec::new();
     for text in &args.nodes {
         let node = exact_node(&all.nodes, text, |node| node.state == NodeState::Up)?;
@@ -47,10 +46,8 @@ pub(crate) async fn run(context: &CommandContext, args: DrainArgs) -> Result<Exi
     }
     let (screen, deadline) = (&context.screen, text::millis(args.deadline));
     for node in &nodes {
-        let others = nodes.iter().filter(|other| other.id != node.id);
-        let with: String = others.map(|other| format!("&with={}", encode(&other.id))).collect();
-        let path = format!("/drover/v1/nodes/{}/drain{}", encode(&node.id), with.replacen('&', "?", 1));
-        let preview: DrainPreview = context.client.read(&path).await?;
+        let others = nodes.iter().map(|other| &other.id).filter(|id| **id != node.id);
+        let preview = context.client.read(routes::PreviewDrain::at(&node.id).with_all("with", others)).await?;
         screen.message(&describe(&preview, screen.err));
     }
     let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
@@ -60,10 +57,9 @@ pub(crate) async fn run(context: &CommandContext, args: DrainArgs) -> Result<Exi
         _ => format!("This moves all tasks away from {names}, and kills those that are left after {}", text::span(deadline)),
     };
     context.confirm(&what, args.yes)?;
-    let body = json!({ "deadline": format!("{deadline}ms") });
+    let body = DrainRequest { deadline: Some(format!("{deadline}ms")) };
     for node in &nodes {
-        let path = format!("/drover/v1/nodes/{}/drain", encode(&node.id));
-        context.client.send(Method::POST, &path, Some(&body)).await?;
+        context.client.send(routes::DrainNode::at(&node.id), &body).await?;
     }
     let started = Instant::now();
     if !args.detach {
@@ -168,7 +164,7 @@ impl Wait<'_> {
     /// Reads the nodes once. Returns whether all are empty.
     async fn update(&mut self) -> Result<bool, Failure> {
         for (node, tasks) in &mut self.left {
-            let nodes: Nodes = self.context.client.read(&format!("/drover/v1/nodes?search={}", encode(&node.id))).await?;
+            let nodes = self.context.client.read(routes::ListNodes::at().with("search", &node.id)).await?;
             let found = nodes.nodes.into_iter().find(|found| found.id == node.id);
             let is_drained = |found: &Node| found.cordon.is_some_and(|cordon| cordon.state != CordonState::Cordoned);
             if found.as_ref().is_some_and(|found| !is_drained(found)) {
@@ -196,9 +192,8 @@ impl Wait<'_> {
         }
         self.reason_at = Some(Instant::now());
         for (node, _) in &self.left {
-            let path = format!("/drover/v1/nodes/{}/drain", encode(&node.id));
             // Without a response, continue to wait.
-            if let Ok(preview) = self.context.client.read::<DrainPreview>(&path).await {
+            if let Ok(preview) = self.context.client.read(routes::PreviewDrain::at(&node.id)).await {
                 self.context.screen.message(&describe(&preview, self.context.screen.err));
             }
         }

@@ -198,6 +198,7 @@ const FORCE: Parameter = one("force", Flag, "Cancels deployments that are in the
 const PARTIAL: Parameter = one("partialUpdate", Flag, "With `false`, members that are left out get their defaults.");
 const SCALE: Parameter = one("scale", Flag, "Lowers the number of instances, so that the tasks are not replaced.");
 const WIPE: Parameter = one("wipe", Flag, "Has no effect, and is rejected together with `scale`.");
+const ONLY: Parameter = one("only", OneOf(&["disabled"]), "Changes only whether the job is disabled.");
 const EVENT_TYPE: Parameter = many("event_type", "Only events of this type.");
 const LOG_QUERY: &[Parameter] = &[
     many("app", "The entries of this app."),
@@ -488,9 +489,9 @@ table! {
     /// Chronos' API: version 3 with the prefix, version 2 without.
     Chronos "/v1" {
         /// Creates or changes a job with a schedule.
-        PutScheduledJob POST|PUT "/scheduler/iso8601" WriteJobs, () Value => () { statuses: &[204] };
+        PutScheduledJob POST|PUT "/scheduler/iso8601" WriteJobs, () Value => () { statuses: &[204], query: &[ONLY] };
         /// Creates or changes a job with parents.
-        PutDependentJob POST|PUT "/scheduler/dependency" WriteJobs, () Value => () { statuses: &[204] };
+        PutDependentJob POST|PUT "/scheduler/dependency" WriteJobs, () Value => () { statuses: &[204], query: &[ONLY] };
         /// The jobs.
         GetJobs GET "/scheduler/jobs" Read, () () => Value;
         /// The jobs that match the query.
@@ -502,7 +503,9 @@ table! {
         /// Starts a run of a job.
         StartJob PUT "/scheduler/job/{name}" WriteJobs, (name) () => () { statuses: &[204] };
         /// Removes a job.
-        DeleteJob DELETE "/scheduler/job/{name}" WriteJobs, (name) () => () { statuses: &[204] };
+        DeleteJob DELETE "/scheduler/job/{name}" WriteJobs, (name) () => () { statuses: &[204], query: &[
+            one("children", OneOf(&["inherit", "detach"]), "Whether its dependents get its schedule, or only keep their other parents."),
+        ] };
         /// The statistics of a job.
         GetJobStat GET "/scheduler/job/stat/{name}" Read;
         /// Marks a job as successful.

@@ -3,7 +3,7 @@
 use super::DeploymentResult;
 use super::app::App;
 use super::task::Task;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// A list of apps.
 #[derive(Debug, Serialize)]
@@ -31,7 +31,7 @@ pub struct OneApp<'a> {
 }
 
 /// The versions of an app.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonVersions"))]
 pub struct Versions {
     /// Newest first.
