@@ -41,7 +41,7 @@ def measure(enclosure) -> Report:
         table.add("–".join(map(str, sorted(lost_at_once))), str(times), spread(firsts), spread(alls))
     report.tables.append(table)
     median = statistics.median(every)
-    report.ratios.append(Ratio("nodeloss", median / FLOOR, TARGET, f"{median:.1f} s until all lost instances run on other nodes, divided by agent_timeout ({FLOOR:g} s)", True))
+    report.ratios.append(Ratio("nodeloss", median / FLOOR, TARGET, f"median of all cases until the lost instances run on other nodes, divided by agent_timeout ({FLOOR:g} s)", True))
     return report
 
 

@@ -12,8 +12,6 @@
   "units"
   "packaging/man"
   # drover.toml(5) is made from these.
-  "docs/limits.md"
-  "docs/operating.md"
-  "docs/security.md"
-  "docs/traffic.md"
+  "docs/configuration.md"
+  "docs/permissions.md"
 ]

@@ -63,7 +63,7 @@ class Lab:
     def programs(self) -> dict[str, Path]:
         """drover's files for the nodes: path on a node -> path on this machine."""
         if self.is_bare:
-            return {f"/root/{path.name}": path for path in (host.package(), host.REPO / "README.md")}
+            return {f"/root/{host.package().name}": host.package()}
         directory = nixos.PROGRAMS if self.is_nixos else "/usr/bin"
         return {f"{directory}/{path.name}": self._binaries / path.name for path in host.binaries()}
 
@@ -74,7 +74,7 @@ class Lab:
         run("ip", "link", "set", BRIDGE, "up")
 
     def make_nodes(self, count: int, kind=Container, is_bare: bool = False) -> list[Machine]:
-        """Creates the nodes n1…nN, switched off. With `is_bare` they have nothing of drover except its Debian package and the README."""
+        """Creates the nodes n1…nN, switched off. With `is_bare` they have nothing of drover except its Debian package."""
         self.is_bare = is_bare
         self.names = {f"n{number}": f"{NETWORK}.{number}" for number in range(1, count + 1)}
         self.machines = [kind(name, address, self._log, self) for name, address in self.names.items()]

@@ -10,7 +10,7 @@ masters, agents   numbers of machines: n1, n2, … are first the masters, then t
 vm                `true`: the kernel must enforce limits, so the machines have their own
 alone             (optional) `true`: other scenarios cannot use the machines before or afterwards
 timeout           (optional) maximum duration in seconds, by default 300. Scenarios with a longer one start first
-bare              (optional) `true`: the machines have nothing of drover except its Debian package and README.md in /root
+bare              (optional) `true`: the machines have nothing of drover except its Debian package in /root
 nix               (optional) `true`: the machines have Nix with its daemon, from Debian's packages
 images            (optional) `true`: the machines have crun, CNI plugins, a registry, umoci, skopeo, busybox and nginx, from Debian's packages
 postgres          (optional) `true`, with `images`: they also have PostgreSQL, which is not started

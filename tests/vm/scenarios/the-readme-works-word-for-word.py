@@ -1,23 +1,24 @@
 # nodes: masters=3 agents=2 vm=false bare=true alone=true timeout=420
-"""The commands of the README, used unchanged on machines with only the Debian package, create a cluster that runs the example app, also
-after a reboot of all machines. An upgrade of the package restarts no task. Its removal stops the tasks of the machine. After a purge nothing
-remains, and the machine can start a new cluster."""
+"""The commands of the README and of docs/installing.md, used unchanged on machines with only the Debian package, create a cluster that
+runs the example app, also after a reboot of all machines. An upgrade of the package restarts no task. Its removal stops the tasks of the
+machine. After a purge nothing remains, and the machine can start a new cluster."""
 
 import re
 from concurrent.futures import ThreadPoolExecutor
 
+from lab import host
+
 # Sections with commands for the source tree, not for a node.
-NOT_FOR_NODES = {"Build and test"}
+NOT_FOR_NODES = {"Test"}
 
 everywhere = machines
 machine_by_name = {machine.name: machine for machine in everywhere}
 start_all()
 
-# Heading -> its blocks of commands, each with the names of its machines if the README contains them.
+# Heading -> its blocks of commands, each with the names of its machines if the text contains them.
 commands_below = {}
-for heading, names, commands in re.findall(
-    r"^## (.+)$|^```sh(.*)\n((?s:.*?))^```$", n1.succeed("cat /root/README.md"), re.MULTILINE
-):
+text = (host.REPO / "README.md").read_text() + (host.REPO / "docs/installing.md").read_text()
+for heading, names, commands in re.findall(r"^## (.+)$|^```sh(.*)\n((?s:.*?))^```$", text, re.MULTILINE):
     if heading:
         below = heading
     else:
@@ -31,7 +32,7 @@ def on_each(chosen, act):
 
 
 def follow(heading, *chosen):
-    """Executes the commands below a heading of the README. Each must succeed. Replaces the example token by the last one that was printed."""
+    """Executes the commands below a heading. Each must succeed. Replaces the example token by the last one that was printed."""
     global last_token
     for names, commands in commands_below[heading]:
         script = "curl() { command curl --fail \"$@\"; }; cd\n" + commands.replace("drover1.…", last_token)
@@ -69,7 +70,6 @@ def traces(machine):
 
 with subtest("the commands of the README succeed"):
     assert not traces(n5), "drover is already installed"
-    follow("Install", *everywhere)
     follow("Start with several machines")
     follow("Run something", n1)
     running_on("n4", "n5")
@@ -111,15 +111,14 @@ with subtest("a removal stops the tasks of the machine, and they are replaced on
     running_on(other.name)
 
 with subtest("installed again, the machine is part of the cluster again"):
-    follow("Install", busy)
+    busy.succeed("apt install /root/drover_*.deb")
     eventually("it is up", lambda: all(node["state"] == "up" for node in output_of("nodes list")["nodes"]))
 
 with subtest("after a purge nothing remains, and the machine can start its own cluster"):
     busy.succeed("apt purge --yes drover")
     assert not traces(busy), traces(busy)
     follow("Install", busy)
-    follow("Start with one machine", busy)
     follow("Run something", busy)
 
-followed = {"Install", "Start with several machines", "Start with one machine", "Run something"}
+followed = {"Install", "Start with several machines", "Run something"}
 assert set(commands_below) == followed | NOT_FOR_NODES, f"the README has other sections with commands: {set(commands_below)}"

@@ -1,0 +1,90 @@
+"""Tests that the references to documents lead somewhere, and that the lists in the manual are complete. `documented.py` has the tests that
+need the programs."""
+
+import os
+import re
+import unittest
+from collections import Counter
+from functools import cache
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[1]
+# Not the project's own text.
+FOREIGN = {".git", "target", ".state", "__pycache__", "corpus", "found", "vendor", "golden", "pictures"}
+
+
+@cache
+def files():
+    found = []
+    for directory, below, names in os.walk(ROOT):
+        below[:] = [name for name in below if name not in FOREIGN]
+        found += [Path(directory, name) for name in names if Path(directory, name).is_file()]
+    # What the releases have responded is frozen.
+    return [path for path in found if "released" not in path.parts or path.name == "README.md"]
+
+
+def prose(page):
+    return re.sub(r"^ *```.*?^ *```", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
+
+
+@cache
+def anchors(page):
+    return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in re.findall(r"^#+ (.*)", prose(page), re.MULTILINE)}
+
+
+def exists(path, anchor):
+    return path.exists() and (not anchor or anchor in anchors(path))
+
+
+def configuration_keys():
+    """The table and the name of each key in docs/configuration.md."""
+    for section in (ROOT / "docs/configuration.md").read_text().split("\n## ")[1:]:
+        table = re.match(r"(?:`\[(.*)\]`)?", section)[1] or ""
+        for cell in re.findall(r"^\| (`.*?) \|", section, re.MULTILINE):
+            yield from ((table, key) for key in re.findall(r"`(\w+)`", cell))
+
+
+class References(unittest.TestCase):
+    def test_links_lead_to_a_file_and_a_heading(self):
+        broken = [
+            f"{page.relative_to(ROOT)}: {path}#{anchor}"
+            for page in files()
+            if page.suffix == ".md"
+            for path, anchor in re.findall(r"\]\(([^):#]*)#?([^):]*)\)", prose(page))
+            if not exists(page.parent / path if path else page, anchor)
+        ]
+        self.assertEqual(broken, [])
+
+    def test_pages_that_other_files_name_exist(self):
+        broken = [
+            f"{file.relative_to(ROOT)}: {path}#{anchor}"
+            for file in files()
+            for path, anchor in re.findall(r"\b(docs/[\w-]+\.md)#?([\w-]*)", file.read_text(errors="replace"))
+            if not exists(ROOT / path, anchor)
+        ]
+        self.assertEqual(broken, [])
+
+    def test_the_readme_links_to_every_page(self):
+        readme = (ROOT / "README.md").read_text()
+        self.assertEqual([page.name for page in ROOT.glob("docs/*.md") if f"(docs/{page.name})" not in readme], [])
+
+
+class Lists(unittest.TestCase):
+    def test_troubleshooting_has_exactly_the_error_codes(self):
+        sources = (file.read_text() for file in files() if file.suffix == ".rs")
+        defined = {code for source in sources for code in re.findall(r'const \w+: &str = "(D\d{4})"', source)}
+        listed = re.findall(r"^\| `(D\d{4})` \|", (ROOT / "docs/troubleshooting.md").read_text(), re.MULTILINE)
+        self.assertEqual(listed, sorted(defined))
+
+    def test_configuration_has_every_key_that_droverd_reads(self):
+        source = "".join(file.read_text() for file in ROOT.glob("daemon/droverd/src/config/*.rs") if file.name != "tests.rs")
+        read = Counter(re.findall(r'(?:\.value|\.values|\.optional|\bnumber)\(\s*"(\w+)",', source))
+        self.assertEqual(Counter(key for _, key in configuration_keys()), read)
+
+    def test_only_the_table_of_cluster_versions_has_their_numbers(self):
+        pages = [page for page in [ROOT / "README.md", *ROOT.glob("docs/*.md")] if page.name != "upgrading.md"]
+        self.assertEqual([page.name for page in pages if re.search(r"cluster version \d", page.read_text(), re.IGNORECASE)], [])
+
+
+if __name__ == "__main__":
+    unittest.main()
