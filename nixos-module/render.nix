@@ -324,7 +324,7 @@ let
     else if properties.whyNot property != null then
       properties.whyNot property
     else if similar == null then
-      "is not a unit property that drover supports; see docs/apps-and-jobs.md"
+      "is not a unit property that drover supports; see docs/tasks.md"
     else if instead ? ${similar} then
       "is not a unit property that drover supports; for ${similar}, ${instead.${similar}}"
     else

@@ -5,7 +5,6 @@ use super::{V1, app, applied, file, ok};
 use serde_json::json;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 
 const PATH: &str = "/nix/store/aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa-web-1.4";
 
@@ -107,9 +106,6 @@ fn what_cannot_be_built_is_not_applied() {
 /// With the nix of this machine, which `./check` installs, and a store of its own.
 #[test]
 fn a_flake_is_built_by_a_real_nix() {
-    if Command::new("nix").arg("--version").output().is_err() {
-        return;
-    }
     let server = Server::start();
     server.on(APPLY, [ok(json!({"apiVersion": "drover/v1", "apps": [], "jobs": []}))]);
     let (directory, _flake) = file(

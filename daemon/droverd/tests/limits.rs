@@ -1,4 +1,4 @@
-//! A real master is driven into each limit of `docs/limits.md`: what its client sees, and that service goes on.
+//! A real master is driven into each of `[master.limits]`: what its client sees, and that service goes on.
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 

@@ -61,7 +61,7 @@ drover_telemetry::instruments! {
     TASKS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_tasks", &["state"], "Tasks that are not known to have terminated.");
     AGENTS: ComputedMetric<1> = ComputedMetric::gauge("drover_master_agents", &["state"], "Agents: up, unreachable, absent (the daemon was stopped) and down (the machine was shut down).");
     STATE_BYTES: ComputedMetric<1> = ComputedMetric::gauge("drover_master_state_bytes", &["kind"], "Size of the replicated state as JSON: needed, and old versions of apps, which are deleted when space is needed.");
-    STATE_BYTES_MAX: ComputedMetric = ComputedMetric::gauge("drover_master_state_limit_bytes", &[], "Size limit of the replicated state ([master.limits] state); absent before version 4 of the cluster.");
+    STATE_BYTES_MAX: ComputedMetric = ComputedMetric::gauge("drover_master_state_limit_bytes", &[], "Size limit of the replicated state ([master.limits] state), if the cluster version has one.");
     TOKENS: ComputedMetric = ComputedMetric::gauge("drover_master_join_tokens", &[], "Join tokens that can still be used.");
     TOTAL_CPUS: ComputedMetric = ComputedMetric::gauge("drover_master_cpus_total_cores", &[], "CPUs of the agents that are up.");
     USED_CPUS: ComputedMetric = ComputedMetric::gauge("drover_master_cpus_allocated_cores", &[], "CPUs allocated to tasks.");

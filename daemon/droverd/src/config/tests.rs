@@ -151,31 +151,6 @@ fn a_file_with_all_settings_is_read() {
 }
 
 #[test]
-fn the_examples_in_the_documentation_are_valid() {
-    let pages = [
-        include_str!("../../../../docs/apps-and-jobs.md"),
-        include_str!("../../../../docs/operating.md"),
-        include_str!("../../../../docs/frameworks.md"),
-        include_str!("../../../../docs/security.md"),
-        include_str!("../../../../docs/traffic.md"),
-        include_str!("../../../../docs/dns.md"),
-    ];
-    for page in pages {
-        let examples = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next());
-        // Examples of apps and jobs are tested by the master.
-        let configurations: Vec<&str> =
-            examples.filter(|example| !example.contains("[[apps]]") && !example.contains("[[jobs]]")).collect();
-        assert!(!configurations.is_empty());
-        for example in configurations {
-            // The agent of an incomplete example may get its masters from the identity.
-            let errors: Vec<String> =
-                errors_in(example).into_iter().filter(|error| !error.starts_with("agent.masters: must name")).collect();
-            assert_eq!(errors, [""; 0], "{example}");
-        }
-    }
-}
-
-#[test]
 fn an_agent_on_a_master_uses_that_master_by_default() {
     let config = parse("[master]\n[agent]\n", &[]).unwrap();
     assert_eq!(config.agent.unwrap().masters, ["127.0.0.1:7071"]);

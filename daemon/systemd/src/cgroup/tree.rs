@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn a_process_is_listed_only_in_its_current_group() {
         let own = std::fs::read_to_string("/proc/self/cgroup").unwrap();
-        let Some(own) = own.lines().find_map(|line| line.strip_prefix("0::")) else { return };
+        let own = own.lines().find_map(|line| line.strip_prefix("0::")).expect("the tests need control groups of version 2");
         let mount = tempfile::tempdir().unwrap();
         let tree = Tree::in_mount(mount.path(), Path::new(""));
         let pid = std::process::id();

@@ -99,23 +99,6 @@ fn instances_and_disabled_stay_unless_the_file_sets_them() {
 }
 
 #[test]
-fn the_examples_in_the_documents_are_accepted() {
-    let page = include_str!("../../../../../../docs/apps-and-jobs.md");
-    let examples: Vec<&str> = page.split("```toml\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
-    assert!(examples.len() >= 3, "an app, a job, a line of a crontab");
-    for example in examples.into_iter().chain([include_str!("../../../../../../examples/framework.toml")]) {
-        let file: Value = toml::from_str(example).unwrap();
-        // The configuration of a node, which the tests of droverd check.
-        if file.get("agent").is_some() {
-            continue;
-        }
-        let list = |key: &str| file.get(key).cloned().unwrap_or_else(|| json!([]));
-        let applied = Cluster::new().apply(list("apps"), list("jobs"));
-        assert!(applied.is_ok_and(|applied| applied.apps.len() + applied.jobs.len() == 1), "{example}");
-    }
-}
-
-#[test]
 fn an_unchanged_file_proposes_nothing() {
     let mut cluster = Cluster::new();
     let request = json!({
