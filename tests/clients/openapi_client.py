@@ -56,6 +56,8 @@ def check(document: Any, schema: Any, value: Any, what: str) -> None:
 
 def check_examples(document: Any) -> None:
     examples = [pair for example in json.loads(GOLDEN.read_text()) for pair in example.items()]
+    # Their definitions are only fragments.
+    examples = [(name, value) for name, value in examples if name not in ("ApplyRequest", "Applied")]
     for name, value in examples:
         check(document, {"$ref": f"#/components/schemas/{name}"}, value, name)
     print(f"ok: {len(examples)} golden examples")
@@ -110,6 +112,8 @@ def scale(document: Any) -> None:
             call("marathon.put_app", APP, body=models.MarathonAppUpdate(instances=count), force=True)
             wait_for(f"{count} instances run", lambda: has_instances(count))
             print(f"ok: the generated client has scaled the app to {count}")
+        applied = call("drover.apply", body=models.ApplyRequest.from_dict({"apps": [definition], "dryRun": True}))
+        assert applied.apps[0].after.instances == 2, applied
         rejected = call("marathon.put_app", APP, body=models.MarathonAppUpdate(instances=-1))
         assert [detail.path for detail in rejected.details] == ["/instances"], rejected
         check_reads(document, call("marathon.get_app_tasks", APP).tasks[0])
@@ -123,7 +127,9 @@ def main() -> None:
     check_examples(document)
     with tempfile.TemporaryDirectory() as directory:
         pathlib.Path(directory, "openapi.json").write_bytes(text)
-        pathlib.Path(directory, "config.json").write_text(json.dumps({"post_hooks": []}))
+        # The generator cannot decode streams of lines.
+        config = {"post_hooks": [], "content_type_overrides": {"application/x-ndjson": "text/plain"}}
+        pathlib.Path(directory, "config.json").write_text(json.dumps(config))
         generate = ["generate", "--path", "openapi.json", "--config", "config.json", "--meta", "none", "--fail-on-warning"]
         subprocess.run([sys.executable, "-m", "openapi_python_client", *generate], cwd=directory, check=True)
         sys.path.insert(0, directory)

@@ -81,7 +81,8 @@ pub struct Edge {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum ServiceLine {
-    /// A marker between changes. This variant must come first, because an unknown line counts as a change of a later release.
+    // This variant must come first, because an unknown line counts as a change of a later release.
+    /// A marker between changes.
     Mark(ServiceMark),
     /// A change of services.
     #[cfg_attr(test, schemars(with = "crate::openapi::mirrors::ServiceChange"))]

@@ -44,8 +44,8 @@ impl Schemas {
         let of_server = ["deployments", "lastTaskFailure", "readinessCheckResults", "taskStats", "tasks", "versionInfo"];
         named.insert("MarathonAppUpdate".into(), update::<App<'static>>(&of_server));
         named.insert("ChronosJobUpdate".into(), update::<JobView<'static>>(&[]));
-        named.insert("AppDefinition".into(), json!({ "type": "object" }));
-        named.insert("JobDefinition".into(), json!({ "type": "object" }));
+        named.insert("AppDefinition".into(), crate::schema::app());
+        named.insert("JobDefinition".into(), crate::schema::job());
         named
     }
 }
