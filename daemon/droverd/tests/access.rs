@@ -6,12 +6,13 @@
 mod secrets;
 mod support;
 
-use drover_master::ROUTES;
+use drover_api::routes::{ROUTES, Rule};
 use drover_pki::client::ClusterClient;
 use drover_pki::join::{JoinOptions, join};
 use drover_pki::tls::Expect;
 use drover_pki::{Credentials, Role};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use support::{Master, Reply, request, soon};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -23,7 +24,8 @@ async fn token(master: &Master, name: &str, role: &str, path: Option<&str>) -> S
     format!("Authorization: Bearer {}", made.json()["token"].as_str().unwrap())
 }
 
-/// Every route, as `METHOD /path`, with who may ask for it: `v`iewer, `d`eployer of /shop, `r`oot's deployer, `a`dmin.
+/// Every route, as `METHOD /path` (`*` is one segment, `**` one or more), with who may ask for it:
+/// `v`iewer, `d`eployer of /shop, `r`oot's deployer, `a`dmin.
 const MATRIX: &[(&str, &str)] = &[
     ("GET /metrics", "vdra"),
     ("GET /v2/apps", "vdra"),
@@ -186,6 +188,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /drover/v1/logs", "vdra"),
     ("POST /drover/v1/logs", "vdra"),
     ("GET /drover/v1/events", "vdra"),
+    ("GET /drover/v1/openapi.json", "vdra"),
     ("GET /drover/v1/whoami", "vdra"),
     ("POST /drover/v1/session/links", "vdra"),
     ("POST /drover/v1/session/links/redeem", "vdra"),
@@ -194,22 +197,40 @@ const MATRIX: &[(&str, &str)] = &[
     ("DELETE /drover/v1/access/*", "   a"),
 ];
 
-/// Whether a request reached the handler of its route. That may know no such app, but not no such path.
-fn is_routed(line: &str, reply: &Reply) -> bool {
-    // Chronos says 400 of a job that does not exist.
-    let is_of_chronos = line.contains("/scheduler/");
-    let is_no_path = || ["URI not found", "there is no route"].iter().any(|said| reply.text().contains(said));
-    reply.status != 404 || !(is_of_chronos || is_no_path())
+/// A request for each method, pattern and prefix of each row that needs a token.
+fn requests() -> BTreeSet<String> {
+    let mut lines = BTreeSet::new();
+    for route in ROUTES.iter().filter(|route| route.rule != Rule::Open) {
+        for (pattern, optional) in route.patterns.iter().flat_map(|pattern| [(pattern, ""), (pattern, "/x")]) {
+            let fill = |part: &str| match part {
+                _ if part.ends_with("*}") => optional.to_owned(),
+                _ if part.ends_with('}') => "/x".to_owned(),
+                _ => format!("/{part}"),
+            };
+            let path: String = pattern.split('/').skip(1).map(fill).collect();
+            for method in route.methods {
+                lines.extend([format!("{method} {path}"), format!("{method} {}{path}", route.prefix)]);
+            }
+        }
+    }
+    lines
+}
+
+/// The first line of [`MATRIX`] that describes a request.
+fn entry_of(line: &str) -> &'static (&'static str, &'static str) {
+    let line = line.replace(" /v1/scheduler", " /scheduler");
+    let describes = |pattern: &str| {
+        let mut parts = line.split('/');
+        pattern.split('/').all(|wanted| parts.next().is_some_and(|part| wanted == part || wanted.starts_with('*')))
+            && (pattern.ends_with("**") || parts.next().is_none())
+    };
+    MATRIX.iter().find(|(pattern, _)| describes(pattern)).unwrap_or_else(|| panic!("MATRIX has no line for {line}"))
 }
 
 #[tokio::test]
 async fn every_route_by_every_role() {
-    let known = ROUTES.iter().flat_map(|(methods, path, _)| methods.split(' ').map(move |method| format!("{method} {path}")));
-    let mut known: Vec<String> = known.collect();
-    let mut written: Vec<&str> = MATRIX.iter().map(|(route, _)| *route).collect();
-    known.sort();
-    written.sort_unstable();
-    assert_eq!(known, written, "each route has a line in both tables");
+    let used: BTreeSet<_> = requests().iter().map(|line| entry_of(line)).collect();
+    assert_eq!(MATRIX.iter().find(|entry| !used.contains(entry)), None, "each line of MATRIX has a route");
 
     let master = Master::start_with("", "").await;
     let callers = [
@@ -218,26 +239,27 @@ async fn every_route_by_every_role() {
         ('r', token(&master, "ops", "deployer", Some("/")).await),
         ('a', token(&master, "root", "admin", None).await),
     ];
-    for (route, allowed) in MATRIX {
+    for line in requests() {
+        let (_, allowed) = entry_of(&line);
         // A Marathon client that does not accept an event stream gets a whole answer.
-        let line = route.replace("queue/**", "queue/x/delay").replace("**", "x").replace('*', "x");
         let line = line.replace("v1/events", "v1/events?follow=0");
-        for prefix in if route.contains(" /scheduler") { &[" /scheduler", " /v1/scheduler"][..] } else { &[" /"][..] } {
-            let line = line.replace(if prefix.len() > 2 { " /scheduler" } else { " /" }, prefix);
-            let reply = master.ask(&line, &[], b"").await;
-            assert_eq!(reply.status, 401, "{line} by nobody: {reply:?}");
-            // The page asks this one first, and has a better dialogue than a browser's own.
-            let scheme = if line.ends_with("/whoami") { "Bearer" } else { "Basic" };
-            let realm = if line.ends_with("/api/v1/scheduler") { "mesos-master-scheduler" } else { "drover" };
-            assert_eq!(reply.header("www-authenticate"), Some(format!("{scheme} realm=\"{realm}\"").as_str()), "{line}");
-            for (letter, token) in &callers {
-                let reply = master.ask(&line, &[token], b"").await;
-                let may = allowed.contains(*letter);
-                assert_eq!(reply.status != 403 && reply.status != 401, may, "{line} by {letter}: {reply:?}");
-                assert!(is_routed(&line, &reply), "{line} has a rule, and no handler: {reply:?}");
-            }
+        let reply = master.ask(&line, &[], b"").await;
+        assert_eq!(reply.status, 401, "{line} by nobody: {reply:?}");
+        // The page asks this one first, and has a better dialogue than a browser's own.
+        let scheme = if line.ends_with("/whoami") { "Bearer" } else { "Basic" };
+        let realm = if line.ends_with("/api/v1/scheduler") { "mesos-master-scheduler" } else { "drover" };
+        assert_eq!(reply.header("www-authenticate"), Some(format!("{scheme} realm=\"{realm}\"").as_str()), "{line}");
+        for (letter, token) in &callers {
+            let reply = master.ask(&line, &[token], b"").await;
+            let may = allowed.contains(*letter);
+            assert_eq!(reply.status != 403 && reply.status != 401, may, "{line} by {letter}: {reply:?}");
         }
     }
+    // The rule and the handler belong to the same route, however the path is encoded.
+    let reply = master.ask("GET /%762/apps/snapshot", &[&callers[0].1], b"").await;
+    assert_eq!((reply.status, &reply.json()["message"]), (404, &json!("App '/snapshot' does not exist")));
+    let reply = master.ask("GET /drover/v1/openapi.json", &[&callers[0].1], b"").await;
+    assert_eq!(reply.text(), drover_api::OPENAPI);
     for path in ["/v2/apps", "/scheduler/jobs", "/drover/v1/status"] {
         let reply = master.ask(&format!("HEAD {path}"), &[&callers[0].1], b"").await;
         assert_eq!((reply.status, reply.body.len()), (200, 0), "{path}: {reply:?}");

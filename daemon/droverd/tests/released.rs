@@ -10,8 +10,8 @@ mod replay;
 mod support;
 
 use compare::{differences, merge};
+use drover_api::routes::{Direct, Id, Kind, ROUTES};
 use drover_core::unit::{Record, ledger_text, read_ledger};
-use drover_master::ROUTES;
 use drover_pki::backup::{Backup, request_recovery};
 use replay::{FrozenMaster, Release, Request, json_values};
 use serde_json::{Map, Value};
@@ -87,8 +87,10 @@ async fn a_master_with_the_data_of_a_release_gives_its_responses() {
 #[test]
 fn every_route_has_a_request() {
     let requests = Request::all();
-    let routes = ROUTES.iter().flat_map(|(methods, path, _)| methods.split(' ').map(move |method| (method, *path)));
-    let missing: Vec<_> = routes.filter(|(method, path)| !requests.iter().any(|request| request.uses(method, path))).collect();
+    // The OpenAPI document describes the current release.
+    let routes = ROUTES.iter().filter(|route| route.kind != Kind::Rejecting && route.id != Id::Direct(Direct::OpenApi));
+    let missing = routes.filter(|route| !requests.iter().any(|request| request.uses(route)));
+    let missing: Vec<_> = missing.map(|route| route.id).collect();
     assert!(missing.is_empty(), "released/requests.txt has no request for {missing:?}");
 }
 

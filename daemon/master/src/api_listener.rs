@@ -8,7 +8,7 @@
 mod watch;
 
 use crate::connections::{ConnectionLimiter, LimitReached, accepted};
-use crate::http::{Api, Origin, is_mesos_api};
+use crate::http::{Api, KeepConnection, Origin};
 use crate::metrics;
 use drover_api::drover::{PROBLEM_JSON, Problem, code};
 use hyper::Request;
@@ -149,12 +149,9 @@ where
     let watched = activity.clone();
     let service = service_fn(move |request: Request<Incoming>| {
         let (api, origin, in_flight) = (Arc::clone(&api), origin.clone(), watched.start(request.version()));
-        let is_for_mesos_api = is_mesos_api(request.uri().path());
         async move {
             let response = api.serve(request, origin).await;
-            // Frameworks and tools for operators send their calls over one connection, and some exit if it was closed meanwhile. A client that
-            // may send none gets an error, and its connection has timeouts as any other.
-            if is_for_mesos_api && response.status().is_success() {
+            if response.extensions().get::<KeepConnection>().is_some() {
                 in_flight.keep_connection();
             }
             Ok::<_, Infallible>(response.map(|body| in_flight.watch(body)))

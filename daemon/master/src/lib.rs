@@ -36,6 +36,5 @@ mod scrape;
 mod services;
 
 pub use config::{Anonymous, ApiAccess, Limits, MasterConfig, Protection};
-pub use http::access::rules::ROUTES;
 pub use metrics::MASTER as METRICS;
 pub use run::run;

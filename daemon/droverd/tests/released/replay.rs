@@ -2,6 +2,7 @@
 //! token expires, no job is due, and no history is removed.
 
 use crate::support::{Reply, eventually, soon};
+use drover_api::routes::{Route, pattern};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpListener};
@@ -104,8 +105,13 @@ impl Request {
     }
 
     /// Whether it is a valid request for a row of the table of routes.
-    pub(crate) fn uses(&self, method: &str, pattern: &str) -> bool {
-        !self.is_invalid && self.method == method && matches(pattern, self.target.split('?').next().unwrap())
+    pub(crate) fn uses(&self, route: &Route) -> bool {
+        let path = self.target.split('?').next().unwrap();
+        let segments: Vec<String> =
+            path.strip_prefix(route.prefix).unwrap_or(path).split('/').skip(1).map(str::to_owned).collect();
+        !self.is_invalid
+            && route.methods.iter().any(|method| method.as_str() == self.method)
+            && route.patterns.iter().any(|wanted| pattern::matches(wanted, &segments, |_| {}))
     }
 }
 

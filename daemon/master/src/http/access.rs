@@ -7,7 +7,7 @@
 //! token in Authorization, or in a session cookie ([`session`])
 //!              ─▶ hash in the state? ─ no ─▶ known to the leader? ─ no ─▶ 401
 //! no token ─▶ over the socket: admin;  through an agent: 401;  over TCP: [master.api] anonymous ─▶ 401 if that is none
-//! route ─▶ its rule ([`rules`]) ─▶ core::access::check ───────────────▶ 403
+//! route ─▶ its rule in the table ─▶ core::access::check ──────────────▶ 403
 //! ```
 //! A master that forwards a request names the caller in [`CALLER_HEADER`], over a connection that only masters can open, and removes the
 //! client's own header of that name. The leader looks up the token again, in its newer state.
@@ -15,8 +15,6 @@
 mod authenticate;
 mod caller;
 mod redact;
-mod rejection;
-pub(crate) mod rules;
 pub(super) mod session;
 mod sign_in_links;
 mod site;
@@ -27,7 +25,9 @@ pub(super) use sign_in_links::SignInLinks;
 
 use super::api::Api;
 use super::mesos;
+use super::rejection::Rejection;
 use super::request::Origin;
+use super::routing::Match;
 use crate::clock;
 use crate::config::Anonymous;
 use authenticate::token_in_headers;
@@ -41,7 +41,6 @@ use futures_util::{StreamExt, stream};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::header::{AUTHORIZATION, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderMap, HeaderValue};
 use hyper::{Request, Response};
-use rejection::Rejection;
 use site::SiteCheck;
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,8 +48,13 @@ use std::time::Duration;
 /// How often a stream checks that the token of its caller is still valid.
 const STREAM_CHECK: Duration = Duration::from_secs(2);
 
-/// Authenticates the caller of a request and checks that it may use the route.
-pub(super) async fn admit<B>(api: &Arc<Api>, request: &Request<B>, origin: &Origin) -> Result<Caller, Rejection> {
+/// Authenticates the caller of a request and checks that it may use the route. Only then does it learn that there is none.
+pub(super) async fn admit<B>(
+    api: &Arc<Api>,
+    request: &Request<B>,
+    origin: &Origin,
+    found: Result<Match, Rejection>,
+) -> Result<(Caller, Match), Rejection> {
     let caller = match origin {
         Origin::Master => api.read(|state| forwarded_caller(request.headers(), state, clock::now()))?,
         Origin::Client { .. } | Origin::Node | Origin::Socket(_) => {
@@ -75,11 +79,13 @@ pub(super) async fn admit<B>(api: &Arc<Api>, request: &Request<B>, origin: &Orig
             }
         }
     };
-    let rule = rules::find(request.method(), request.uri().path())?;
-    check(&caller.grant, rule.verb, rule.object).map_err(|missing| {
-        Rejection::Forbidden(format!("{} may not do this, being {}: {missing}", caller.name, caller.grant))
-    })?;
-    Ok(caller)
+    let found = found?;
+    if let Some((verb, object)) = found.route.rule.requires() {
+        check(&caller.grant, verb, object).map_err(|missing| {
+            Rejection::Forbidden(format!("{} may not do this, being {}: {missing}", caller.name, caller.grant))
+        })?;
+    }
+    Ok((caller, found))
 }
 
 /// The caller that the forwarding master has named.

@@ -7,11 +7,11 @@
 use super::access::Caller;
 use super::api::Api;
 use super::dialect::Dialect;
-use super::request::segments;
 use super::token_shares::TokenShare;
 use crate::config::Limits;
 use crate::metrics;
 use bytes::Bytes;
+use drover_api::routes::BodyLimit;
 use drover_pki::client::Body;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::{Body as _, Incoming};
@@ -32,12 +32,17 @@ impl Api {
     pub(super) async fn read_body(
         &self,
         caller: &Caller,
-        path: &str,
+        limit: BodyLimit,
         headers: &mut HeaderMap,
         body: &mut Incoming,
     ) -> Result<(Bytes, (OwnedSemaphorePermit, TokenShare)), BodyError> {
         let limits = self.config.limits;
-        let (limit, key) = limit_of(path, limits);
+        let (limit, key) = match limit {
+            BodyLimit::Body => (limits.body, "body"),
+            BodyLimit::Proposal => {
+                (limits.proposal_bytes, "proposal").min((limits.bodies, "bodies")).max((limits.body, "body"))
+            }
+        };
         let length = body.size_hint().upper().and_then(|bytes| usize::try_from(bytes).ok());
         if length.is_some_and(|bytes| bytes > limit) {
             return Err(BodyError::TooLarge { limit, key });
@@ -57,19 +62,6 @@ impl Api {
         drop(permits.split(permits.num_permits().saturating_sub(body.len())));
         share.shrink_to(body.len());
         Ok((body, (permits, share)))
-    }
-}
-
-/// The limit of a request's body, and its key in `[master.limits]`. The files of one owner are applied in one request, which may be as
-/// large as a change of the state.
-fn limit_of(path: &str, limits: Limits) -> (usize, &'static str) {
-    let body = (limits.body, "body");
-    // The same split as in the rules and the routers, which ignore a trailing slash.
-    let path = segments(path);
-    let path: Vec<&str> = path.iter().map(String::as_str).collect();
-    match path.as_slice() {
-        ["drover", "v1", "apply" | "plan"] => (limits.proposal_bytes, "proposal").min((limits.bodies, "bodies")).max(body),
-        _ => body,
     }
 }
 
@@ -130,22 +122,4 @@ pub(super) fn discard_rest(headers: &HeaderMap, mut body: Incoming) {
             bytes += frame.data_ref().map_or(0, |data| data.len());
         }
     }));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_trailing_slash_does_not_change_the_limit() {
-        for (path, key) in [
-            ("/drover/v1/apply", "proposal"),
-            ("/drover/v1/apply/", "proposal"),
-            ("/drover/v1/plan/", "proposal"),
-            ("/drover/v1/tokens", "body"),
-            ("/v2/apps", "body"),
-        ] {
-            assert_eq!(limit_of(path, Limits::default()).1, key, "{path}");
-        }
-    }
 }

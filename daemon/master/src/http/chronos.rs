@@ -25,13 +25,15 @@ use super::decision::{Decision, DecisionError};
 use super::dialect::Dialect;
 use super::preconditions::{Preconditions, etag};
 use super::problem::propose_error_status;
-use super::request::{query, segments};
+use super::request::query;
 use super::response::ApiResponse;
+use super::routing::Match;
 use crate::clock;
 use bytes::Bytes;
 use drover_api::chronos::{self as api, Error, Kind, Leader, Version};
 use drover_api::drover::changed_fields;
 use drover_api::members::{Search, ignored};
+use drover_api::routes::Chronos;
 use drover_core::ids::JobName;
 use drover_core::job::{Job, Trigger};
 use drover_core::job_change::{self, Children, DefinitionRules, JobChangeError};
@@ -41,14 +43,21 @@ use drover_core::time::{Millis, Timestamp};
 use drover_pki::client::Body;
 use hyper::header::ETAG;
 use hyper::http::request::Parts;
-use hyper::{Method, Response, StatusCode};
+use hyper::{Response, StatusCode};
 use serde::Serialize;
 use serde_json::Value;
 use std::sync::Arc;
 
 /// Handles one request.
-pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, head: &Parts, body: Bytes) -> Response<Body> {
-    let request = ParsedRequest::new(head, &body, clock::now());
+pub(super) async fn handle(
+    api: &Arc<Api>,
+    caller: &Caller,
+    route: Chronos,
+    found: &Match,
+    head: &Parts,
+    body: Bytes,
+) -> Response<Body> {
+    let request = ParsedRequest::new(route, found, head, &body, clock::now());
     let server = ServerInfo {
         leader: api.leader_address(),
         jobs_max: api.config.limits.jobs,
@@ -69,26 +78,29 @@ pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, head: &Parts, body: 
 /// For the fuzzer: the response to a request on a given state, and the commands to apply before it is sent.
 pub(super) fn decide_on(
     state: &ClusterState,
+    route: Chronos,
+    found: &Match,
     head: &Parts,
     body: &[u8],
     jobs_max: usize,
     now: Timestamp,
 ) -> (StatusCode, Vec<u8>, Vec<Command>) {
     let server = ServerInfo { leader: Some("localhost:7070".into()), jobs_max, kill_grace_max: Millis::from_secs(3600) };
-    let (ApiResponse { status, body, .. }, commands) = match decide(&ParsedRequest::new(head, body, now), state, &server, now) {
-        Err(error) => (error_response(&error), Vec::new()),
-        Ok(Decision::Respond(response)) => (response, Vec::new()),
-        Ok(Decision::Propose { commands, response }) => (response, commands),
-    };
+    let (ApiResponse { status, body, .. }, commands) =
+        match decide(&ParsedRequest::new(route, found, head, body, now), state, &server, now) {
+            Err(error) => (error_response(&error), Vec::new()),
+            Ok(Decision::Respond(response)) => (response, Vec::new()),
+            Ok(Decision::Propose { commands, response }) => (response, commands),
+        };
     (status, body, commands)
 }
 
 /// The parts of a request that decisions depend on.
 struct ParsedRequest<'a> {
-    method: &'a Method,
+    route: Chronos,
     version: Version,
-    /// The segments after the prefix.
-    route: Vec<String>,
+    /// The parameter of the path.
+    name: &'a str,
     query: Vec<(String, String)>,
     preconditions: Preconditions,
     /// The job in the body, if the request defines one. It is parsed before the state is locked, because that can take long.
@@ -123,22 +135,16 @@ impl Definition {
 
 impl<'a> ParsedRequest<'a> {
     /// `now` is the start of a schedule that has none.
-    fn new(head: &'a Parts, body: &[u8], now: Timestamp) -> Self {
-        let mut route = segments(head.uri.path());
-        let version = match route.first().map(String::as_str) {
-            Some("v1") => Version::Three,
-            _ => Version::Two,
-        };
-        route.drain(..if version == Version::Three { 2 } else { 1 });
-        let method = &head.method;
-        let kind = match (route.as_slice(), method) {
-            ([path], &Method::POST | &Method::PUT) if path == "iso8601" => Some(Kind::Scheduled),
-            ([path], &Method::POST | &Method::PUT) if path == "dependency" => Some(Kind::Dependent),
+    fn new(route: Chronos, found: &'a Match, head: &Parts, body: &[u8], now: Timestamp) -> Self {
+        let version = if found.has_prefix { Version::Three } else { Version::Two };
+        let kind = match route {
+            Chronos::PutScheduledJob => Some(Kind::Scheduled),
+            Chronos::PutDependentJob => Some(Kind::Dependent),
             _ => None,
         };
         let definition = kind.map(|kind| Definition::read(body, kind, now));
         let preconditions = Preconditions::from_headers(&head.headers);
-        Self { method, version, route, query: query(head), preconditions, definition }
+        Self { route, version, name: &found.parameters[0], query: query(head), preconditions, definition }
     }
 
     /// Checks `If-Match` and `If-None-Match` for a job.
@@ -186,45 +192,44 @@ const PARENT_WARNINGS_MAX: usize = 10;
 
 type HandlerResult = Result<Decision<ApiResponse>, Error>;
 
-/// Decides about a request that [`rules`](super::access::rules) allow.
+/// Decides about a request that the rule of its route allows.
 fn decide(request: &ParsedRequest<'_>, state: &ClusterState, server: &ServerInfo, now: Timestamp) -> HandlerResult {
-    if let Some(definition) = &request.definition {
-        let definition = definition.as_ref().map_err(Error::clone)?;
-        return match switched(request, definition, state)? {
-            Some(job) => {
-                let rules = DefinitionRules { past_start: PastStart::Waits, ..DefinitionRules::chronos(server.jobs_max) };
-                propose(vec![job_change::plan_put(state, job, rules, now)?])
+    let (name, version) = (request.name, request.version);
+    match request.route {
+        Chronos::PutScheduledJob | Chronos::PutDependentJob => {
+            let definition =
+                request.definition.as_ref().expect("it is read for these routes").as_ref().map_err(Error::clone)?;
+            match switched(request, definition, state)? {
+                Some(job) => {
+                    let rules = DefinitionRules { past_start: PastStart::Waits, ..DefinitionRules::chronos(server.jobs_max) };
+                    propose(vec![job_change::plan_put(state, job, rules, now)?])
+                }
+                None => put(request, definition, state, server, now),
             }
-            None => put(request, definition, state, server, now),
-        };
-    }
-    let route: Vec<&str> = request.route.iter().map(String::as_str).collect();
-    let version = request.version;
-    match (route.as_slice(), request.method) {
-        (["jobs"], &Method::GET) => ok(&api::jobs(state, version)),
-        (["jobs", "search"], &Method::GET) => ok(&api::search(state, &request.query, version)?),
-        (["jobs", "summary"], &Method::GET) => ok(&api::summary(state)),
-        (["job", "stat", name], &Method::GET) => ok(&api::stat(state, find(state, name)?)),
-        (["job", "success", name], &Method::PUT) => mark_success(request, state, name, now),
-        (["job", name], &Method::GET) => {
+        }
+        Chronos::GetJobs => ok(&api::jobs(state, version)),
+        Chronos::SearchJobs => ok(&api::search(state, &request.query, version)?),
+        Chronos::GetSummary => ok(&api::summary(state)),
+        Chronos::GetJobStat => ok(&api::stat(state, find(state, name)?)),
+        Chronos::MarkSuccess => mark_success(request, state, name, now),
+        Chronos::GetJob => {
             let entry = find(state, name)?;
             let response = ApiResponse::json(StatusCode::OK, &api::job(entry, version));
             response.with_header(ETAG, &etag(entry.job.changed_at)).into()
         }
-        (["job", name], &Method::PUT) => run(request, request.find_checked(state, name)?, state, now),
-        (["job", name], &Method::DELETE) => remove(request, &request.find_checked(state, name)?.job.name, state, now),
-        (["task", "kill", name], &Method::DELETE) => {
+        Chronos::StartJob => run(request, request.find_checked(state, name)?, state, now),
+        Chronos::DeleteJob => remove(request, &request.find_checked(state, name)?.job.name, state, now),
+        Chronos::KillJob => {
             let name = &request.find_checked(state, name)?.job.name;
             propose(job_change::plan_kill(state, name, "requested by a client", now)?)
         }
-        (["stats", which], &Method::GET) => ok(&api::percentile(state, which)),
-        (["graph", "dot"], &Method::GET) => ApiResponse::text(StatusCode::OK, api::graph_dot(state)).into(),
-        (["graph", "csv"], &Method::GET) => ApiResponse::text(StatusCode::OK, api::graph_csv(state)).into(),
-        (["leader"], &Method::GET) => match &server.leader {
+        Chronos::GetPercentile => ok(&api::percentile(state, name)),
+        Chronos::GetGraphDot => ApiResponse::text(StatusCode::OK, api::graph_dot(state)).into(),
+        Chronos::GetGraphCsv => ApiResponse::text(StatusCode::OK, api::graph_csv(state)).into(),
+        Chronos::GetLeader => match &server.leader {
             Some(leader) => ok(&Leader { leader: leader.clone() }),
             None => Err(Error::Unavailable("no master leads at the moment".into())),
         },
-        _ => Err(Error::NoSuchPath(format!("there is no {}", route.join("/")))),
     }
 }
 

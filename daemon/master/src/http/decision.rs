@@ -358,7 +358,8 @@ mod tests {
         let api = Arc::new(api);
         let _exclusive = api.planning.exclusive().await;
         let (head, ()) = hyper::Request::post("/drover/v1/apply").body(()).unwrap().into_parts();
-        let response = crate::http::drover::handle(&api, &caller, &head, r#"{"apps": [{}]}"#.into());
+        let (route, path) = (drover_api::routes::Drover::Apply, Default::default());
+        let response = crate::http::drover::handle(&api, &caller, route, &path, &head, r#"{"apps": [{}]}"#.into());
         assert_eq!(tokio::time::timeout(std::time::Duration::from_secs(30), response).await.unwrap().status(), 422);
     }
 

@@ -3,6 +3,7 @@
 use super::problem::{self, ProblemResponse};
 use super::response::{json, text};
 use crate::metrics;
+use drover_api::routes::{Id, Open, ROUTES};
 use drover_pki::client::Body;
 use hyper::header::{HeaderValue, RETRY_AFTER};
 use hyper::{Response, StatusCode};
@@ -20,47 +21,21 @@ pub(super) enum Dialect {
     Drover,
 }
 
-/// The first part of the paths of a Mesos master, without `api` and `metrics`. All of them also exist below `/master`.
-const MESOS_ENDPOINTS: [&str; 23] = [
-    "create-volumes",
-    "destroy-volumes",
-    "files",
-    "flags",
-    "frameworks",
-    "health",
-    "logging",
-    "machine",
-    "maintenance",
-    "monitor",
-    "quota",
-    "redirect",
-    "reserve",
-    "roles",
-    "slaves",
-    "state",
-    "state-summary",
-    "state.json",
-    "tasks",
-    "teardown",
-    "unreserve",
-    "version",
-    "weights",
-];
-
 impl Dialect {
-    pub(super) fn from_path(path: &str) -> Self {
-        let is_below = |prefix: &str| path.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-        let endpoint = path.strip_prefix("/master").unwrap_or(path);
-        let first = endpoint.strip_prefix('/').and_then(|path| path.split('/').next()).unwrap_or_default();
-        let is_endpoint = MESOS_ENDPOINTS.contains(&first) || is_below("/metrics/snapshot");
-        if is_endpoint || is_below("/api/v1") || is_below("/master/api/v1") {
-            Self::Mesos
-        } else if is_below("/v2") || is_below("/ping") || is_below("/metrics") {
-            Self::Marathon
-        } else if is_below("/v1/scheduler") || is_below("/scheduler") {
-            Self::Chronos
-        } else {
-            Self::Drover
+    /// The dialect of the segments of a path, also of one without a route.
+    pub(super) fn of(segments: &[String]) -> Self {
+        let segment = |index: usize| segments.get(index).map_or("", String::as_str);
+        let is_of_mesos = |first| {
+            let routes = ROUTES.iter().filter(|route| matches!(route.id, Id::Mesos(_) | Id::Open(Open::Version)));
+            routes.flat_map(|route| route.patterns).any(|pattern| pattern.split('/').nth(1) == Some(first))
+        };
+        match [segment(0), segment(1), segment(2)] {
+            ["metrics", "snapshot", _] | ["api", "v1", _] | ["master", "api", "v1"] => Self::Mesos,
+            ["v2" | "ping" | "metrics", ..] => Self::Marathon,
+            ["v1", "scheduler", _] | ["scheduler", ..] => Self::Chronos,
+            ["drover" | "api", ..] | ["master", "api" | "metrics", _] => Self::Drover,
+            ["master", first, _] | [first, ..] if first != "master" && is_of_mesos(first) => Self::Mesos,
+            _ => Self::Drover,
         }
     }
 
@@ -161,9 +136,13 @@ mod tests {
             ("/master/quota/eng/web", Dialect::Mesos),
             ("/metrics", Dialect::Marathon),
             ("/drover/v1/status", Dialect::Drover),
+            ("/master/files/none", Dialect::Mesos),
+            ("/master/none", Dialect::Drover),
+            ("/api/v2", Dialect::Drover),
             ("/nothing", Dialect::Drover),
         ] {
-            assert_eq!(Dialect::from_path(path), dialect, "{path}");
+            let segments: Vec<String> = path.split('/').skip(1).map(str::to_owned).collect();
+            assert_eq!(Dialect::of(&segments), dialect, "{path}");
         }
     }
 }

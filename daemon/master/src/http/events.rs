@@ -10,7 +10,7 @@ use super::dialect::Dialect;
 use super::encoded_events::{EncodedEvent, EncodedEvents, EventPosition};
 use super::frame_sender::{FrameSender, UnreadFrame};
 use super::problem::ProblemResponse;
-use super::request::decode_pairs;
+use super::request::parameters;
 use crate::clock;
 use crate::metrics;
 use drover_api::drover::{EventType, ValidationError};
@@ -34,41 +34,36 @@ const HEARTBEAT: Duration = Duration::from_secs(10);
 /// Maximum value of `interval`, in milliseconds.
 const INTERVAL_MAX: u64 = 1000;
 
-/// Serves the request if it is for an event stream.
-pub(super) fn serve_if_requested(api: &Arc<Api>, request: &Request<Incoming>, caller: &Caller) -> Option<Response<Body>> {
-    let dialect = match request.uri().path().trim_end_matches('/') {
-        "/v2/events" => Dialect::Marathon,
-        "/drover/v1/events" => Dialect::Drover,
-        _ => return None,
-    };
+/// Serves the event stream of drover or of Marathon.
+pub(super) fn serve(api: &Arc<Api>, request: &Request<Incoming>, caller: &Caller, dialect: Dialect) -> Response<Body> {
     let accept = request.headers().get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or("");
     if request.method() != Method::GET || (dialect == Dialect::Marathon && !accept.contains("text/event-stream")) {
         let message = "ask with GET and Accept: text/event-stream";
         let mut response = dialect.error(StatusCode::METHOD_NOT_ALLOWED, message, "");
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
-        return Some(response);
+        return response;
     }
-    let query = request.uri().query().unwrap_or_default();
+    let query: Vec<(String, String)> = parameters(request.uri()).into_owned().collect();
     // Clients of Marathon also ask for types that drover never sends.
     if dialect == Dialect::Drover
-        && let Err(problem) = check_query(query)
+        && let Err(problem) = check_query(&query)
     {
-        return Some(problem.into());
+        return problem.into();
     }
     let Ok(permit) = Arc::clone(&api.event_streams).try_acquire_owned() else {
         let message = format!("this master serves {} event streams already", api.config.limits.event_subscribers);
-        return Some(dialect.limit_reached("event_subscribers", &message));
+        return dialect.limit_reached("event_subscribers", &message);
     };
     let events = api.consensus.events();
-    let number = |name: &str| query.split('&').find_map(|pair| pair.strip_prefix(name)?.strip_prefix('=')?.parse::<u64>().ok());
+    let values = |name: &'static str| query.iter().filter(move |(key, _)| key == name).map(|(_, value)| value);
+    let number = |name: &'static str| values(name).find_map(|value| value.parse::<u64>().ok());
     let follower = match (request.headers().get("last-event-id").map(|id| id.as_bytes().trim_ascii()), number("newest")) {
         (None | Some(b""), None) => events.subscribe(),
         (None | Some(b""), Some(count)) => events.subscribe_with_last(usize::try_from(count).unwrap_or(usize::MAX)),
         (Some(last), _) => events.subscribe_after(parse_index(last)),
     };
-    let event_types =
-        decode_pairs(query).into_iter().filter(|(name, _)| name == "event_type").map(|(_, value)| value).collect();
-    let is_followed = dialect != Dialect::Drover || !query.split('&').any(|pair| pair == "follow=0");
+    let event_types = values("event_type").cloned().collect();
+    let is_followed = dialect != Dialect::Drover || !values("follow").any(|value| value == "0");
     let interval = Duration::from_millis(number("interval").unwrap_or(0).min(INTERVAL_MAX));
     let (client, frames) = FrameSender::new(api.config.limits);
     let sees_environments = caller.may_read_environments();
@@ -83,15 +78,15 @@ pub(super) fn serve_if_requested(api: &Arc<Api>, request: &Request<Incoming>, ca
     let mut response = Response::new(batched(frames, |(frame, _permit): UnreadFrame<Frame>, to| frame.write(to)));
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
     response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
-    Some(response)
+    response
 }
 
 /// Rejects values with which a stream would lack events without an error.
-fn check_query(query: &str) -> Result<(), ProblemResponse> {
+fn check_query(query: &[(String, String)]) -> Result<(), ProblemResponse> {
     let types = || EventType::ALL.into_iter().map(EventType::label).chain(["resync"]);
-    let error = |(name, value): (String, String)| {
+    let error = |(name, value): &(String, String)| {
         let message = match name.as_str() {
-            "event_type" if !types().any(|known| known == value) => match members::near(cut(&value, 64), types()) {
+            "event_type" if !types().any(|known| known == value.as_str()) => match members::near(cut(value, 64), types()) {
                 Some(near) => format!("is unknown; did you mean '{near}'?"),
                 None => format!("must be one of {}", types().collect::<Vec<_>>().join(", ")),
             },
@@ -100,7 +95,7 @@ fn check_query(query: &str) -> Result<(), ProblemResponse> {
         };
         Some(ValidationError { path: format!("/query/{name}"), message })
     };
-    let errors: Vec<_> = decode_pairs(query).into_iter().filter_map(error).take(EventType::ALL.len()).collect();
+    let errors: Vec<_> = query.iter().filter_map(error).take(EventType::ALL.len()).collect();
     if errors.is_empty() { Ok(()) } else { Err(ProblemResponse::invalid(errors)) }
 }
 

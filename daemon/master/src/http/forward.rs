@@ -6,6 +6,7 @@ use super::mesos;
 use super::problem::CHECK_FIRST;
 use super::request::is_read;
 use bytes::Bytes;
+use drover_api::routes::{Kind, Route};
 use drover_consensus::{Consensus, Leader, Leadership};
 use drover_pki::Credentials;
 use drover_pki::client::{self, Body, ClientError, ClusterClient};
@@ -30,9 +31,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The cluster listener serves the API below this path.
 pub(crate) const FORWARD_PREFIX: &str = "/api";
 
-/// Paths with streamed responses.
-const STREAMS: [&str; 3] = ["/drover/v1/logs", "/drover/v1/snapshot", "/files/download"];
-
 /// Forwards requests, over one connection to each other master.
 pub(crate) struct Forwarder {
     consensus: Consensus,
@@ -53,7 +51,14 @@ impl Forwarder {
 
     /// Sends the request and returns the response while its body is still being streamed. Has no timeout: `forward` drops the future when
     /// another master leads.
-    async fn send(&self, leader: &str, caller: &Caller, head: &Parts, body: &Bytes) -> Result<Response<Body>, ClientError> {
+    async fn send(
+        &self,
+        leader: &str,
+        caller: &Caller,
+        route: &Route,
+        head: &Parts,
+        body: &Bytes,
+    ) -> Result<Response<Body>, ClientError> {
         let path = head.uri.path_and_query().map_or("/", |path| path.as_str());
         let mut request = Request::new(client::full(body.clone()));
         *request.method_mut() = head.method.clone();
@@ -65,7 +70,7 @@ impl Forwarder {
         // Replaces a header of this name that the client sent.
         request.headers_mut().insert(CALLER_HEADER, caller.to_header());
         let client = self.client(leader);
-        let response = match is_streamed(head, body) {
+        let response = match is_streamed(route, head, body) {
             true => client.apart().send(request).await?,
             false => client.send(request).await?,
         };
@@ -85,6 +90,7 @@ impl Forwarder {
     pub(super) async fn forward(
         &self,
         caller: &Caller,
+        route: &Route,
         head: &Parts,
         body: &Bytes,
         dialect: Dialect,
@@ -102,7 +108,7 @@ impl Forwarder {
                 None => return Some(dialect.no_leader()),
             };
             let result = tokio::select! {
-                result = self.send(&address, caller, head, body) => Some(result),
+                result = self.send(&address, caller, route, head, body) => Some(result),
                 () = self.leader_changes(&address) => None,
             };
             let (may_be_received, reason) = match result {
@@ -152,9 +158,8 @@ fn end_with(stream: Body, leader_changes: impl Future<Output = ()> + Send + 'sta
 }
 
 /// Whether the response is a stream. The client may read it slowly, so it gets a connection of its own and delays no other request.
-fn is_streamed(head: &Parts, body: &[u8]) -> bool {
-    let path = head.uri.path();
-    mesos::opens_stream(path, &head.headers, body) || STREAMS.iter().any(|stream| path.starts_with(stream))
+fn is_streamed(route: &Route, head: &Parts, body: &[u8]) -> bool {
+    route.kind == Kind::Stream || mesos::opens_stream(route.id, &head.headers, body)
 }
 
 /// Whether the leader may have received a request that failed.

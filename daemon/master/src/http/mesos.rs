@@ -10,59 +10,83 @@ mod scheduler;
 mod statistics;
 
 pub(super) use operator::v1::Subscribers;
-pub(crate) use protocol::is_mesos_api;
-pub(super) use protocol::{STREAM_ID, is_scheduler_api, opens_stream, version};
+pub(super) use protocol::{STREAM_ID, opens_stream, version};
 
 use super::access::Caller;
 use super::api::Api;
 use super::dialect::Dialect;
+use super::response::{empty, json};
+use super::routing::PathParameters;
 use bytes::Bytes;
+use drover_api::mesos::operator::v1::CallType;
+use drover_api::routes::Mesos;
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
 use drover_pki::client::Body;
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
-use protocol::is_operator_api;
+use operator::forms;
 use std::sync::Arc;
 
-/// Handles a request that [`rules`](super::access::rules) allow.
-pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, head: &Parts, body: Bytes) -> Response<Body> {
-    let path = head.uri.path();
-    if is_scheduler_api(path) {
-        return scheduler::handle(api, caller, &head.headers, &body).await;
+/// Handles a request that the rule of its route allows.
+pub(super) async fn handle(
+    api: &Arc<Api>,
+    caller: &Caller,
+    route: Mesos,
+    [parameter, _]: &PathParameters,
+    head: &Parts,
+    body: Bytes,
+) -> Response<Body> {
+    match route {
+        Mesos::Scheduler => scheduler::handle(api, caller, &head.headers, &body).await,
+        Mesos::Operator => operator::v1::handle(api, caller, &head.headers, &body).await,
+        Mesos::Health => empty(StatusCode::OK),
+        Mesos::Version => version(),
+        Mesos::State
+        | Mesos::StateJson
+        | Mesos::StateSummary
+        | Mesos::Frameworks
+        | Mesos::Agents
+        | Mesos::Tasks
+        | Mesos::Roles
+        | Mesos::Weights
+        | Mesos::Quota
+        | Mesos::Flags
+        | Mesos::Redirect
+        | Mesos::Metrics => operator::handle(api, route, head).await,
+        Mesos::PutWeights => quota::put_weights(api, caller, &body).await,
+        Mesos::SetQuota => quota::post(api, caller, &body).await,
+        Mesos::RemoveQuota => quota::remove(api, caller, parameter).await,
+        Mesos::Teardown => forms::change(api, caller, "teardown", &body).await,
+        Mesos::Reserve => forms::change(api, caller, "reserve", &body).await,
+        Mesos::Unreserve => forms::change(api, caller, "unreserve", &body).await,
+        Mesos::CreateVolumes => forms::change(api, caller, "create-volumes", &body).await,
+        Mesos::DestroyVolumes => forms::change(api, caller, "destroy-volumes", &body).await,
+        Mesos::Maintenance => json(StatusCode::OK, &serde_json::json!({})),
+        Mesos::ScheduleMaintenance => forms::unsupported(CallType::UpdateMaintenanceSchedule),
+        Mesos::Machine if parameter == "down" => forms::unsupported(CallType::StartMaintenance),
+        Mesos::Machine if parameter == "up" => forms::unsupported(CallType::StopMaintenance),
+        Mesos::Machine => Dialect::Mesos.error(StatusCode::NOT_FOUND, &format!("there is no {}", head.uri.path()), ""),
+        Mesos::ToggleLogging => forms::unsupported(CallType::SetLoggingLevel),
+        Mesos::Statistics => statistics::handle(api, head).await,
+        Mesos::BrowseFiles | Mesos::ReadFile | Mesos::DownloadFile => files::handle(api, caller, route, head).await,
     }
-    if is_operator_api(path) {
-        return operator::v1::handle(api, caller, &head.headers, &body).await;
-    }
-    if let Some(response) = quota::handle(api, caller, head, &body).await {
-        return response;
-    }
-    if let Some(response) = operator::forms::handle(api, caller, head, &body).await {
-        return response;
-    }
-    if let Some(response) = files::handle(api, caller, head).await {
-        return response;
-    }
-    if let Some(response) = statistics::handle(api, head).await {
-        return response;
-    }
-    let response = operator::handle(api, head).await;
-    response.unwrap_or_else(|| Dialect::Mesos.error(StatusCode::NOT_FOUND, &format!("there is no {path}"), ""))
 }
 
 /// For the fuzzer: reads a call, plans what an operator changes, or responds to a tool.
 pub(super) fn decide_on(
     state: &ClusterState,
+    route: Mesos,
     head: &Parts,
     body: &[u8],
     now: Timestamp,
 ) -> (StatusCode, Vec<u8>, Vec<Command>) {
     let mut commands = Vec::new();
-    if is_scheduler_api(head.uri.path()) {
+    if route == Mesos::Scheduler {
         scheduler::read(state, &head.headers, body);
-    } else if is_operator_api(head.uri.path()) {
+    } else if route == Mesos::Operator {
         commands = operator::v1::plan_on(state, &head.headers, body, now);
-    } else if let Some(response) = operator::respond_on(state, head) {
+    } else if let Some(response) = operator::respond_on(state, route, head) {
         return (response.status, response.body, commands);
     }
     (StatusCode::OK, Vec::new(), commands)

@@ -4,6 +4,8 @@
 //! client ─▶ api_listener ─▶ router ─▶ access ─▶ leader? ─ yes ─▶ confirm leadership (reads) ─▶ v2, chronos, mesos, drover ─▶ response
 //!                                                  └─── no ──▶ forward ─▶ cluster listener of the leader ─▶ router there
 //! ```
+//! The router finds the row of a request in the [table of routes](drover_api::routes) once, and handlers match on its id.
+//!
 //! `GET /ping`, `GET /version`, the web page ([`ui`]) and signing in to it need no authentication. Each master serves `/ping`, `/version`,
 //! `/metrics`, the page and the event streams itself. Clients that wait for the same status or list share one response ([`shared_responses`]).
 //!
@@ -29,10 +31,12 @@ mod planning;
 mod preconditions;
 pub(crate) mod problem;
 mod propose;
+mod rejection;
 mod request;
 mod response;
 mod roles;
 mod router;
+mod routing;
 mod shared_responses;
 mod token_shares;
 mod ui;
@@ -40,6 +44,6 @@ mod v2;
 
 pub(crate) use api::Api;
 pub use fuzzing::{FuzzRequest, FuzzResponse, respond};
-pub(crate) use mesos::is_mesos_api;
 pub(crate) use request::Origin;
 pub(crate) use response::{empty, json};
+pub(crate) use router::KeepConnection;

@@ -5,14 +5,10 @@ use drover_api::request_id::{REQUEST_ID_HEADER, RequestId, TRACEPARENT_HEADER};
 use hyper::header::HeaderMap;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
-use percent_encoding::percent_decode_str;
 use std::sync::Arc;
 
 /// The header with the client's preferences, which a master may ignore (RFC 7240).
 pub(super) const PREFER: &str = "prefer";
-
-/// Endpoints of Mesos that describe the master that responds. Each except `/metrics/snapshot` also exists below `/master`.
-const ABOUT_ONE_MASTER: [&str; 4] = ["/flags", "/health", "/metrics/snapshot", "/redirect"];
 
 /// Where a request comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,16 +57,10 @@ pub(super) fn is_read(method: &Method) -> bool {
     matches!(*method, Method::GET | Method::HEAD)
 }
 
-/// Whether this master responds from its own copy of the state: the client accepts stale data (`?stale` or `?stale=true`), or wants to know
-/// something about this master.
+/// Whether the client accepts data from this master's own copy of the state: `?stale` or `?stale=true`.
 pub(super) fn allows_stale<B>(request: &Request<B>) -> bool {
-    let path = request.uri().path().trim_end_matches('/');
-    if is_read(request.method()) && ABOUT_ONE_MASTER.contains(&path.strip_prefix("/master").unwrap_or(path)) {
-        return true;
-    }
-    let query = request.uri().query().unwrap_or_default();
     *request.method() == Method::GET
-        && query.split('&').any(|pair| matches!(pair, "stale" | "stale=" | "stale=true" | "stale=1"))
+        && parameters(request.uri()).any(|(name, value)| name == "stale" && matches!(&*value, "" | "true" | "1"))
 }
 
 /// `//v2/apps` → `/v2/apps`. Clients whose base URL ends in a slash send the former. `None` if there is nothing to change.
@@ -82,20 +72,17 @@ pub(super) fn without_double_slash(uri: &Uri) -> Option<Uri> {
     Uri::from_parts(parts).ok()
 }
 
-/// The segments of a path, percent-decoded, without empty ones (of double and trailing slashes).
-pub(super) fn segments(path: &str) -> Vec<String> {
-    path.split('/')
-        .filter(|segment| !segment.is_empty())
-        .map(|segment| percent_decode_str(segment).decode_utf8_lossy().into_owned())
-        .collect()
-}
-
 /// The parameters of the query, decoded, in their order.
-pub(super) fn query(head: &Parts) -> Vec<(String, String)> {
-    decode_pairs(head.uri.query().unwrap_or_default())
+pub(super) fn parameters(uri: &Uri) -> form_urlencoded::Parse<'_> {
+    form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes())
 }
 
-/// The pairs of a query or of the form in a body (`application/x-www-form-urlencoded`), decoded, in their order.
+/// The same as a list.
+pub(super) fn query(head: &Parts) -> Vec<(String, String)> {
+    parameters(&head.uri).into_owned().collect()
+}
+
+/// The pairs of the form in a body (`application/x-www-form-urlencoded`), decoded, in their order.
 pub(super) fn decode_pairs(text: &str) -> Vec<(String, String)> {
     form_urlencoded::parse(text.as_bytes()).into_owned().collect()
 }
@@ -105,8 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_and_queries_are_decoded() {
-        assert_eq!(segments("//v2/apps//a%2Fb/"), ["v2", "apps", "a/b"]);
+    fn queries_are_decoded() {
         let request = Request::get("/x?name=a+b&command=e%26f&flag&bad=%zz").body(()).unwrap();
         let pairs = query(&request.into_parts().0);
         let pairs: Vec<_> = pairs.iter().map(|(k, v)| (k.as_str(), v.as_str())).collect();
@@ -114,13 +100,11 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_responds_if_the_client_accepts_stale_data_or_asks_about_this_master() {
+    fn a_follower_responds_if_the_client_accepts_stale_data() {
         for (method, target, expected) in [
             (Method::GET, "/v2/apps?embed=x&stale", true),
             (Method::GET, "/v2/apps?stale=false", false),
             (Method::POST, "/v2/apps?stale", false),
-            (Method::GET, "/metrics/snapshot", true),
-            (Method::HEAD, "/master/health/", true),
             (Method::GET, "/master/state", false),
         ] {
             let request = Request::builder().method(&method).uri(target).body(()).unwrap();

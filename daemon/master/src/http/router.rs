@@ -4,6 +4,7 @@ use super::access::{self, AuthMethod, Caller, session};
 use super::api::Api;
 use super::dialect::Dialect;
 use super::request::{Origin, PREFER, allows_stale, is_read, request_id, without_double_slash};
+use super::routing::{self, Lookup, Match};
 use super::shared_responses::{RequestKey, can_wait};
 use super::token_shares::TokenShare;
 use super::{body, chronos, drover, events, mesos, v2};
@@ -11,6 +12,7 @@ use crate::metrics;
 use crate::scrape;
 use bytes::Bytes;
 use drover_api::request_id::REQUEST_ID_HEADER;
+use drover_api::routes::{Direct, Id, Kind, Mesos, Open};
 use drover_pki::client::{self, Body};
 use drover_telemetry::Format;
 use http_body_util::BodyExt;
@@ -24,6 +26,11 @@ use std::time::Instant;
 use tokio::sync::OwnedSemaphorePermit;
 use tracing::{Instrument, Span, debug, info_span};
 
+/// Marks a response whose connection has no idle timeout. Frameworks and tools for Mesos' operators send their calls over one connection, and
+/// some exit if it was closed meanwhile. A client that may send none gets an error, and its connection has timeouts as any other.
+#[derive(Clone, Copy)]
+pub(crate) struct KeepConnection;
+
 impl Api {
     /// Handles one request, with its id, its log line and its metrics.
     pub(crate) async fn serve(self: Arc<Self>, mut request: Request<Incoming>, origin: Origin) -> Response<Body> {
@@ -31,8 +38,9 @@ impl Api {
         if let Some(uri) = without_double_slash(request.uri()) {
             *request.uri_mut() = uri;
         }
-        let dialect = Dialect::from_path(request.uri().path());
-        let labels = [dialect.label(), metrics::method(request.method()), origin.label()];
+        let lookup = routing::find(request.method(), request.uri().path());
+        let is_call_of_mesos = matches!(lookup.id, Some(Id::Mesos(Mesos::Scheduler | Mesos::Operator)));
+        let labels = [lookup.dialect.label(), metrics::method(request.method()), origin.label()];
         let id = request_id(request.headers());
         let id_value = HeaderValue::from_str(id.as_str()).expect("an id is printable ASCII");
         // The leader uses the same id if the request is forwarded.
@@ -40,8 +48,11 @@ impl Api {
         let span = info_span!("request", request_id = %id, principal = tracing::field::Empty);
         let (method, path) = (request.method().clone(), request.uri().path().to_owned());
         let in_flight = metrics::REQUESTS_IN_FLIGHT.inc_until_dropped([]);
-        let mut response = self.authenticate_and_handle(request, dialect, origin).instrument(span.clone()).await;
+        let mut response = self.authenticate_and_handle(request, lookup, origin).instrument(span.clone()).await;
         drop(in_flight);
+        if is_call_of_mesos && response.status().is_success() {
+            response.extensions_mut().insert(KeepConnection);
+        }
         let took = started.elapsed();
         metrics::count_request(labels, response.status(), took);
         span.in_scope(|| debug!(%method, path, status = response.status().as_u16(), ?took, "{method} {path} is answered"));
@@ -55,35 +66,34 @@ impl Api {
     async fn authenticate_and_handle(
         self: Arc<Self>,
         request: Request<Incoming>,
-        dialect: Dialect,
+        lookup: Lookup,
         origin: Origin,
     ) -> Response<Body> {
-        if request.uri().path() == "/ping" && is_read(request.method()) {
-            return v2::ping(request.headers());
-        }
-        if request.uri().path().trim_end_matches('/') == "/version" && is_read(request.method()) {
-            return mesos::version();
+        let Lookup { dialect, id, result } = lookup;
+        if let Some(Id::Open(route)) = id {
+            return match route {
+                Open::Ping => v2::ping(request.headers()),
+                Open::Version => mesos::version(),
+                Open::SignIn | Open::SignOut | Open::NotOnSession => session::serve(&self, route, request, &origin).await,
+            };
         }
         if let Some(response) = self.ui.respond(&request) {
             body::discard(request);
             return response;
         }
-        if request.uri().path() == session::PATH {
-            return session::serve(&self, request, &origin).await;
-        }
-        let caller = match access::admit(&self, &request, &origin).await {
-            Ok(caller) => caller,
+        let (caller, found) = match access::admit(&self, &request, &origin, result).await {
+            Ok(admitted) => admitted,
             Err(rejection) => {
-                let mut response = rejection.into_response(dialect, request.uri());
+                let mut response = rejection.into_response(dialect);
                 if response.status() == StatusCode::UNAUTHORIZED {
-                    session::adapt_unauthorized(&self, &request, &origin, &mut response);
+                    session::adapt_unauthorized(&self, &request, id, &origin, &mut response);
                 }
                 body::discard(request);
                 return response;
             }
         };
         Span::current().record("principal", caller.name.as_str());
-        let response = Arc::clone(&self).handle(&caller, request, dialect, &origin).await;
+        let response = Arc::clone(&self).handle(&caller, found, request, dialect, &origin).await;
         // A forwarded stream is closed by the master that the client is connected to.
         if origin == Origin::Master { response } else { access::close_with_token(&self, &caller, response) }
     }
@@ -91,15 +101,22 @@ impl Api {
     async fn handle(
         self: Arc<Self>,
         caller: &Caller,
+        found: Match,
         mut request: Request<Incoming>,
         dialect: Dialect,
         origin: &Origin,
     ) -> Response<Body> {
-        if let Some(response) = events::serve_if_requested(&self, &request, caller) {
-            return response;
-        }
-        if request.uri().path() == "/metrics" {
-            return self.metrics(&request);
+        let route = found.route;
+        if let Id::Direct(route) = route.id {
+            return match route {
+                Direct::Events | Direct::MarathonEvents => events::serve(&self, &request, caller, dialect),
+                Direct::Metrics => self.metrics(&request),
+                Direct::OpenApi => {
+                    let mut response = Response::new(client::full(Bytes::from_static(drover_api::OPENAPI.as_bytes())));
+                    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+                    response
+                }
+            };
         }
         let Some(permit) = self.request_permit(caller) else {
             let message = format!(
@@ -109,21 +126,23 @@ impl Api {
             body::discard(request);
             return dialect.limit_reached("requests", &message);
         };
-        let allows_stale = allows_stale(&request);
+        let is_local = route.kind == Kind::Local || allows_stale(&request);
         // Requests that wait use up this limit, here and at the leader.
         if self.requests.available_permits() < self.config.limits.requests / 2 {
             request.headers_mut().remove(PREFER);
         }
         let (mut head, mut body) = request.into_parts();
-        let (body, _permits) = match self.read_body(caller, head.uri.path(), &mut head.headers, &mut body).await {
+        let (body, _permits) = match self.read_body(caller, route.body_limit, &mut head.headers, &mut body).await {
             Ok(read) => read,
             Err(error) => {
                 body::discard_rest(&head.headers, body);
                 return error.into_response(dialect, self.config.limits);
             }
         };
-        if !allows_stale {
-            if let Some(response) = self.forwarder.forward(caller, &head, &body, dialect, *origin == Origin::Master).await {
+        if !is_local {
+            if let Some(response) =
+                self.forwarder.forward(caller, route, &head, &body, dialect, *origin == Origin::Master).await
+            {
                 return response;
             }
             // Handlers of drover's own writes read the state first, too. Those of Marathon and Chronos confirm the leadership only for writes that
@@ -136,30 +155,33 @@ impl Api {
         if head.method == Method::HEAD {
             head.method = Method::GET;
         }
-        let Some(key) = RequestKey::new(&head, caller) else { return self.respond(caller, dialect, &head, body).await };
+        let Some(key) = RequestKey::new(route, &head.uri, caller) else {
+            return self.respond(caller, &found, &head, body).await;
+        };
         let can_wait = can_wait(&head.headers);
         let (api, caller) = (Arc::clone(&self), caller.clone());
         let compute = async move {
             // Held until the response is computed, even if the client disconnects.
             let _permit = permit;
-            let (head, body) = api.respond(&caller, dialect, &head, body).await.into_parts();
+            let (head, body) = api.respond(&caller, &found, &head, body).await.into_parts();
             Response::from_parts(head, body.collect().await.expect("the body is in memory").to_bytes())
         };
         let version = || self.state_version();
         self.shared_responses.get(key, can_wait, version, compute.in_current_span()).await.map(client::full)
     }
 
-    async fn respond(self: &Arc<Self>, caller: &Caller, dialect: Dialect, head: &Parts, body: Bytes) -> Response<Body> {
+    async fn respond(self: &Arc<Self>, caller: &Caller, found: &Match, head: &Parts, body: Bytes) -> Response<Body> {
         let handler = pin!(async {
-            match dialect {
-                Dialect::Marathon => v2::handle(self, caller, head, body).await,
-                Dialect::Chronos => chronos::handle(self, caller, head, body).await,
-                Dialect::Mesos => mesos::handle(self, caller, head, body).await,
-                Dialect::Drover => drover::handle(self, caller, head, body).await,
+            match found.route.id {
+                Id::Marathon(route) => v2::handle(self, caller, route, &found.parameters, head, body).await,
+                Id::Chronos(route) => chronos::handle(self, caller, route, found, head, body).await,
+                Id::Mesos(route) => mesos::handle(self, caller, route, &found.parameters, head, body).await,
+                Id::Drover(route) => drover::handle(self, caller, route, &found.parameters, head, body).await,
+                Id::Open(_) | Id::Direct(_) => unreachable!("these are served before a body is read"),
             }
         });
         // Responses of Mesos' endpoints are the same for all callers, and some are endless.
-        if dialect == Dialect::Mesos { handler.await } else { access::as_seen_by(caller, handler).await }
+        if matches!(found.route.id, Id::Mesos(_)) { handler.await } else { access::as_seen_by(caller, handler).await }
     }
 
     /// A permit for one request; `None` if `[master.limits] requests` is reached, or the share of the caller.

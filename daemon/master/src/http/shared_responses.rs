@@ -2,21 +2,14 @@
 //! poll its whole state. Clients that wait for the same response share it, so they cost the master little more than one client does.
 
 use super::access::Caller;
-use super::request::{is_read, prefers};
+use super::request::{parameters, prefers};
 use bytes::Bytes;
-use hyper::http::request::Parts;
-use hyper::{HeaderMap, Response};
+use drover_api::routes::{Kind, Route};
+use hyper::{HeaderMap, Response, Uri};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
-
-const STATUS: &str = "/drover/v1/status";
-
-const MESOS_STATE: &str = "/state";
-
-/// Lists whose responses are shared if they have a `limit`.
-const LISTS: [&str; 4] = ["/drover/v1/apps", "/drover/v1/jobs", "/drover/v1/tasks", "/drover/v1/nodes"];
 
 /// After computing a response, the master pauses for the time that this took, multiplied by this factor, before it computes the same one again.
 /// This limits the load for any number of clients.
@@ -56,14 +49,11 @@ pub(super) type StateVersion = (u64, i64);
 
 impl RequestKey {
     /// `None` if responses to this request are not shared.
-    pub(super) fn new(head: &Parts, caller: &Caller) -> Option<Self> {
-        let (path, query) = (head.uri.path().trim_end_matches('/'), head.uri.query().unwrap_or_default());
-        let path_and_query = match path {
-            _ if !is_read(&head.method) => return None,
-            STATUS => STATUS.to_owned(),
-            MESOS_STATE | "/master/state" => MESOS_STATE.to_owned(),
-            list if LISTS.contains(&list) && query.split('&').any(|pair| pair.starts_with("limit=")) => {
-                format!("{list}?{query}")
+    pub(super) fn new(route: &Route, uri: &Uri, caller: &Caller) -> Option<Self> {
+        let path_and_query = match route.kind {
+            Kind::Shared => route.patterns[0].to_owned(),
+            Kind::SharedList if parameters(uri).any(|(name, _)| name == "limit") => {
+                format!("{}?{}", route.patterns[0], uri.query()?)
             }
             _ => return None,
         };
@@ -148,7 +138,7 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     fn status_key() -> RequestKey {
-        RequestKey { path_and_query: STATUS.to_owned(), sees_environments: true }
+        RequestKey { path_and_query: "/status".to_owned(), sees_environments: true }
     }
 
     /// The state changes with `index`. A response contains the index of the state that it was computed from.

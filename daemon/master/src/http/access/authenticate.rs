@@ -1,14 +1,15 @@
 //! Finds the token in a request and the principal that it belongs to.
 
 use super::caller::{AuthMethod, Caller, grant_for};
-use super::rejection::Rejection;
 use crate::clock;
 use crate::config::Anonymous;
 use crate::http::api::Api;
 use crate::http::dialect::Dialect;
+use crate::http::rejection::Rejection;
 use bytes::Bytes;
 use data_encoding::BASE64;
 use drover_api::drover::WhoAmI;
+use drover_api::routes::{self, Call};
 use drover_core::ids::{GroupId, Role};
 use drover_core::principal::Grant;
 use drover_pki::API_TOKEN_PREFIX;
@@ -36,9 +37,11 @@ impl Api {
         let _permit = self.token_lookups.try_acquire().map_err(|_| Rejection::TooManyLookups)?;
         let auth_method = AuthMethod::Token(token_hash.to_owned());
         let caller = Caller { name: String::new(), grant: Grant::Viewer, auth_method };
-        let request = Request::get("/drover/v1/whoami").body(());
+        let request = Request::get(routes::WhoAmI::at().as_str()).body(());
         let (head, ()) = request.expect("a constant path makes a request").into_parts();
-        let Some(response) = self.forwarder.forward(&caller, &head, &Bytes::new(), Dialect::Drover, false).await else {
+        let Some(response) =
+            self.forwarder.forward(&caller, routes::WhoAmI::ID.route(), &head, &Bytes::new(), Dialect::Drover, false).await
+        else {
             // This master has become the leader.
             return self.find_caller(token_hash).ok_or(unknown);
         };

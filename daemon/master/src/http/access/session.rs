@@ -13,17 +13,18 @@
 //! Browsers add the cookie to requests of any page, so [`SiteCheck`] is stricter with it than with other tokens.
 
 use super::caller::{AuthMethod, Caller};
-use super::rejection::Rejection;
 use super::site::SiteCheck;
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::body;
 use crate::http::dialect::Dialect;
 use crate::http::problem::ProblemResponse;
-use crate::http::request::Origin;
+use crate::http::rejection::Rejection;
+use crate::http::request::{Origin, parameters};
 use crate::http::response::{empty, json};
 use data_encoding::HEXLOWER;
 use drover_api::drover::{ApiVersion, LinkRequest, LinkToken, LinkUse, SessionLink, SignIn, SignedIn, ValidationError};
+use drover_api::routes::{Call, Drover, Id, Mesos, Open, RedeemLink};
 use drover_core::principal::Grant;
 use drover_pki::client::Body;
 use drover_pki::{API_TOKEN_PREFIX, random_hex, sha256_hex};
@@ -32,13 +33,10 @@ use hyper::body::Incoming;
 use hyper::header::{
     AUTHORIZATION, CACHE_CONTROL, COOKIE, HeaderMap, HeaderName, HeaderValue, ORIGIN, SET_COOKIE, WWW_AUTHENTICATE,
 };
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Request, Response, StatusCode};
 use std::sync::Arc;
 use tracing::{Span, info};
 use uuid::Uuid;
-
-/// Where the page signs in and out. Each master serves this path itself, without authentication.
-pub(in crate::http) const PATH: &str = "/drover/v1/session";
 
 /// The header with the key of the session.
 const KEY_HEADER: HeaderName = HeaderName::from_static("drover-session-key");
@@ -46,24 +44,22 @@ const KEY_HEADER: HeaderName = HeaderName::from_static("drover-session-key");
 /// The same as a query parameter: an `EventSource` cannot set headers.
 const KEY_PARAMETER: &str = "session-key";
 
-const REDEEM_PATH: &str = "/drover/v1/session/links/redeem";
-
 /// Maximum body of a sign-in request, in bytes.
 const SIGN_IN_BYTES_MAX: usize = 4096;
 
 /// Browsers accept a cookie with this prefix only over TLS, and only from the host itself. So no other page can set one.
 const TLS_PREFIX: &str = "__Host-";
 
-/// Handles a request for [`PATH`]: signs in or out.
-pub(in crate::http) async fn serve(api: &Arc<Api>, request: Request<Incoming>, origin: &Origin) -> Response<Body> {
+/// Signs in or out. Each master does this itself, without authentication.
+pub(in crate::http) async fn serve(api: &Arc<Api>, route: Open, request: Request<Incoming>, origin: &Origin) -> Response<Body> {
     let (head, body) = request.into_parts();
     let site = SiteCheck { config: &api.config, uri: &head.uri, headers: &head.headers };
-    let rejection = match (site.check_browser(), &head.method) {
-        (Ok(()), &Method::POST) => {
+    let rejection = match (site.check_browser(), route) {
+        (Ok(()), Open::SignIn) => {
             let is_tls = origin.is_tls() || is_https(&head.headers);
             return sign_in(api, body, is_tls).await.unwrap_or_else(|error| error);
         }
-        (Ok(()), &Method::DELETE) => {
+        (Ok(()), Open::SignOut) => {
             let mut response = empty(StatusCode::NO_CONTENT);
             remove_cookie(api.cluster, response.headers_mut());
             return response;
@@ -72,7 +68,7 @@ pub(in crate::http) async fn serve(api: &Arc<Api>, request: Request<Incoming>, o
         (Err(rejection), _) => rejection,
     };
     body::discard_rest(&head.headers, body);
-    rejection.into_response(Dialect::Drover, &head.uri)
+    rejection.into_response(Dialect::Drover)
 }
 
 /// Whether the browser loaded the page over TLS, which a proxy in front of this master may terminate.
@@ -99,7 +95,7 @@ async fn sign_in(api: &Arc<Api>, body: Incoming, is_tls: bool) -> Result<Respons
         Rejection::Unauthenticated(reason) => {
             ProblemResponse::unauthenticated(reason).remedy("drover access list   # on a master: which tokens there are").into()
         }
-        rejection => rejection.into_response(Dialect::Drover, &PATH.parse().expect("a constant path")),
+        rejection => rejection.into_response(Dialect::Drover),
     })?;
     Span::current().record("principal", caller.name.as_str());
     info!("{} has signed in to the page", caller.name);
@@ -113,13 +109,15 @@ async fn sign_in(api: &Arc<Api>, body: Incoming, is_tls: bool) -> Result<Respons
 /// Gets the token of a link from the leader.
 async fn redeem(api: &Arc<Api>, link: String) -> Result<String, Response<Body>> {
     let Ok(_permit) = api.token_lookups.try_acquire() else {
-        return Err(Rejection::TooManyLookups.into_response(Dialect::Drover, &PATH.parse().expect("a constant path")));
+        return Err(Rejection::TooManyLookups.into_response(Dialect::Drover));
     };
     // The link itself is the credential.
     let caller = Caller { name: String::new(), grant: Grant::Viewer, auth_method: AuthMethod::Anonymous };
-    let (head, ()) = Request::post(REDEEM_PATH).body(()).expect("a constant path makes a request").into_parts();
+    let (head, ()) = Request::post(RedeemLink::at().as_str()).body(()).expect("a constant path makes a request").into_parts();
     let body = serde_json::to_vec(&LinkUse { link: link.clone() }).expect("plain data encodes");
-    let Some(response) = api.forwarder.forward(&caller, &head, &body.into(), Dialect::Drover, false).await else {
+    let Some(response) =
+        api.forwarder.forward(&caller, RedeemLink::ID.route(), &head, &body.into(), Dialect::Drover, false).await
+    else {
         // This master leads.
         return Ok(api.sign_in_links.redeem(&link, clock::now())?);
     };
@@ -156,10 +154,9 @@ pub(in crate::http) fn redeem_link(api: &Api, request: &LinkUse) -> Result<LinkT
 
 /// The token in the session cookie of a request.
 pub(super) fn token_of<B>(cluster: Uuid, request: &Request<B>, origin: &Origin) -> Option<String> {
-    let in_query = request.uri().query().unwrap_or_default().split('&').filter_map(|pair| pair.split_once('='));
-    let in_query = in_query.filter(|(name, _)| *name == KEY_PARAMETER).map(|(_, key)| key).next();
+    let in_query = parameters(request.uri()).find(|(name, _)| name == KEY_PARAMETER).map(|(_, key)| key);
     let in_header = request.headers().get(KEY_HEADER).and_then(|key| key.to_str().ok());
-    let key = in_header.filter(|key| !key.is_empty()).or(in_query)?;
+    let key = in_header.filter(|key| !key.is_empty()).or(in_query.as_deref())?;
     // There can be several: a page on another port of this host can set a cookie of the same name.
     let tokens = cookies_of(cluster, request.headers(), origin).into_iter().filter_map(|cookie| decrypt(&cookie, key));
     tokens.into_iter().find(|token| token.starts_with(API_TOKEN_PREFIX))
@@ -219,15 +216,23 @@ fn remove_cookie(cluster: Uuid, headers: &mut HeaderMap) {
     }
 }
 
-/// Adapts a 401 response to browsers. They show a password dialogue for the challenge `Basic`, but the page has its own. And a cookie with an
+/// Adapts a 401 response to its client. Browsers show a password dialogue for the challenge `Basic`, but the page has its own. And a cookie with an
 /// expired token is removed: without one, the caller may still have access as `anonymous`.
-pub(in crate::http) fn adapt_unauthorized<B>(api: &Api, request: &Request<B>, origin: &Origin, response: &mut Response<Body>) {
+pub(in crate::http) fn adapt_unauthorized<B>(
+    api: &Api,
+    request: &Request<B>,
+    route: Option<Id>,
+    origin: &Origin,
+    response: &mut Response<Body>,
+) {
     let headers = request.headers();
     let has_session = !headers.contains_key(AUTHORIZATION) && token_of(api.cluster, request, origin).is_some();
     let is_script = headers.get("sec-fetch-mode").is_some_and(|mode| mode != "navigate");
     // The page first requests `whoami`. Browsers send `sec-fetch-mode` only over TLS and to localhost.
-    if has_session || is_script || headers.contains_key(KEY_HEADER) || request.uri().path() == "/drover/v1/whoami" {
+    if has_session || is_script || headers.contains_key(KEY_HEADER) || route == Some(Id::Drover(Drover::WhoAmI)) {
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"drover\""));
+    } else if route == Some(Id::Mesos(Mesos::Scheduler)) {
+        response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"mesos-master-scheduler\""));
     }
     if has_session {
         remove_cookie(api.cluster, response.headers_mut());

@@ -1,8 +1,8 @@
 //! Protects browsers against cross-site requests: a page of another site must not use the API with the permissions of the user who
 //! visits it.
 
-use super::rejection::Rejection;
 use crate::config::MasterConfig;
+use crate::http::rejection::Rejection;
 use crate::http::request::is_read;
 use hyper::header::{HOST, HeaderMap, HeaderValue, ORIGIN};
 use hyper::{Method, Uri};

@@ -8,6 +8,12 @@ use serde_json::{Value, json};
 /// 2024-05-01T12:00:00Z.
 const NOW: Timestamp = Timestamp(1_714_564_800_000);
 
+fn route_of(head: &Parts) -> (Chronos, Match) {
+    let found = crate::http::routing::find(&head.method, head.uri.path()).result.unwrap();
+    let drover_api::routes::Id::Chronos(route) = found.route.id else { panic!("{} is not for Chronos' handler", head.uri) };
+    (route, found)
+}
+
 struct Cluster {
     state: ClusterState,
     now: Timestamp,
@@ -37,7 +43,8 @@ impl Cluster {
         let request = if_match.into_iter().fold(request, |request, versions| request.header("if-match", versions));
         let head = request.body(()).unwrap().into_parts().0;
         let body = body.map(|body| body.to_string()).unwrap_or_default();
-        let request = ParsedRequest::new(&head, body.as_bytes(), self.now);
+        let (route, found) = route_of(&head);
+        let request = ParsedRequest::new(route, &found, &head, body.as_bytes(), self.now);
         let server = ServerInfo { leader: Some("n1:7070".into()), jobs_max: 5, kill_grace_max: Millis::from_secs(3600) };
         let response = match decide(&request, &self.state, &server, self.now) {
             Err(error) => error_response(&error),
@@ -169,8 +176,6 @@ fn rejected_requests() {
             "the most",
         ),
         (vec![], "GET", "/v1/scheduler/jobs/search?limit=x", None, 400, "limit must be a number"),
-        (vec![], "GET", "/scheduler", None, 404, "there is no"),
-        (vec![], "GET", "/v1/scheduler/job/a/b/c", None, 404, "there is no job/a/b/c"),
     ] {
         let mut cluster = Cluster::with(&existing);
         let (actual, body) = cluster.send(method, target, body.as_ref());
@@ -253,7 +258,8 @@ fn a_job_changes_only_if_the_client_has_read_its_current_version() {
     let etag = |cluster: &Cluster, job: &str| {
         let head = hyper::Request::get(format!("/v1/scheduler/job/{job}")).body(()).unwrap().into_parts().0;
         let server = ServerInfo { leader: None, jobs_max: 5, kill_grace_max: Millis::from_secs(3600) };
-        let request = ParsedRequest::new(&head, b"", cluster.now);
+        let (route, found) = route_of(&head);
+        let request = ParsedRequest::new(route, &found, &head, b"", cluster.now);
         let Ok(Decision::Respond(response)) = decide(&request, &cluster.state, &server, cluster.now) else { panic!() };
         response.headers["etag"].to_str().unwrap().to_owned()
     };

@@ -9,6 +9,7 @@ use crate::http::problem::{ProblemResponse, parse};
 use crate::http::response::json;
 use bytes::Bytes;
 use drover_api::drover::{ApiVersion, DrainPreview, DrainRequest, DrainedApp, ValidationError};
+use drover_api::routes::Drover;
 use drover_core::agent::{Agent, Cordon, Drain};
 use drover_core::data_nodes::with_data;
 use drover_core::feature::Feature;
@@ -45,7 +46,7 @@ pub(super) async fn change(
     api: &Arc<Api>,
     caller: &Caller,
     id: &str,
-    action: &str,
+    action: Drover,
     body: &Bytes,
 ) -> Result<Response<Body>, ProblemResponse> {
     let command = api.read(|state| plan(state, id, action, body, clock::now()))?;
@@ -53,20 +54,20 @@ pub(super) async fn change(
     Ok(json(StatusCode::OK, &views::nodes(api, &[("search".to_owned(), id.to_owned())])?))
 }
 
-/// The command for a request. `action`: `cordon`, `drain` or `resume`.
+/// The command for a request. `action`: the route that cordons, drains or resumes.
 pub(super) fn plan(
     state: &ClusterState,
     id: &str,
-    action: &str,
+    action: Drover,
     body: &[u8],
     now: Timestamp,
 ) -> Result<Command, ProblemResponse> {
     let agent = find(state, id)?.info.id.clone();
     let drain = match action {
-        "drain" => Some(Drain { since: now, deadline: now + read_deadline(body)? }),
+        Drover::DrainNode => Some(Drain { since: now, deadline: now + read_deadline(body)? }),
         _ => None,
     };
-    let cordon = (action != "resume").then(|| Box::new(Cordon { since: now, drain }));
+    let cordon = (action != Drover::ResumeNode).then(|| Box::new(Cordon { since: now, drain }));
     Ok(Command::CordonAgent { agent, cordon, at: now })
 }
 

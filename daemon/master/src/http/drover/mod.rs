@@ -1,4 +1,4 @@
-//! drover's own API, `/drover/v1`. [`drover_api::drover`] documents the routes and types.
+//! drover's own API, `/drover/v1`. [`drover_api::routes`] has the routes, and [`drover_api::drover`] their types.
 
 mod agent_details;
 mod apply;

@@ -1,4 +1,4 @@
-//! Routes of drover's own API.
+//! The handler of each route of drover's own API.
 
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
@@ -10,114 +10,122 @@ use crate::http::access::{Caller, session};
 use crate::http::api::Api;
 use crate::http::preconditions::Preconditions;
 use crate::http::problem::{ProblemResponse, parse};
-use crate::http::request::{prefers, query, segments};
+use crate::http::request::{prefers, query};
 use crate::http::response::json;
+use crate::http::routing::PathParameters;
 use bytes::Bytes;
+use drover_api::routes::{self as r, Call, Drover};
 use drover_core::ids::FrameworkId;
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
 use drover_pki::client::Body;
 use hyper::http::request::Parts;
-use hyper::{Method, Response, StatusCode};
+use hyper::{Response, StatusCode};
 use serde::Serialize;
 use std::sync::Arc;
 
-/// Handles a request that [`rules`](crate::http::access::rules) allow.
-pub(in crate::http) async fn handle(api: &Arc<Api>, caller: &Caller, head: &Parts, body: Bytes) -> Response<Body> {
-    route(api, caller, head, body).await.unwrap_or_else(Response::from)
+/// Handles a request that the rule of its route allows.
+pub(in crate::http) async fn handle(
+    api: &Arc<Api>,
+    caller: &Caller,
+    route: Drover,
+    path: &PathParameters,
+    head: &Parts,
+    body: Bytes,
+) -> Response<Body> {
+    respond(api, caller, route, path, head, body).await.unwrap_or_else(Response::from)
 }
 
-async fn route(api: &Arc<Api>, caller: &Caller, head: &Parts, body: Bytes) -> Result<Response<Body>, ProblemResponse> {
-    let path = segments(head.uri.path());
-    let path: Vec<&str> = path.iter().map(String::as_str).collect();
+async fn respond(
+    api: &Arc<Api>,
+    caller: &Caller,
+    route: Drover,
+    [id, second_id]: &PathParameters,
+    head: &Parts,
+    body: Bytes,
+) -> Result<Response<Body>, ProblemResponse> {
     let parameters = query(head);
-    match (&head.method, path.get(2..).unwrap_or_default()) {
-        (&Method::GET, ["status"]) => ok(&run_blocking(api, views::status).await),
-        (&Method::GET, ["apps"]) => ok(&run_blocking(api, move |api| views::apps(api, &parameters)).await?),
-        (&Method::GET, ["apps", id @ ..]) => {
-            let mut app = views::app(api, &format!("/{}", id.join("/")))?;
+    match route {
+        Drover::ShowStatus => ok::<r::ShowStatus>(&run_blocking(api, views::status).await),
+        Drover::ListApps => ok::<r::ListApps>(&run_blocking(api, move |api| views::apps(api, &parameters)).await?),
+        Drover::ShowApp => {
+            let mut app = views::app(api, &format!("/{id}"))?;
             images::add_progress_to_rollout(api, app.rollout.as_mut()).await;
-            ok(&app)
+            ok::<r::ShowApp>(&app)
         }
-        (&Method::GET, ["nodes"]) => ok(&run_blocking(api, move |api| views::nodes(api, &parameters)).await?),
-        (&Method::GET, ["tasks"]) => ok(&run_blocking(api, move |api| views::tasks(api, &parameters)).await?),
-        (&Method::GET, ["tasks", id]) => ok(&agent_details::task_detail(api, caller, id).await?),
-        (&Method::GET, ["usage"]) => ok(&agent_details::usage_history(api, &parameters).await?),
-        (&Method::POST, ["tasks", id, "stop"]) => stop_task(api, caller, id).await,
-        (&Method::POST, ["apply"]) => {
+        Drover::ListNodes => ok::<r::ListNodes>(&run_blocking(api, move |api| views::nodes(api, &parameters)).await?),
+        Drover::ListTasks => ok::<r::ListTasks>(&run_blocking(api, move |api| views::tasks(api, &parameters)).await?),
+        Drover::ShowTask => ok::<r::ShowTask>(&agent_details::task_detail(api, caller, id).await?),
+        Drover::ShowUsage => ok::<r::ShowUsage>(&agent_details::usage_history(api, &parameters).await?),
+        Drover::StopTask => stop_task(api, caller, id).await,
+        Drover::Apply => {
             let applied = apply::apply(api, caller, &Preconditions::from_headers(&head.headers), &body).await?;
-            ok(&if prefers(&head.headers, "return=minimal") { apply::without_unchanged(applied) } else { applied })
+            ok::<r::Apply>(&if prefers(&head.headers, "return=minimal") { apply::without_unchanged(applied) } else { applied })
         }
-        (&Method::POST, ["plan"]) => ok(&plan::plan(api, caller, &body)?),
-        (&Method::GET, ["jobs"]) => ok(&run_blocking(api, move |api| views::jobs(api, &parameters)).await?),
-        (&Method::GET, ["jobs", name]) => ok(&views::job(api, name)?),
-        (&Method::POST, ["jobs", name, "run"]) => run_job(api, caller, name, &body).await,
-        (&Method::GET, ["schedule"]) => ok(&api.read(|state| schedule::upcoming(state, &parameters, clock::now()))?),
-        (&Method::GET, ["runs"]) => {
+        Drover::Plan => ok::<r::Plan>(&plan::plan(api, caller, &body)?),
+        Drover::ListJobs => ok::<r::ListJobs>(&run_blocking(api, move |api| views::jobs(api, &parameters)).await?),
+        Drover::ShowJob => ok::<r::ShowJob>(&views::job(api, id)?),
+        Drover::RunJob => run_job(api, caller, id, &body).await,
+        Drover::ShowSchedule => ok::<r::ShowSchedule>(&api.read(|state| schedule::upcoming(state, &parameters, clock::now()))?),
+        Drover::ListRuns => {
             let timeline = runs::TimelineQuery::new(&parameters, clock::now())?;
             // Each batch of jobs is read from a new copy of the state.
-            ok(&query_jobs(api, move |api| timeline.run(|read_batch| api.read(|state| read_batch(state)))).await)
+            ok::<r::ListRuns>(&query_jobs(api, move |api| timeline.run(|read_batch| api.read(|state| read_batch(state)))).await)
         }
-        (&Method::GET, ["graph"]) => {
+        Drover::ShowGraph => {
             let graph = move |api: &Api| graph::find(&api.consensus.copy().1, &parameters, clock::now());
-            ok(&query_jobs(api, move |api| graph(api).map(graph::Graph::lay_out)).await?)
+            ok::<r::ShowGraph>(&query_jobs(api, move |api| graph(api).map(graph::Graph::lay_out)).await?)
         }
-        (&Method::GET, ["frameworks"]) => ok(&run_blocking(api, views::frameworks).await),
-        (&Method::POST, ["frameworks", id, "remove"]) => remove_framework(api, caller, id).await,
-        (&Method::GET, ["offers"]) => ok(&run_blocking(api, views::offers).await),
-        (&Method::GET, ["roles"]) => ok(&run_blocking(api, views::roles).await),
-        (&Method::POST, ["roles"]) => {
+        Drover::ListFrameworks => ok::<r::ListFrameworks>(&run_blocking(api, views::frameworks).await),
+        Drover::RemoveFramework => remove_framework(api, caller, id).await,
+        Drover::ListOffers => ok::<r::ListOffers>(&run_blocking(api, views::offers).await),
+        Drover::ListRoles => ok::<r::ListRoles>(&run_blocking(api, views::roles).await),
+        Drover::ChangeRoles => {
             roles::change(api, caller, &body).await?;
-            ok(&run_blocking(api, views::roles).await)
+            ok::<r::ChangeRoles>(&run_blocking(api, views::roles).await)
         }
-        (&Method::GET, ["services"]) => services::services(api, &parameters),
-        (&Method::GET, ["edges"]) => ok(&services::edges(api)),
-        (&Method::GET, ["discovery", "prometheus"]) => services::prometheus(api, &parameters),
-        (&Method::GET, ["masters"]) => ok(&views::masters(api)),
-        (&Method::GET, ["state"]) => ok(&state::digest(api).await),
-        (&Method::GET, ["snapshot"]) => state::snapshot(api).await,
-        (&Method::POST, ["nodes", id, "remove"]) => remove_node(api, caller, id, &body).await,
-        (&Method::POST, ["nodes", id, action @ ("cordon" | "drain" | "resume")]) => {
-            drains::change(api, caller, id, action, &body).await
-        }
-        (&Method::GET, ["nodes", id, "drain"]) => {
-            let id = (*id).to_owned();
+        Drover::ListServices => services::services(api, &parameters),
+        Drover::ListEdges => ok::<r::ListEdges>(&services::edges(api)),
+        Drover::ListTargets => services::prometheus(api, &parameters),
+        Drover::ListMasters => ok::<r::ListMasters>(&views::masters(api)),
+        Drover::ShowState => ok::<r::ShowState>(&state::digest(api).await),
+        Drover::Snapshot => state::snapshot(api).await,
+        Drover::RemoveNode => remove_node(api, caller, id, &body).await,
+        Drover::CordonNode | Drover::DrainNode | Drover::ResumeNode => drains::change(api, caller, id, route, &body).await,
+        Drover::PreviewDrain => {
+            let id = id.clone();
             let preview = move |api: &Api| api.read(|state| drains::preview(state, &id, &parameters, clock::now()));
-            ok(&run_blocking(api, preview).await?)
+            ok::<r::PreviewDrain>(&run_blocking(api, preview).await?)
         }
-        (&Method::GET, ["nodes", id, "images"]) => ok(&images::list(api, id).await?),
-        (&Method::POST, ["nodes", id, "images", "pull"]) => {
-            Ok(json(StatusCode::ACCEPTED, &images::pull(api, id, &body).await?))
+        Drover::ListImages => ok::<r::ListImages>(&images::list(api, id).await?),
+        Drover::PullImage => ok::<r::PullImage>(&images::pull(api, id, &body).await?),
+        Drover::PruneImages => ok::<r::PruneImages>(&images::prune(api, id).await?),
+        Drover::ShowImageOperation => ok::<r::ShowImageOperation>(&images::operation(api, id, second_id).await?),
+        Drover::RemoveMaster => remove_master(api, caller, id).await,
+        Drover::RaiseVersion => raise_version(api, caller, &body).await,
+        Drover::WhyApp => ok::<r::WhyApp>(&why::app(api, &format!("/{id}")).await?),
+        Drover::WhyJob => ok::<r::WhyJob>(&why::job(api, id).await?),
+        Drover::WhyTask => ok::<r::WhyTask>(&why::task(api, id).await?),
+        Drover::WhyFramework => {
+            let id = FrameworkId::new(id.as_str());
+            ok::<r::WhyFramework>(&run_blocking(api, move |api| why_framework::explain(api, &id)).await?)
         }
-        (&Method::POST, ["nodes", id, "images", "prune"]) => Ok(json(StatusCode::ACCEPTED, &images::prune(api, id).await?)),
-        (&Method::GET, ["nodes", node, "images", "operations", id]) => ok(&images::operation(api, node, id).await?),
-        (&Method::POST, ["masters", name, "remove"]) => remove_master(api, caller, name).await,
-        (&Method::POST, ["version", "raise"]) => raise_version(api, caller, &body).await,
-        (&Method::GET, ["why", "apps", id @ ..]) => ok(&why::app(api, &format!("/{}", id.join("/"))).await?),
-        (&Method::GET, ["why", "jobs", name]) => ok(&why::job(api, name).await?),
-        (&Method::GET, ["why", "tasks", id]) => ok(&why::task(api, id).await?),
-        (&Method::GET, ["why", "frameworks", id]) => {
-            let id = FrameworkId::new(*id);
-            ok(&run_blocking(api, move |api| why_framework::explain(api, &id)).await?)
-        }
-        (&Method::GET, ["tokens"]) => ok(&api.read(join_tokens::list)),
-        (&Method::POST, ["tokens"]) => join_tokens::create(api, caller, &body).await,
-        (&Method::DELETE, ["tokens", id]) => join_tokens::revoke(api, caller, id).await,
-        (&Method::GET | &Method::POST, ["logs"]) => logs::stream(api, &parameters, &body),
-        (&Method::GET, ["whoami"]) => ok(&caller.who_am_i()),
-        (&Method::POST, ["session", "links"]) => {
-            Ok(json(StatusCode::CREATED, &session::create_link(api, caller, parse(&body)?)?))
-        }
-        (&Method::POST, ["session", "links", "redeem"]) => ok(&session::redeem_link(api, &parse(&body)?)?),
-        (&Method::GET, ["access"]) => ok(&api.read(principals::list)),
-        (&Method::POST, ["access"]) => principals::create(api, caller, &body).await,
-        (&Method::DELETE, ["access", name]) => principals::revoke(api, caller, name).await,
-        _ => Err(ProblemResponse::not_found(format!("route {} {}", head.method, head.uri.path()))),
+        Drover::ListTokens => ok::<r::ListTokens>(&api.read(join_tokens::list)),
+        Drover::CreateToken => join_tokens::create(api, caller, &body).await,
+        Drover::RevokeToken => join_tokens::revoke(api, caller, id).await,
+        Drover::Logs | Drover::ResumeLogs => logs::stream(api, &parameters, &body),
+        Drover::WhoAmI => ok::<r::WhoAmI>(&caller.who_am_i()),
+        Drover::CreateLink => ok::<r::CreateLink>(&session::create_link(api, caller, parse(&body)?)?),
+        Drover::RedeemLink => ok::<r::RedeemLink>(&session::redeem_link(api, &parse(&body)?)?),
+        Drover::ListAccess => ok::<r::ListAccess>(&api.read(principals::list)),
+        Drover::GrantAccess => principals::create(api, caller, &body).await,
+        Drover::RevokeAccess => principals::revoke(api, caller, id).await,
     }
 }
 
-fn ok(body: &impl Serialize) -> Result<Response<Body>, ProblemResponse> {
-    Ok(json(StatusCode::OK, body))
+/// The response with the type and the status of a row.
+fn ok<C: Call<Response: Serialize>>(body: &C::Response) -> Result<Response<Body>, ProblemResponse> {
+    Ok(json(StatusCode::from_u16(C::ID.route().statuses[0]).expect("rows have valid statuses"), body))
 }
 
 /// Runs a query that looks at all jobs. These take long, so only one runs at a time.
@@ -142,39 +150,31 @@ async fn run_blocking<T: Send + 'static>(api: &Arc<Api>, query: impl FnOnce(&Api
 /// hash of a random token.
 pub(in crate::http) fn decide_on(
     state: &ClusterState,
+    route: Drover,
+    [id, _]: &PathParameters,
     head: &Parts,
     body: &[u8],
     now: Timestamp,
 ) -> (StatusCode, Vec<u8>, Vec<Command>) {
-    let path = segments(head.uri.path());
-    let path: Vec<&str> = path.iter().map(String::as_str).collect();
-    let result = match (&head.method, path.as_slice()) {
-        (&Method::POST, ["drover", "v1", "tokens"]) => join_tokens::read_request(body).map(|_| Vec::new()),
-        (&Method::POST, ["drover", "v1", "access"]) => principals::read_request(body).map(|_| Vec::new()),
-        (&Method::POST, ["drover", "v1", "jobs", name, "run"]) => {
-            start_run(state, name, body, now).map(|command| vec![command])
+    let result = match route {
+        Drover::CreateToken => join_tokens::read_request(body).map(|_| Vec::new()),
+        Drover::GrantAccess => principals::read_request(body).map(|_| Vec::new()),
+        Drover::RunJob => start_run(state, id, body, now).map(|command| vec![command]),
+        Drover::Apply => apply::plan_on(state, body, now).map(|plan| plan.commands),
+        Drover::Plan => apply::plan_on(state, body, now).map(|plan| plan::describe(state, &plan)).map(|_| Vec::new()),
+        Drover::ChangeRoles => roles::plan_on(state, body, now),
+        Drover::CordonNode | Drover::DrainNode | Drover::ResumeNode => {
+            drains::plan(state, id, route, body, now).map(|command| vec![command])
         }
-        (&Method::POST, ["drover", "v1", "apply"]) => apply::plan_on(state, body, now).map(|plan| plan.commands),
-        (&Method::POST, ["drover", "v1", "plan"]) => {
-            apply::plan_on(state, body, now).map(|plan| plan::describe(state, &plan)).map(|_| Vec::new())
-        }
-        (&Method::POST, ["drover", "v1", "roles"]) => roles::plan_on(state, body, now),
-        (&Method::POST, ["drover", "v1", "nodes", id, action @ ("cordon" | "drain" | "resume")]) => {
-            drains::plan(state, id, action, body, now).map(|command| vec![command])
-        }
-        (&Method::GET, ["drover", "v1", "nodes", id, "drain"]) => {
-            drains::preview(state, id, &query(head), now).map(|_| Vec::new())
-        }
-        (&Method::POST, ["drover", "v1", "nodes", _, "images", "pull"]) => images::read_request(body).map(|_| Vec::new()),
-        (&Method::GET, ["drover", "v1", "schedule"]) => schedule::upcoming(state, &query(head), now).map(|_| Vec::new()),
-        (&Method::GET, ["drover", "v1", "runs"]) => {
+        Drover::PreviewDrain => drains::preview(state, id, &query(head), now).map(|_| Vec::new()),
+        Drover::PullImage => images::read_request(body).map(|_| Vec::new()),
+        Drover::ShowSchedule => schedule::upcoming(state, &query(head), now).map(|_| Vec::new()),
+        Drover::ListRuns => {
             let timeline = runs::TimelineQuery::new(&query(head), now);
             timeline.map(|timeline| timeline.run(|read_batch| read_batch(state))).map(|_| Vec::new())
         }
-        (&Method::GET, ["drover", "v1", "graph"]) => {
-            graph::find(state, &query(head), now).map(graph::Graph::lay_out).map(|_| Vec::new())
-        }
-        (&Method::GET | &Method::POST, ["drover", "v1", "logs"]) => logs::parse(&query(head), body).map(|_| Vec::new()),
+        Drover::ShowGraph => graph::find(state, &query(head), now).map(graph::Graph::lay_out).map(|_| Vec::new()),
+        Drover::Logs | Drover::ResumeLogs => logs::parse(&query(head), body).map(|_| Vec::new()),
         _ => Err(ProblemResponse::not_found(head.uri.path())),
     };
     match result {

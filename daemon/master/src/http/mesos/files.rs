@@ -11,11 +11,10 @@ mod locate;
 #[cfg(test)]
 mod tests;
 
-use super::protocol::endpoint_of;
 use crate::agents::NoReply;
 use crate::http::access::Caller;
 use crate::http::api::Api;
-use crate::http::request::{query, segments};
+use crate::http::request::query;
 use crate::http::response::ApiResponse;
 use crate::http::token_shares::TokenShare;
 use download::Page;
@@ -23,6 +22,7 @@ use drover_api::agent::{FileEntry, FileError, FileList, FileQuery, NodeReply, PA
 use drover_api::mesos::Encoding;
 use drover_api::mesos::operator::files;
 use drover_api::mesos::operator::v1::{self, Encode, FileCall};
+use drover_api::routes::Mesos;
 use drover_pki::client::Body;
 use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use hyper::http::request::Parts;
@@ -51,13 +51,10 @@ enum FileRequest {
     Download,
 }
 
-/// Handles a request for one of the endpoints. `None`: it is for none of them.
-pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, head: &Parts) -> Option<Response<Body>> {
-    let endpoint = segments(head.uri.path());
-    let ["files", endpoint] = endpoint_of(&endpoint)[..] else { return None };
-    let request = parse(endpoint.strip_suffix(".json").unwrap_or(endpoint), &query(head))?;
+/// Handles a request for one of the endpoints.
+pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, route: Mesos, head: &Parts) -> Response<Body> {
     let response = async {
-        let (path, request) = request?;
+        let (path, request) = parse(route, &query(head))?;
         let location = api.read(|state| locate(state, &caller.grant, &path))?;
         let share = take_share(api, caller)?;
         Ok(match request {
@@ -71,7 +68,7 @@ pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, head: &Parts) -> Opt
             FileRequest::Download => download(api, location, share).await?,
         })
     };
-    Some(finish(response.await))
+    finish(response.await)
 }
 
 /// Handles a call of the operator API.
@@ -101,8 +98,8 @@ fn take_share(api: &Api, caller: &Caller) -> Result<TokenShare, Rejected> {
     share.ok_or_else(|| Rejected(StatusCode::SERVICE_UNAVAILABLE, "this token reads too many files already".to_owned()))
 }
 
-/// Reads the parameters of an endpoint. `None`: there is no such endpoint.
-fn parse(endpoint: &str, parameters: &[(String, String)]) -> Option<Result<(String, FileRequest), Rejected>> {
+/// Reads the parameters of an endpoint.
+fn parse(route: Mesos, parameters: &[(String, String)]) -> Result<(String, FileRequest), Rejected> {
     let find = |name: &str| parameters.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str());
     let path = find("path").unwrap_or_default();
     let mut errors =
@@ -113,16 +110,15 @@ fn parse(endpoint: &str, parameters: &[(String, String)]) -> Option<Result<(Stri
         errors.extend(number.is_none().then(|| format!("'{name}' must be a number of bytes, or -1")));
         number
     };
-    let request = match endpoint {
-        "browse" => FileRequest::Browse { after: find("after").map(str::to_owned) },
-        "read" => FileRequest::Read { offset: number("offset"), length: number("length") },
-        "download" => FileRequest::Download,
-        _ => return None,
+    let request = match route {
+        Mesos::BrowseFiles => FileRequest::Browse { after: find("after").map(str::to_owned) },
+        Mesos::ReadFile => FileRequest::Read { offset: number("offset"), length: number("length") },
+        _ => FileRequest::Download,
     };
     if matches!(&request, FileRequest::Browse { after: Some(after) } if after.len() > AFTER_BYTES_MAX) {
         errors.push(format!("'after' must have at most {AFTER_BYTES_MAX} bytes"));
     }
-    Some(if errors.is_empty() { Ok((path.to_owned(), request)) } else { Err(Rejected::invalid(&errors)) })
+    if errors.is_empty() { Ok((path.to_owned(), request)) } else { Err(Rejected::invalid(&errors)) }
 }
 
 async fn list(api: &Api, location: &Location, after: Option<String>) -> Result<FileList, Rejected> {

@@ -14,17 +14,17 @@ mod tests;
 
 use crate::clock;
 use crate::http::api::Api;
-use crate::http::mesos::protocol::endpoint_of;
-use crate::http::request::{query, segments};
-use crate::http::response::{ApiResponse, empty};
+use crate::http::request::query;
+use crate::http::response::ApiResponse;
 use drover_api::mesos::operator::{self, Cluster, Master, ServerInfo, task_id};
+use drover_api::routes::Mesos;
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
 use drover_core::time::Timestamp;
 use drover_pki::client::Body;
 use hyper::header::LOCATION;
 use hyper::http::request::Parts;
-use hyper::{Method, Response, StatusCode};
+use hyper::{Response, StatusCode};
 use serde::Serialize;
 use server_info::server_info;
 use std::sync::Arc;
@@ -38,48 +38,40 @@ type Parameters = [(String, String)];
 /// Computes the response of an endpoint.
 type View = fn(Cluster<'_>, &Parameters) -> ApiResponse;
 
-/// Handles a request for one of the endpoints. `None`: it is for none of them.
-pub(super) async fn handle(api: &Arc<Api>, head: &Parts) -> Option<Response<Body>> {
-    if head.method != Method::GET {
-        return None;
-    }
-    let path = segments(head.uri.path());
-    let view = match endpoint_of(&path).as_slice() {
-        ["health"] => return Some(empty(StatusCode::OK)),
-        ["version"] => return Some(super::version()),
-        endpoint => find_view(endpoint)?,
-    };
+/// Handles a request for one of the endpoints.
+pub(super) async fn handle(api: &Arc<Api>, route: Mesos, head: &Parts) -> Response<Body> {
+    let view = find_view(route).expect("the caller names the routes that have a view");
     let (server, parameters, api) = (server_info(api).await, query(head), Arc::clone(api));
     // With many tasks this takes long, so other requests must not wait for it.
     let respond = move || {
         let (offers, (_, state)) = (api.frameworks.offers(), api.consensus.copy());
         view(Cluster { state: &state, offers: &offers, server: &server }, &parameters)
     };
-    Some(tokio::task::spawn_blocking(respond).await.expect("views do not panic").into())
+    tokio::task::spawn_blocking(respond).await.expect("views do not panic").into()
 }
 
 /// For the fuzzer: the response on a given state.
-pub(super) fn respond_on(state: &ClusterState, head: &Parts) -> Option<ApiResponse> {
-    let view = find_view(&endpoint_of(&segments(head.uri.path())))?;
+pub(super) fn respond_on(state: &ClusterState, route: Mesos, head: &Parts) -> Option<ApiResponse> {
+    let view = find_view(route)?;
     let master = Master { name: "n1".to_owned(), host: "10.0.0.1".to_owned(), port: 7070 };
     let server =
         ServerInfo { leader: Some(master.clone()), master, cluster_name: None, webui_url: None, started_at: Timestamp(0) };
     Some(view(Cluster { state, offers: &[], server: &server }, &query(head)))
 }
 
-fn find_view(endpoint: &[&str]) -> Option<View> {
-    let view: View = match endpoint {
-        ["redirect"] => |cluster, _| redirect(cluster.server),
-        ["state" | "state.json"] => |cluster, _| ok(&operator::state(cluster)),
-        ["state-summary"] => |cluster, _| ok(&operator::state_summary(cluster)),
-        ["frameworks"] => |cluster, parameters| ok(&operator::frameworks(cluster, find(parameters, "framework_id"))),
-        ["slaves"] => |cluster, parameters| ok(&operator::agents(cluster, find(parameters, "slave_id"))),
-        ["tasks"] => |cluster, parameters| ok(&operator::tasks(cluster.state, select_tasks(cluster.state, parameters))),
-        ["roles"] => |cluster, _| ok(&operator::roles(cluster)),
-        ["weights"] => |cluster, _| ok(&operator::weight_infos(cluster.state)),
-        ["quota"] => |cluster, _| ok(&operator::quota_status(cluster.state)),
-        ["flags"] => |cluster, _| ok(&operator::flags(cluster.server)),
-        ["metrics", "snapshot"] => |cluster, _| ok(&metrics::snapshot(cluster, clock::now())),
+fn find_view(route: Mesos) -> Option<View> {
+    let view: View = match route {
+        Mesos::Redirect => |cluster, _| redirect(cluster.server),
+        Mesos::State | Mesos::StateJson => |cluster, _| ok(&operator::state(cluster)),
+        Mesos::StateSummary => |cluster, _| ok(&operator::state_summary(cluster)),
+        Mesos::Frameworks => |cluster, parameters| ok(&operator::frameworks(cluster, find(parameters, "framework_id"))),
+        Mesos::Agents => |cluster, parameters| ok(&operator::agents(cluster, find(parameters, "slave_id"))),
+        Mesos::Tasks => |cluster, parameters| ok(&operator::tasks(cluster.state, select_tasks(cluster.state, parameters))),
+        Mesos::Roles => |cluster, _| ok(&operator::roles(cluster)),
+        Mesos::Weights => |cluster, _| ok(&operator::weight_infos(cluster.state)),
+        Mesos::Quota => |cluster, _| ok(&operator::quota_status(cluster.state)),
+        Mesos::Flags => |cluster, _| ok(&operator::flags(cluster.server)),
+        Mesos::Metrics => |cluster, _| ok(&metrics::snapshot(cluster, clock::now())),
         _ => return None,
     };
     Some(view)

@@ -4,6 +4,7 @@ use crate::http::response::json;
 use drover_api::mesos::Encoding;
 use drover_api::mesos::operator::MESOS_VERSION;
 use drover_api::mesos::operator::v1::{Call, read_call};
+use drover_api::routes::{Id, Mesos};
 use drover_pki::client::Body;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderMap, HeaderName};
 use hyper::{Response, StatusCode};
@@ -11,43 +12,15 @@ use hyper::{Response, StatusCode};
 /// The header with the id of a subscription. The response that opens a stream has it, and all later calls of the framework.
 pub(in crate::http) const STREAM_ID: HeaderName = HeaderName::from_static("mesos-stream-id");
 
-/// Whether frameworks send their calls to this path.
-pub(in crate::http) fn is_scheduler_api(path: &str) -> bool {
-    path_in_api(path) == Some("/scheduler")
-}
-
-/// Whether operators send their calls to this path. As in Mesos, that is every path below `/api/v1` that has no other meaning;
-/// pymesos uses `/api/v1/operator`.
-pub(in crate::http) fn is_operator_api(path: &str) -> bool {
-    path_in_api(path).is_some_and(|rest| rest != "/scheduler")
-}
-
-/// Whether this is a path of one of the two APIs. Their clients keep a connection for all calls, and some fail if it was closed
-/// meanwhile.
-pub(crate) fn is_mesos_api(path: &str) -> bool {
-    path_in_api(path).is_some()
-}
-
-/// The rest of a path below `/api/v1` or `/master/api/v1`, without the last slash.
-fn path_in_api(path: &str) -> Option<&str> {
-    let path = path.trim_end_matches('/');
-    let rest = path.strip_prefix("/master").unwrap_or(path).strip_prefix("/api/v1")?;
-    (rest.is_empty() || rest.starts_with('/')).then_some(rest)
-}
-
-/// The path of one of the older endpoints. Most also exist below `/master`.
-pub(super) fn endpoint_of(path: &[String]) -> Vec<&str> {
-    let path = path.iter().map(String::as_str);
-    path.enumerate().filter(|part| *part != (0, "master")).map(|(_, part)| part).collect()
-}
-
 /// Whether the response to a request is a stream of events.
-pub(in crate::http) fn opens_stream(path: &str, headers: &HeaderMap, body: &[u8]) -> bool {
-    match path_in_api(path) {
+pub(in crate::http) fn opens_stream(route: Id, headers: &HeaderMap, body: &[u8]) -> bool {
+    match route {
         // Of the calls of a framework, only the one that subscribes names no stream.
-        Some("/scheduler") => !headers.contains_key(STREAM_ID),
-        Some(_) => content_encoding(headers).is_ok_and(|encoding| read_call(encoding, body) == Ok(Call::Subscribe)),
-        None => false,
+        Id::Mesos(Mesos::Scheduler) => !headers.contains_key(STREAM_ID),
+        Id::Mesos(Mesos::Operator) => {
+            content_encoding(headers).is_ok_and(|encoding| read_call(encoding, body) == Ok(Call::Subscribe))
+        }
+        _ => false,
     }
 }
 
@@ -80,40 +53,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_belongs_to_at_most_one_api() {
-        for (path, is_scheduler, is_operator) in [
-            ("/api/v1/scheduler", true, false),
-            ("/master/api/v1/scheduler/", true, false),
-            ("/api/v1", false, true),
-            ("/master/api/v1/", false, true),
-            ("/api/v1/operator", false, true),
-            ("/api/v1/scheduler/x", false, true),
-            ("/api/v11", false, false),
-            ("/v1/scheduler", false, false),
-        ] {
-            assert_eq!((is_scheduler_api(path), is_operator_api(path)), (is_scheduler, is_operator), "{path}");
-            assert_eq!(is_mesos_api(path), is_scheduler || is_operator, "{path}");
-        }
-    }
-
-    #[test]
     fn only_subscriptions_open_a_stream() {
         let content_type = |encoding: Encoding| HeaderMap::from_iter([(CONTENT_TYPE, encoding.media_type().parse().unwrap())]);
         let (mut with_stream, json, protobuf) =
             (HeaderMap::new(), content_type(Encoding::Json), content_type(Encoding::Protobuf));
         with_stream.insert(STREAM_ID, "1".parse().unwrap());
         let (subscribe, read) = (br#"{"type":"SUBSCRIBE"}"#.as_slice(), br#"{"type":"GET_STATE"}"#.as_slice());
-        for (path, headers, body, expected) in [
-            ("/api/v1/scheduler", &json, read, true),
-            ("/api/v1/scheduler", &with_stream, subscribe, false),
-            ("/api/v1/operator", &json, subscribe, true),
-            ("/api/v1", &json, read, false),
-            ("/api/v1", &json, b"{".as_slice(), false),
-            ("/api/v1", &protobuf, b"\x08\x12".as_slice(), true),
-            ("/api/v1", &protobuf, b"\x08\x09".as_slice(), false),
-            ("/v2/apps", &json, subscribe, false),
+        for (route, headers, body, expected) in [
+            (Mesos::Scheduler, &json, read, true),
+            (Mesos::Scheduler, &with_stream, subscribe, false),
+            (Mesos::Operator, &json, subscribe, true),
+            (Mesos::Operator, &json, read, false),
+            (Mesos::Operator, &json, b"{".as_slice(), false),
+            (Mesos::Operator, &protobuf, b"\x08\x12".as_slice(), true),
+            (Mesos::Operator, &protobuf, b"\x08\x09".as_slice(), false),
+            (Mesos::Teardown, &json, subscribe, false),
         ] {
-            assert_eq!(opens_stream(path, headers, body), expected, "{path}");
+            assert_eq!(opens_stream(Id::Mesos(route), headers, body), expected, "{route:?}");
         }
     }
 }

@@ -9,9 +9,7 @@ use crate::http::access::Caller;
 use crate::http::api::Api;
 use crate::http::decision::DecisionError;
 use crate::http::dialect::Dialect;
-use crate::http::mesos::protocol::endpoint_of;
 use crate::http::problem::propose_error_status;
-use crate::http::request::segments;
 use crate::http::response::empty;
 use drover_api::mesos::operator::{QuotaConfig, QuotaRequest, WeightInfo, role_field_name};
 use drover_core::ids::Role;
@@ -19,24 +17,22 @@ use drover_core::quota::Quota;
 use drover_core::role_change::{self, CHANGES_MAX, RoleChange, RoleChangeError};
 use drover_core::state::{ClusterState, Command};
 use drover_pki::client::Body;
-use hyper::http::request::Parts;
-use hyper::{Method, Response, StatusCode};
+use hyper::{Response, StatusCode};
 
-/// Handles a request to one of the older endpoints. `None`: it is to none of them.
-pub(super) async fn handle(api: &Api, caller: &Caller, head: &Parts, body: &[u8]) -> Option<Response<Body>> {
-    let path = segments(head.uri.path());
-    Some(match (&head.method, endpoint_of(&path).as_slice()) {
-        (&Method::PUT, ["weights"]) => match WeightInfo::read_all(body) {
-            Ok(weights) => update_weights(api, caller, &weights).await,
-            Err(error) => bad_request(&error),
-        },
-        (&Method::POST, ["quota"]) => match QuotaRequest::read(body) {
-            Ok(request) => set(api, caller, &request).await,
-            Err(error) => bad_request(&error),
-        },
-        (&Method::DELETE, ["quota", role @ ..]) if !role.is_empty() => remove(api, caller, &role.join("/")).await,
-        _ => return None,
-    })
+/// `PUT /weights`.
+pub(super) async fn put_weights(api: &Api, caller: &Caller, body: &[u8]) -> Response<Body> {
+    match WeightInfo::read_all(body) {
+        Ok(weights) => update_weights(api, caller, &weights).await,
+        Err(error) => bad_request(&error),
+    }
+}
+
+/// `POST /quota`.
+pub(super) async fn post(api: &Api, caller: &Caller, body: &[u8]) -> Response<Body> {
+    match QuotaRequest::read(body) {
+        Ok(request) => set(api, caller, &request).await,
+        Err(error) => bad_request(&error),
+    }
 }
 
 /// `UPDATE_WEIGHTS`, and `PUT /weights`.

@@ -1,9 +1,8 @@
 //! `/monitor/statistics`. In Mesos, each agent serves it. Here the request names the agent, and the leader queries it.
 
-use super::protocol::endpoint_of;
 use crate::agents::NoReply;
 use crate::http::api::Api;
-use crate::http::request::{query, segments};
+use crate::http::request::query;
 use crate::http::response::{json, text};
 use drover_api::agent::{NodeQuery, NodeReply};
 use drover_api::mesos::operator::statistics;
@@ -11,25 +10,22 @@ use drover_pki::client::Body;
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
 
-/// Handles a request for the endpoint. `None`: it is for another one.
-pub(super) async fn handle(api: &Api, head: &Parts) -> Option<Response<Body>> {
-    if !matches!(endpoint_of(&segments(head.uri.path()))[..], ["monitor", "statistics" | "statistics.json"]) {
-        return None;
-    }
+/// Handles a request for the endpoint.
+pub(super) async fn handle(api: &Api, head: &Parts) -> Response<Body> {
     let Some((_, node)) = query(head).into_iter().find(|(name, _)| name == "slave_id") else {
-        return Some(text(StatusCode::BAD_REQUEST, "'slave_id' is missing: it is the id or the name of a node"));
+        return text(StatusCode::BAD_REQUEST, "'slave_id' is missing: it is the id or the name of a node");
     };
     let agent = api.read(|state| {
         let agent = state.agents.get(node.as_str()).or_else(|| state.agent_by_host(&node))?;
         Some((agent.info.id.clone(), agent.info.host.clone()))
     });
-    let Some((agent, host)) = agent else { return Some(text(StatusCode::NOT_FOUND, &format!("there is no node {node:?}"))) };
+    let Some((agent, host)) = agent else { return text(StatusCode::NOT_FOUND, &format!("there is no node {node:?}")) };
     let no_reply = match api.agents.query(&agent, NodeQuery::Counters).await {
         Ok(NodeReply::Counters { tasks }) => {
-            return Some(api.read(|state| json(StatusCode::OK, &statistics(state, &agent, &tasks))));
+            return api.read(|state| json(StatusCode::OK, &statistics(state, &agent, &tasks)));
         }
         Ok(_) => NoReply::Malformed,
         Err(no_reply) => no_reply,
     };
-    Some(text(StatusCode::SERVICE_UNAVAILABLE, &format!("node {host} {no_reply}")))
+    text(StatusCode::SERVICE_UNAVAILABLE, &format!("node {host} {no_reply}"))
 }

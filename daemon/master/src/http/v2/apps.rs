@@ -3,13 +3,14 @@
 use super::context::{HandlerResult, RequestContext};
 use super::plan::plan_change;
 use super::request::{ParsedRequest, unknown_app};
-use super::response::{DEPLOYMENT_ID, deployment_started, named};
+use super::response::{DEPLOYMENT_ID, deployment_started, ok};
 use crate::http::decision::Decision;
 use crate::http::preconditions::etag;
 use crate::http::response::ApiResponse;
 use drover_api::v2::app::App;
 use drover_api::v2::definition::AppUpdate;
 use drover_api::v2::embed::Embed;
+use drover_api::v2::envelope::{Apps, AppsBelow, OneApp, Versions};
 use drover_api::v2::group::apps_below;
 use drover_api::v2::selector::Selector;
 use drover_api::v2::{Error, ValidationErrors};
@@ -44,13 +45,13 @@ pub(super) fn list(request: &ParsedRequest, context: &RequestContext<'_>) -> Han
     let embed = request.embed(Embed::list());
     let apps = context.state.apps.values().filter(|record| is_selected(&record.app));
     let apps: Vec<App<'_>> = apps.map(|record| App::of(context.state, record, &embed, context.now)).collect();
-    named("apps", &apps).into()
+    ok(&Apps { apps }).into()
 }
 
 pub(super) fn show(request: &ParsedRequest, context: &RequestContext<'_>, id: &AppId) -> HandlerResult {
     let record = find_app(context, id)?;
     let embed = request.embed(Embed::one());
-    let response = named("app", &App::of(context.state, record, &embed, context.now));
+    let response = ok(&OneApp { app: App::of(context.state, record, &embed, context.now) });
     response.with_header(ETAG, &etag(record.app.version)).into()
 }
 
@@ -61,13 +62,13 @@ pub(super) fn list_below(request: &ParsedRequest, context: &RequestContext<'_>, 
     if apps.is_empty() {
         return Err(Error::NotFound(format!("Group '{group}' does not exist")));
     }
-    named("*", &apps).into()
+    ok(&AppsBelow { apps }).into()
 }
 
 /// The versions of an app, newest first.
 pub(super) fn versions(context: &RequestContext<'_>, id: &AppId) -> HandlerResult {
     let versions: Vec<String> = find_app(context, id)?.versions.keys().rev().map(Timestamp::to_string).collect();
-    named("versions", &versions).into()
+    ok(&Versions { versions }).into()
 }
 
 pub(super) fn show_version(request: &ParsedRequest, context: &RequestContext<'_>, id: &AppId, version: &str) -> HandlerResult {

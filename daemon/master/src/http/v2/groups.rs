@@ -2,7 +2,7 @@
 
 use super::apps;
 use super::context::{HandlerResult, RequestContext};
-use super::request::{ParsedRequest, group_id};
+use super::request::ParsedRequest;
 use crate::http::response::ApiResponse;
 use drover_api::v2::Error;
 use drover_api::v2::app::App;
@@ -11,36 +11,31 @@ use drover_api::v2::group::{Group, apps_below};
 use drover_core::ids::GroupId;
 use hyper::StatusCode;
 
-pub(super) fn show(request: &ParsedRequest, context: &RequestContext<'_>, path: &[&str]) -> HandlerResult {
-    match path {
-        [group @ .., "apps"] => apps(request, context, &group_id(group)?),
-        [group @ .., "versions"] => {
-            let group = find(context, &group_id(group)?, &Embed::default())?;
-            ApiResponse::json(StatusCode::OK, &[group.version()]).into()
-        }
-        [id @ .., "versions", version] => {
-            let id = group_id(id)?;
-            let group = find(context, &id, &request.embed(Embed::default()).or_whole_group())?;
-            if group.version().0.to_string() != *version {
-                return Err(Error::NotFound(format!("Group '{id}' does not exist in version {version}")));
-            }
-            ApiResponse::json(StatusCode::OK, &group).into()
-        }
-        id => {
-            let group = find(context, &group_id(id)?, &request.embed(Embed::default()).or_whole_group())?;
-            ApiResponse::json(StatusCode::OK, &group).into()
-        }
+/// A group. Only its current version exists.
+pub(super) fn show(
+    request: &ParsedRequest,
+    context: &RequestContext<'_>,
+    id: &GroupId,
+    version: Option<&str>,
+) -> HandlerResult {
+    let group = find(context, id, &request.embed(Embed::default()).or_whole_group())?;
+    if let Some(version) = version.filter(|version| group.version().0.to_string() != *version) {
+        return Err(Error::NotFound(format!("Group '{id}' does not exist in version {version}")));
     }
+    ApiResponse::json(StatusCode::OK, &group).into()
+}
+
+pub(super) fn versions(context: &RequestContext<'_>, id: &GroupId) -> HandlerResult {
+    ApiResponse::json(StatusCode::OK, &[find(context, id, &Embed::default())?.version()]).into()
 }
 
 /// Removes all apps of a group in one deployment.
-pub(super) fn remove(request: &ParsedRequest, context: &RequestContext<'_>, path: &[&str]) -> HandlerResult {
-    let id = group_id(path)?;
-    request.check_group(&id, find(context, &id, &Embed::default())?.version().0)?;
-    apps::remove_all(request, context, apps_below(context.state, &id).map(|(app, _)| app.clone()))
+pub(super) fn remove(request: &ParsedRequest, context: &RequestContext<'_>, id: &GroupId) -> HandlerResult {
+    request.check_group(id, find(context, id, &Embed::default())?.version().0)?;
+    apps::remove_all(request, context, apps_below(context.state, id).map(|(app, _)| app.clone()))
 }
 
-fn apps(request: &ParsedRequest, context: &RequestContext<'_>, id: &GroupId) -> HandlerResult {
+pub(super) fn apps(request: &ParsedRequest, context: &RequestContext<'_>, id: &GroupId) -> HandlerResult {
     find(context, id, &Embed::default())?;
     let embed = request.embed(Embed::default());
     let apps = apps_below(context.state, id);

@@ -23,10 +23,12 @@ use super::decision::{Decision, DecisionError};
 use super::dialect::Dialect;
 use super::problem::propose_error_status;
 use super::response::{ApiResponse, json, text};
+use super::routing::PathParameters;
 use crate::clock;
 use crate::config::Limits;
 use bytes::Bytes;
 use context::{HandlerResult, RequestContext, ServerInfo};
+use drover_api::routes::Marathon;
 use drover_api::v2::Error;
 use drover_core::ids::DeploymentId;
 use drover_core::leader::LaunchQueue;
@@ -42,8 +44,15 @@ use std::sync::Arc;
 use updates::Updates;
 
 /// Handles one request.
-pub(super) async fn handle(api: &Arc<Api>, caller: &Caller, head: &Parts, body: Bytes) -> Response<Body> {
-    let request = ParsedRequest::new(head, &body);
+pub(super) async fn handle(
+    api: &Arc<Api>,
+    caller: &Caller,
+    route: Marathon,
+    path: &PathParameters,
+    head: &Parts,
+    body: Bytes,
+) -> Response<Body> {
+    let request = ParsedRequest::new(route, path, head, &body);
     let server = ServerInfo::new(api);
     let result = api.decide_and_propose(caller, &head.method, |state| decide(api, &request, &server, state)).await;
     let response = match result {
@@ -73,6 +82,8 @@ pub(super) fn ping(headers: &HeaderMap) -> Response<Body> {
 /// The response to a request on a given state, and the commands to apply before it is sent.
 pub(super) fn decide_on(
     state: &ClusterState,
+    route: Marathon,
+    path: &PathParameters,
     head: &Parts,
     body: &[u8],
     limits: Limits,
@@ -80,7 +91,7 @@ pub(super) fn decide_on(
 ) -> (StatusCode, Vec<u8>, Vec<Command>) {
     let server = ServerInfo { host: "localhost".into(), port: 7070, is_leader: true, leader: Some("localhost:7070".into()) };
     let new_id = DeploymentId::new(format!("d{}", now.0));
-    let request = ParsedRequest::new(head, body);
+    let request = ParsedRequest::new(route, path, head, body);
     let updates = Updates::read(&request, Updates::current_apps(&request, state));
     let launch_queue = LaunchQueue::default();
     let context =

@@ -1,13 +1,14 @@
 //! A request of Marathon's API, parsed.
 
 use crate::http::preconditions::Preconditions;
-use crate::http::request::{query, segments};
+use crate::http::request::query;
+use crate::http::routing::PathParameters;
+use drover_api::routes::Marathon;
 use drover_api::v2::embed::Embed;
 use drover_api::v2::{self, Error};
 use drover_core::app::App;
 use drover_core::ids::{AppId, GroupId};
 use drover_core::time::Timestamp;
-use hyper::Method;
 use hyper::header::ACCEPT;
 use hyper::http::request::Parts;
 use serde_json::Value;
@@ -15,9 +16,8 @@ use serde_json::Value;
 /// The parts of a request that decisions depend on.
 #[derive(Debug)]
 pub(super) struct ParsedRequest {
-    pub(super) method: Method,
-    /// The segments after `/v2`, decoded.
-    pub(super) path: Vec<String>,
+    pub(super) route: Marathon,
+    pub(super) path: PathParameters,
     query: Vec<(String, String)>,
     /// The body. It is parsed before the state is locked, because that can take long.
     document: Result<Value, Error>,
@@ -27,14 +27,13 @@ pub(super) struct ParsedRequest {
 }
 
 impl ParsedRequest {
-    pub(super) fn new(head: &Parts, body: &[u8]) -> Self {
-        let path: Vec<String> = segments(head.uri.path()).into_iter().skip(1).collect();
+    pub(super) fn new(route: Marathon, path: &PathParameters, head: &Parts, body: &[u8]) -> Self {
         let document = v2::parse(body);
         let accept = head.headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
         Self {
             preconditions: Preconditions::from_headers(&head.headers),
-            method: head.method.clone(),
-            path,
+            route,
+            path: path.clone(),
             query: query(head),
             document,
             wants_text: accept.contains("text/plain") && !accept.contains("json") && !accept.contains("*/*"),
@@ -47,11 +46,6 @@ impl ParsedRequest {
     /// The body is not JSON.
     pub(super) fn document(&self) -> Result<&Value, Error> {
         self.document.as_ref().map_err(Clone::clone)
-    }
-
-    /// The segments after `/v2/apps`, if the path begins with that.
-    pub(super) fn app_path(&self) -> Option<&[String]> {
-        self.path.split_first().filter(|(first, _)| *first == "apps").map(|(_, rest)| rest)
     }
 
     /// All values of a query parameter.
@@ -98,9 +92,8 @@ impl ParsedRequest {
 }
 
 /// The group that a path names.
-pub(super) fn group_id(segments: &[&str]) -> Result<GroupId, Error> {
-    let path = segments.join("/");
-    GroupId::parse(&path).map_err(|_| Error::NotFound(format!("Group '/{path}' does not exist")))
+pub(super) fn group_id(path: &str) -> Result<GroupId, Error> {
+    GroupId::parse(path).map_err(|_| Error::NotFound(format!("Group '/{path}' does not exist")))
 }
 
 pub(super) fn unknown_app(path: &str) -> Error {

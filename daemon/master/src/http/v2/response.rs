@@ -7,14 +7,12 @@ use drover_core::change::Plan;
 use hyper::StatusCode;
 use hyper::header::{CACHE_CONTROL, EXPIRES, HeaderName, PRAGMA};
 use serde::Serialize;
-use std::collections::BTreeMap;
 
 /// Names the deployment that the client has to wait for.
 pub(super) const DEPLOYMENT_ID: HeaderName = HeaderName::from_static("marathon-deployment-id");
 
-/// `{"<name>": <content>}`.
-pub(super) fn named(name: &str, content: &impl Serialize) -> ApiResponse {
-    ApiResponse::json(StatusCode::OK, &BTreeMap::from([(name, content)]))
+pub(super) fn ok(body: &impl Serialize) -> ApiResponse {
+    ApiResponse::json(StatusCode::OK, body)
 }
 
 /// `{"message": <message>}`.

@@ -3,9 +3,10 @@
 use super::apps::{find_app, scale_down};
 use super::context::{HandlerResult, RequestContext};
 use super::request::ParsedRequest;
-use super::response::named;
+use super::response::ok;
 use crate::http::decision::Decision;
 use crate::http::response::ApiResponse;
+use drover_api::v2::envelope::{OneTask, Tasks};
 use drover_api::v2::group::apps_below;
 use drover_api::v2::task::{self, app_and_version};
 use drover_api::v2::{Error, ValidationErrors};
@@ -60,14 +61,14 @@ pub(super) fn kill_of_app(request: &ParsedRequest, context: &RequestContext<'_>,
         .tasks_of_app(id)
         .filter(|task| host == "*" || task.host == host || task.reachable_address() == host)
         .collect();
-    kill(request, context, tasks, |tasks| named("tasks", &tasks))
+    kill(request, context, tasks, |tasks| ok(&Tasks { tasks }))
 }
 
 pub(super) fn kill_one(request: &ParsedRequest, context: &RequestContext<'_>, app: &AppId, id: &TaskId) -> HandlerResult {
     find_app(context, app)?;
     let task = context.state.tasks_of_app(app).find(|task| task.id == *id);
     let task = task.ok_or_else(|| Error::NotFound(format!("Task '{id}' does not exist")))?;
-    kill(request, context, vec![task], |tasks| named("task", &tasks.first()))
+    kill(request, context, vec![task], |tasks| ok(&OneTask { task: tasks.into_iter().next() }))
 }
 
 /// `POST /v2/tasks/delete` with `{"ids": […]}`. Ignores duplicates and tasks that do not exist.
@@ -93,7 +94,7 @@ pub(super) fn kill_listed(request: &ParsedRequest, context: &RequestContext<'_>)
         }
     }
     faults.check()?;
-    kill(request, context, tasks, |tasks| named("tasks", &tasks))
+    kill(request, context, tasks, |tasks| ok(&Tasks { tasks }))
 }
 
 fn kill<'a>(
@@ -133,7 +134,7 @@ fn kill<'a>(
 
 fn tasks<'a>(context: &RequestContext<'a>, tasks: impl Iterator<Item = &'a Task>) -> HandlerResult {
     let tasks: Vec<task::Task<'_>> = tasks.filter_map(|task| task::Task::of(context.state, task)).collect();
-    named("tasks", &tasks).into()
+    ok(&Tasks { tasks }).into()
 }
 
 fn text<'a>(context: &RequestContext<'_>, apps: impl Iterator<Item = &'a App>) -> HandlerResult {

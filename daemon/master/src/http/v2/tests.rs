@@ -6,9 +6,10 @@ use super::response::error_response;
 use super::route::decide;
 use super::updates::Updates;
 use crate::config::Limits;
-use crate::http::access::rules;
 use crate::http::decision::Decision;
 use crate::http::dialect::Dialect;
+use crate::http::routing;
+use drover_api::routes::Id;
 use drover_core::agent::{AgentInfo, unreserved};
 use drover_core::app::{App, Failures};
 use drover_core::change::{self, Edit};
@@ -97,13 +98,17 @@ impl Cluster {
         let head: Parts = request.body(()).unwrap().into_parts().0;
         self.deployments += 1;
         self.now = self.now + Millis::from_secs(1);
-        if let Err(rejection) = rules::find(&head.method, head.uri.path()) {
-            let (head, body) = rejection.into_response(Dialect::Marathon, &head.uri).into_parts();
-            let body = body.collect().now_or_never().unwrap().unwrap().to_bytes();
-            return Response::new(head.status, &head.headers, &body);
-        }
+        let found = match routing::find(&head.method, head.uri.path()).result {
+            Ok(found) => found,
+            Err(rejection) => {
+                let (head, body) = rejection.into_response(Dialect::Marathon).into_parts();
+                let body = body.collect().now_or_never().unwrap().unwrap().to_bytes();
+                return Response::new(head.status, &head.headers, &body);
+            }
+        };
+        let Id::Marathon(route) = found.route.id else { panic!("{line} is not for Marathon's handler") };
         let server = ServerInfo { host: "m1".into(), port: 7070, is_leader: true, leader: Some("m1:7070".into()) };
-        let request = ParsedRequest::new(&head, body);
+        let request = ParsedRequest::new(route, &found.parameters, &head, body);
         let updates = Updates::read(&request, Updates::current_apps(&request, &self.state));
         let context = RequestContext {
             state: &self.state,

@@ -2,12 +2,12 @@
 
 use super::request::ParsedRequest;
 use drover_api::members::{Search, ignored};
+use drover_api::routes::Marathon;
 use drover_api::v2::Error;
 use drover_api::v2::definition::{AppUpdate, Mode, read_app, read_apps};
 use drover_core::app::App;
 use drover_core::ids::AppId;
 use drover_core::state::ClusterState;
-use hyper::Method;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -41,15 +41,13 @@ pub(super) struct Updates {
 impl Updates {
     /// Copies the apps that the request may change.
     pub(super) fn current_apps(request: &ParsedRequest, state: &ClusterState) -> CurrentApps {
-        let Some(path) = request.app_path().filter(|_| matches!(request.method, Method::PUT | Method::PATCH)) else {
-            return CurrentApps(BTreeMap::new());
-        };
-        let documents = match request.document() {
-            Ok(Value::Array(documents)) if path.is_empty() => documents.as_slice(),
-            _ => &[],
+        let documents = match (request.route, request.document()) {
+            (Marathon::PutApps | Marathon::PatchApps, Ok(Value::Array(documents))) => documents.as_slice(),
+            (Marathon::PutApp | Marathon::PatchApp, _) => &[],
+            _ => return CurrentApps(BTreeMap::new()),
         };
         let listed = documents.iter().filter_map(|document| AppId::parse(document.get("id")?.as_str()?).ok());
-        CurrentApps::copy(state, AppId::parse(&path.join("/")).ok().into_iter().chain(listed))
+        CurrentApps::copy(state, AppId::parse(&request.path[0]).ok().into_iter().chain(listed))
     }
 
     /// Reads the updates from the document of a request.
@@ -58,18 +56,16 @@ impl Updates {
         let mut search = Search::default();
         let mut one = |id, mode| read_app(request.document()?, id, mode, current, &mut search).map(|update| vec![update]);
         let mode = if request.flag("partialUpdate", true) { Mode::Partial } else { Mode::Full };
-        let result = match (request.app_path(), &request.method) {
-            (Some([]), &Method::POST) => one(None, Mode::Full),
-            (Some([]), &Method::PUT) => request.document().and_then(|list| read_apps(list, mode, current, &mut search)),
-            (Some([]), &Method::PATCH) => {
-                request.document().and_then(|list| read_apps(list, Mode::Partial, current, &mut search))
-            }
-            (Some(path), &Method::PUT) => match AppId::parse(&path.join("/")) {
+        let result = match request.route {
+            Marathon::CreateApp => one(None, Mode::Full),
+            Marathon::PutApps => request.document().and_then(|list| read_apps(list, mode, current, &mut search)),
+            Marathon::PatchApps => request.document().and_then(|list| read_apps(list, Mode::Partial, current, &mut search)),
+            Marathon::PutApp => match AppId::parse(&request.path[0]) {
                 Ok(id) => one(Some(&id), mode),
                 // The id is invalid. Check the rest of the document with another one, to report all errors together.
                 Err(_) => one(Some(&AppId::parse("/app").expect("the id is valid")), Mode::Full),
             },
-            (Some(path), &Method::PATCH) => match AppId::parse(&path.join("/")) {
+            Marathon::PatchApp => match AppId::parse(&request.path[0]) {
                 Ok(id) => one(Some(&id), Mode::Partial),
                 Err(_) => Ok(Vec::new()),
             },

@@ -110,7 +110,7 @@ fn only_those_who_may_write_the_app_job_or_framework_read_its_files() {
 
 #[test]
 fn all_errors_of_the_parameters_are_reported() {
-    let parse = |query: &str| parse("read", &decode_pairs(query)).unwrap().map(|(_, request)| request);
+    let parse = |query: &str| parse(drover_api::routes::Mesos::ReadFile, &decode_pairs(query)).map(|(_, request)| request);
     assert_eq!(parse("path=x&offset=-1&length=-1"), Ok(FileRequest::Read { offset: None, length: None }));
     assert_eq!(parse("path=x&offset=3&length=0"), Ok(FileRequest::Read { offset: Some(3), length: Some(0) }));
     let all = "'path' is missing; 'offset' must be a number of bytes, or -1; 'length' must be a number of bytes, or -1";

@@ -6,7 +6,7 @@
 //!               ├─ …_FILE(S) ─▶ files, with access rules of their own
 //!               └─ others ────▶ changes ─▶ commands
 //! ```
-//! The type of a call is in its body, so the [rule](crate::http::access::rules) of the route only requires that the caller may
+//! The type of a call is in its body, so the [rule](drover_api::routes::Rule) of the route only requires that the caller may
 //! read. Whoever changes something needs the role `admin`, as in drover's own API.
 
 mod stream;

@@ -1,20 +1,19 @@
 //! Responses to requests that are rejected before a handler sees them.
 
-use crate::http::dialect::Dialect;
-use crate::http::mesos;
+use super::dialect::Dialect;
 use drover_pki::client::Body;
 use hyper::header::{ALLOW, HeaderValue, WWW_AUTHENTICATE};
-use hyper::{Response, StatusCode, Uri};
+use hyper::{Response, StatusCode};
 
 /// Why a request is rejected.
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::http) enum Rejection {
+pub(super) enum Rejection {
     /// It has no valid token: 401.
     Unauthenticated(&'static str),
     /// The caller may not do that: 403.
     Forbidden(String),
-    /// The path does not exist: 404.
-    NoRoute,
+    /// This path does not exist: 404.
+    NoRoute(String),
     /// The path supports only these methods: 405.
     MethodNotAllowed(String),
     /// There is no leader that could check the token: 503.
@@ -24,27 +23,21 @@ pub(in crate::http) enum Rejection {
 }
 
 impl Rejection {
-    pub(in crate::http) fn into_response(self, dialect: Dialect, uri: &Uri) -> Response<Body> {
+    pub(super) fn into_response(self, dialect: Dialect) -> Response<Body> {
         match self {
             Self::Unauthenticated(reason) => {
                 let hint = "send the token of `drover access create` as Authorization: Bearer TOKEN, or ask over the socket";
                 let mut response = dialect.error(StatusCode::UNAUTHORIZED, reason, hint);
-                let realm = match mesos::is_scheduler_api(uri.path()) {
-                    true => "Basic realm=\"mesos-master-scheduler\"",
-                    false => "Basic realm=\"drover\"",
-                };
-                response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(realm));
+                response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Basic realm=\"drover\""));
                 response
             }
             Self::Forbidden(reason) => dialect.error(StatusCode::FORBIDDEN, &reason, "drover access whoami"),
-            Self::NoRoute => match dialect {
+            Self::NoRoute(path) => match dialect {
                 Dialect::Marathon => dialect.error(StatusCode::NOT_FOUND, "URI not found", ""),
-                Dialect::Chronos | Dialect::Mesos => {
-                    dialect.error(StatusCode::NOT_FOUND, &format!("there is no {}", uri.path()), "")
-                }
+                Dialect::Chronos | Dialect::Mesos => dialect.error(StatusCode::NOT_FOUND, &format!("there is no {path}"), ""),
                 Dialect::Drover => {
                     let hint = "apps are under /v2, jobs under /v1/scheduler, the rest under /drover/v1";
-                    dialect.error(StatusCode::NOT_FOUND, &format!("there is no resource {}", uri.path()), hint)
+                    dialect.error(StatusCode::NOT_FOUND, &format!("there is no resource {path}"), hint)
                 }
             },
             Self::MethodNotAllowed(allowed) => {
