@@ -1,5 +1,5 @@
-"""Tests that there are no import cycles between the files of a crate. Re-exports are ignored: a file does not depend on the files whose items it
-only re-exports."""
+"""Tests that there are no import cycles between the files of a crate. A file depends on each file that it takes a name from, also if it
+or that file only re-exports the name."""
 
 import re
 import tempfile
@@ -7,6 +7,10 @@ import unittest
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
+
+# In these crates a module may define the types that its children share, and re-export their items. There, a file only depends on the files that
+# define the names which it uses.
+SHARE_TYPES_WITH_CHILDREN = {"agent", "api", "core", "images", "pki", "sim", "systemd", "telemetry"}
 
 NOT_CODE = re.compile(r"""//[^\n]*|/\*.*?\*/|b?r(#*)".*?"\1|b?"(?:\\.|[^"\\])*"|b?'(?:\\.[^']*|[^\\'])'""", re.DOTALL)
 USE = re.compile(r"(?:\b(pub)(?:\([^)]*\))?\s+)?\buse\s+([^;]+);")
@@ -49,7 +53,7 @@ def leaves(tree: str, prefix: tuple[str, ...] = ()) -> list[list[str]]:
 class Module:
     """A file, with the names that it imports."""
 
-    def __init__(self, file: Path, path: tuple[str, ...]):
+    def __init__(self, file: Path, path: tuple[str, ...], counts_reexports: bool):
         self.path = path
         text = code(file.read_text())
         self.imports, self.globs, self.needs = {}, [], []
@@ -59,7 +63,7 @@ class Module:
                     self.globs.append(path[:-1])
                 else:
                     self.imports[name] = path
-                if not is_public:
+                if counts_reexports or not is_public:
                     self.needs.append(path)
         text = USE.sub("", text)
         self.defines = set(re.findall(r"\b(?:fn|struct|enum|union|trait|type|const|static|macro_rules!)\s+(\w+)", text))
@@ -67,7 +71,8 @@ class Module:
 
 
 class Crate:
-    def __init__(self, source: Path):
+    def __init__(self, source: Path, counts_reexports: bool):
+        self.counts_reexports = counts_reexports
         self.modules = {}
         for file in source.rglob("*.rs"):
             path = file.relative_to(source).with_suffix("").parts
@@ -75,11 +80,11 @@ class Crate:
                 continue
             if path[-1] == "mod" or path in (("lib",), ("main",)):
                 path = path[:-1]
-            self.modules[path] = Module(file, path)
+            self.modules[path] = Module(file, path, counts_reexports)
             self.modules[path].name = str(file.relative_to(source).with_suffix(""))
 
     def find(self, start: Module, path: list[str], seen=()) -> Module | None:
-        """The file that defines the item with this path, as used in the file `start`. None for a module or another crate."""
+        """The file that provides the item with this path, as used in the file `start`. None for a module or another crate."""
         first, *rest = path
         at = start.path
         if first == "crate":
@@ -97,6 +102,8 @@ class Crate:
                 at = at[:-1]
             elif (*at, name) in self.modules:
                 at = (*at, name)
+            elif self.counts_reexports and module is not start:
+                return module
             elif name in module.imports:
                 return self.find(module, module.imports[name] + rest, seen)
             elif name in module.defines or name == "*":
@@ -134,7 +141,8 @@ class Imports(unittest.TestCase):
 
     def test_there_are_no_import_cycles(self):
         for source in sorted([*ROOT.glob("*/src"), *ROOT.glob("*/*/src")]):
-            self.assertEqual(cycles(Crate(source).edges()), [], f"these files of {source} import each other")
+            crate = Crate(source, counts_reexports=source.parent.name not in SHARE_TYPES_WITH_CHILDREN)
+            self.assertEqual(cycles(crate.edges()), [], f"these files of {source} import each other")
 
     def test_a_cycle_is_found(self):
         files = {
@@ -149,9 +157,10 @@ class Imports(unittest.TestCase):
                 file = Path(folder, name)
                 file.parent.mkdir(exist_ok=True)
                 file.write_text(text)
-            edges = Crate(Path(folder)).edges()
+            edges, with_reexports = (Crate(Path(folder), counts).edges() for counts in (False, True))
         self.assertEqual(edges, {"lib": set(), "a": {"b/d"}, "b/mod": set(), "b/d": {"a", "c"}, "c": set()})
         self.assertEqual(cycles(edges), [{"a", "b/d"}])
+        self.assertEqual(cycles(with_reexports), [{"lib", "a", "b/mod", "b/d"}])
 
 
 if __name__ == "__main__":

@@ -10,11 +10,10 @@
 //! DNS servers need ([`drover_core::services`]).
 
 mod executors;
-mod query;
+pub(crate) mod query;
 mod session;
 mod usage;
 
-pub(crate) use query::NoReply;
 pub(crate) use usage::UsageOfNodes;
 
 use crate::clock;

@@ -13,18 +13,16 @@
 //! client's own header of that name. The leader looks up the token again, in its newer state.
 
 mod authenticate;
-mod caller;
 mod redact;
 pub(super) mod session;
-mod sign_in_links;
 mod site;
 
-pub(super) use caller::{AuthMethod, CALLER_HEADER, Caller, grant_for, role_of};
+pub(super) use super::caller::{AuthMethod, Caller};
 pub(super) use redact::{as_seen_by, without_outputs};
-pub(super) use sign_in_links::SignInLinks;
 
 use super::api::Api;
-use super::mesos;
+use super::caller::CALLER_HEADER;
+use super::mesos_protocol::STREAM_ID;
 use super::rejection::Rejection;
 use super::request::Origin;
 use super::routing::Match;
@@ -48,7 +46,7 @@ use std::time::Duration;
 /// How often a stream checks that the token of its caller is still valid.
 const STREAM_CHECK: Duration = Duration::from_secs(2);
 
-/// Authenticates the caller of a request and checks that it may use the route. Only then does it learn that there is none.
+/// Authenticates the caller of a request and checks that it may use the route. Only an authenticated caller gets 404 or 405.
 pub(super) async fn admit<B>(
     api: &Arc<Api>,
     request: &Request<B>,
@@ -106,7 +104,7 @@ pub(super) fn close_with_token(api: &Arc<Api>, caller: &Caller, response: Respon
     let AuthMethod::Token(hash) = &caller.auth_method else { return response };
     let headers = response.headers();
     let is_event_stream = headers.get(CONTENT_TYPE).is_some_and(|kind| kind == "text/event-stream" || kind == NDJSON);
-    if !is_event_stream && !headers.contains_key(mesos::STREAM_ID) && !headers.contains_key(CONTENT_DISPOSITION) {
+    if !is_event_stream && !headers.contains_key(STREAM_ID) && !headers.contains_key(CONTENT_DISPOSITION) {
         return response;
     }
     let (api, hash) = (Arc::clone(api), hash.clone());

@@ -1,12 +1,12 @@
 //! The state and the limits that all request handlers share.
 
-use super::access::SignInLinks;
-use super::drover::SharedTaskIndex;
 use super::encoded_events::EncodedEvents;
 use super::forward::Forwarder;
-use super::mesos::Subscribers;
+use super::mesos_subscribers::Subscribers;
 use super::planning::PlanningState;
 use super::shared_responses::{SharedResponses, StateVersion};
+use super::sign_in_links::SignInLinks;
+use super::task_index::SharedTaskIndex;
 use super::token_shares::TokenShares;
 use super::ui::WebUi;
 use crate::agents::Agents;

@@ -4,8 +4,8 @@
 //! before: curl 7.88 does, although RFC 9113, section 8.1, forbids it. So this module keeps reading the body of a rejected request for a
 //! while.
 
-use super::access::Caller;
 use super::api::Api;
+use super::caller::Caller;
 use super::dialect::Dialect;
 use super::token_shares::TokenShare;
 use crate::config::Limits;

@@ -19,8 +19,8 @@
 #[cfg(test)]
 mod tests;
 
-use super::access::Caller;
 use super::api::Api;
+use super::caller::Caller;
 use super::decision::{Decision, DecisionError};
 use super::dialect::Dialect;
 use super::preconditions::{Preconditions, etag};

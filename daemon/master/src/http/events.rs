@@ -4,8 +4,9 @@
 //! One task per stream sends frames through a bounded channel ([`FrameSender`]). A client that lets it fill up and stops reading is
 //! disconnected, as by Marathon; it resumes with `Last-Event-ID`.
 
-use super::access::{Caller, without_outputs};
+use super::access::without_outputs;
 use super::api::Api;
+use super::caller::Caller;
 use super::dialect::Dialect;
 use super::encoded_events::{EncodedEvent, EncodedEvents, EventPosition};
 use super::frame_sender::{FrameSender, UnreadFrame};

@@ -1,8 +1,8 @@
 //! Forwards requests from a follower to the cluster listener of the leader, and streams the response back to the client.
 
-use super::access::{CALLER_HEADER, Caller};
+use super::caller::{CALLER_HEADER, Caller};
 use super::dialect::Dialect;
-use super::mesos;
+use super::mesos_protocol::{STREAM_ID, opens_stream};
 use super::problem::CHECK_FIRST;
 use super::request::is_read;
 use bytes::Bytes;
@@ -112,7 +112,7 @@ impl Forwarder {
                 () = self.leader_changes(&address) => None,
             };
             let (may_be_received, reason) = match result {
-                Some(Ok(response)) if response.headers().contains_key(mesos::STREAM_ID) => {
+                Some(Ok(response)) if response.headers().contains_key(STREAM_ID) => {
                     return Some(response.map(|stream| end_with(stream, self.leader_changes(&address))));
                 }
                 Some(Ok(response)) => return Some(response),
@@ -159,7 +159,7 @@ fn end_with(stream: Body, leader_changes: impl Future<Output = ()> + Send + 'sta
 
 /// Whether the response is a stream. The client may read it slowly, so it gets a connection of its own and delays no other request.
 fn is_streamed(route: &Route, head: &Parts, body: &[u8]) -> bool {
-    route.kind == Kind::Stream || mesos::opens_stream(route.id, &head.headers, body)
+    route.kind == Kind::Stream || opens_stream(route.id, &head.headers, body)
 }
 
 /// Whether the leader may have received a request that failed.

@@ -3,21 +3,18 @@
 
 mod files;
 mod operator;
-mod protocol;
 mod quota;
 mod record_stream;
 mod scheduler;
 mod statistics;
 
-pub(super) use operator::v1::Subscribers;
-pub(super) use protocol::{STREAM_ID, opens_stream, version};
-
-use super::access::Caller;
 use super::api::Api;
+use super::caller::Caller;
 use super::dialect::Dialect;
 use super::response::{empty, json};
 use super::routing::PathParameters;
 use bytes::Bytes;
+use drover_api::mesos::operator::MESOS_VERSION;
 use drover_api::mesos::operator::v1::CallType;
 use drover_api::routes::Mesos;
 use drover_core::state::{ClusterState, Command};
@@ -71,6 +68,11 @@ pub(super) async fn handle(
         Mesos::Statistics => statistics::handle(api, head).await,
         Mesos::BrowseFiles | Mesos::ReadFile | Mesos::DownloadFile => files::handle(api, caller, route, head).await,
     }
+}
+
+/// `GET /version`. Needs no authentication, because clients send none.
+pub(super) fn version() -> Response<Body> {
+    json(StatusCode::OK, &serde_json::json!({ "version": MESOS_VERSION }))
 }
 
 /// For the fuzzer: reads a call, plans what an operator changes, or responds to a tool.

@@ -1,7 +1,7 @@
 //! Changes of the weights and quotas of roles, for all dialects.
 
-use super::access::Caller;
 use super::api::Api;
+use super::caller::Caller;
 use super::decision::{Decision, DecisionError};
 use drover_core::state::{ClusterState, Command};
 use hyper::Method;

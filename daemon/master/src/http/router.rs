@@ -1,7 +1,8 @@
 //! The path of a request from the listener to the handler of its dialect, on this master or on the leader.
 
-use super::access::{self, AuthMethod, Caller, session};
+use super::access::{self, session};
 use super::api::Api;
+use super::caller::{AuthMethod, Caller};
 use super::dialect::Dialect;
 use super::request::{Origin, PREFER, allows_stale, is_read, request_id, without_double_slash};
 use super::routing::{self, Lookup, Match};

@@ -39,7 +39,7 @@ pub(super) fn find(method: &Method, path: &str) -> Lookup {
     if let Some(found) = ROUTES.iter().filter(has_method).find_map(|route| match_path(route, path, &segments)) {
         return Lookup { dialect, id: Some(found.route.id), result: Ok(found) };
     }
-    let has_path = |route: &&Route| !matches!(route.id, Id::Open(_)) && match_path(route, path, &segments).is_some();
+    let has_path = |route: &&'static Route| !matches!(route.id, Id::Open(_)) && match_path(route, path, &segments).is_some();
     let others: Vec<&Route> = ROUTES.iter().filter(has_path).collect();
     let allowed = METHODS.into_iter().filter(|method| others.iter().any(|route| route.methods.contains(method)));
     let allowed: Vec<String> = allowed.map(|method| method.to_string()).collect();

@@ -1,7 +1,7 @@
 //! One response for many clients. Every open page requests the status and a list again whenever the cluster has changed, and tools for Mesos
 //! poll its whole state. Clients that wait for the same response share it, so they cost the master little more than one client does.
 
-use super::access::Caller;
+use super::caller::Caller;
 use super::request::{parameters, prefers};
 use bytes::Bytes;
 use drover_api::routes::{Kind, Route};

@@ -1,7 +1,7 @@
 //! How much of a limit each token uses. One token gets three quarters of it, so a client that hangs or runs in a loop leaves the rest to
 //! the others. Callers without a token cannot be told apart, and only the limit itself applies to them.
 
-use super::access::{AuthMethod, Caller};
+use super::caller::{AuthMethod, Caller};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 

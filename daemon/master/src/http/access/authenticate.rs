@@ -1,9 +1,9 @@
 //! Finds the token in a request and the principal that it belongs to.
 
-use super::caller::{AuthMethod, Caller, grant_for};
 use crate::clock;
 use crate::config::Anonymous;
 use crate::http::api::Api;
+use crate::http::caller::{AuthMethod, Caller, grant_for};
 use crate::http::dialect::Dialect;
 use crate::http::rejection::Rejection;
 use bytes::Bytes;

@@ -3,7 +3,7 @@
 //! Values of variables have [a type that hides them](drover_api::secret). The output of a failed check is a part of sentences in many
 //! fields, so it is found by [its form](replace_output) in every text of the encoded response.
 
-use super::caller::Caller;
+use crate::http::caller::Caller;
 use crate::http::response::empty;
 use drover_api::secret::{HIDDEN, reveal};
 use drover_core::health::replace_output;

@@ -12,11 +12,11 @@
 //! ```
 //! Browsers add the cookie to requests of any page, so [`SiteCheck`] is stricter with it than with other tokens.
 
-use super::caller::{AuthMethod, Caller};
 use super::site::SiteCheck;
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::body;
+use crate::http::caller::{AuthMethod, Caller};
 use crate::http::dialect::Dialect;
 use crate::http::problem::ProblemResponse;
 use crate::http::rejection::Rejection;

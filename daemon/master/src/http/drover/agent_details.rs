@@ -2,8 +2,8 @@
 //! respond in time, the response has the reason instead.
 
 use super::views;
-use crate::http::access::Caller;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::problem::ProblemResponse;
 use drover_api::agent::{NodeQuery, NodeReply};
 use drover_api::drover::{Amounts, ApiVersion, TaskDetail, Time, UsageHistory};

@@ -3,8 +3,8 @@
 
 use super::{time_span, views};
 use crate::clock;
-use crate::http::access::Caller;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
 use crate::http::response::json;
 use bytes::Bytes;

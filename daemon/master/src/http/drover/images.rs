@@ -1,7 +1,7 @@
 //! `/drover/v1/nodes/{id}/images`, and the progress of pulls. The agent is asked for each request; nothing is written to the log.
 
 use super::drains;
-use crate::agents::NoReply;
+use crate::agents::query::NoReply;
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::problem::{ProblemResponse, parse};

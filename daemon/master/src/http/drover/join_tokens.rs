@@ -2,8 +2,8 @@
 //! contains only its hash.
 
 use crate::clock;
-use crate::http::access::Caller;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
 use crate::http::response::json;
 use crate::metrics;

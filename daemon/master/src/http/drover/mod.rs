@@ -26,4 +26,3 @@ mod tests;
 
 pub(super) use drains::{DEADLINE_DEFAULT, DEADLINE_MAX};
 pub(super) use router::{decide_on, handle};
-pub(crate) use views::SharedTaskIndex;

@@ -3,8 +3,8 @@
 
 use super::time_span;
 use crate::clock;
-use crate::http::access::{Caller, grant_for, role_of};
 use crate::http::api::Api;
+use crate::http::caller::{Caller, grant_for, role_of};
 use crate::http::problem::{ProblemResponse, parse};
 use crate::http::response::json;
 use crate::metrics;

@@ -4,8 +4,8 @@
 //! The leader sets the weights in its configuration again whenever they are different, so requests cannot change those.
 
 use crate::clock;
-use crate::http::access::Caller;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{RoleRequest, RolesRequest, ValidationError};
 use drover_core::ids::Role;

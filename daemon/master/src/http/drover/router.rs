@@ -6,8 +6,9 @@ use super::{
     views, why, why_framework,
 };
 use crate::clock;
-use crate::http::access::{Caller, session};
+use crate::http::access::session;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::preconditions::Preconditions;
 use crate::http::problem::{ProblemResponse, parse};
 use crate::http::request::{prefers, query};

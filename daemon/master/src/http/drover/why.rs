@@ -3,9 +3,10 @@
 //! the free resources at the leader's last decision.
 
 use super::images;
-use super::views::{ClosestMatch, DATA_WAY_OUT, JobStates, count, last_termination, routing_errors};
+use super::views::{ClosestMatch, DATA_WAY_OUT, JobStates, last_termination, routing_errors};
 use crate::clock;
 use crate::http::api::Api;
+use crate::http::listing::count;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, NodeReason, NodeReasons, Subject, SubjectKind, TaskHealth, Waiting, Why, health_cause};
 use drover_core::app::{App, Failures};

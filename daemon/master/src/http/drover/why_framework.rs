@@ -1,9 +1,9 @@
 //! `GET /drover/v1/why/frameworks/…`: why a framework gets no offers. The reasons follow from the subscriptions, the filters and the free
 //! resources at the leader's last decision.
 
-use super::views::count;
 use crate::clock;
 use crate::http::api::Api;
+use crate::http::listing::count;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, FrameworkState, FrameworkWhy, NodesWithoutOffer, Time};
 use drover_core::framework::Framework;

@@ -11,9 +11,9 @@ mod locate;
 #[cfg(test)]
 mod tests;
 
-use crate::agents::NoReply;
-use crate::http::access::Caller;
+use crate::agents::query::NoReply;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::request::query;
 use crate::http::response::ApiResponse;
 use crate::http::token_shares::TokenShare;

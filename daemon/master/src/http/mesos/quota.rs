@@ -5,8 +5,8 @@
 //! has.
 
 use crate::clock;
-use crate::http::access::Caller;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::decision::DecisionError;
 use crate::http::dialect::Dialect;
 use crate::http::problem::propose_error_status;

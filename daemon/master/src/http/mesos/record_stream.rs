@@ -1,7 +1,7 @@
 //! What the streams of both APIs have in common: they consist of records of Mesos' RecordIO, and end with the leadership.
 
-use super::protocol::STREAM_ID;
 use crate::http::frame_sender::UnreadFrame;
+use crate::http::mesos_protocol::STREAM_ID;
 use drover_api::mesos::Encoding;
 use drover_consensus::Leadership;
 use drover_pki::batch::batched;

@@ -20,8 +20,8 @@ mod tests;
 
 use crate::clock;
 use crate::frameworks::{Message, Subscription};
-use crate::http::access::{AuthMethod, Caller};
 use crate::http::api::Api;
+use crate::http::caller::{AuthMethod, Caller};
 use crate::http::problem::propose_error_status;
 use crate::http::response::empty;
 use drover_api::agent::ExecutorMessage;

@@ -1,6 +1,6 @@
 //! `/monitor/statistics`. In Mesos, each agent serves it. Here the request names the agent, and the leader queries it.
 
-use crate::agents::NoReply;
+use crate::agents::query::NoReply;
 use crate::http::api::Api;
 use crate::http::request::query;
 use crate::http::response::{json, text};

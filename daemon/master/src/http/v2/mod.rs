@@ -17,8 +17,8 @@ mod tests;
 pub(super) use plan::change_error;
 pub(super) use updates::CurrentApps;
 
-use super::access::Caller;
 use super::api::Api;
+use super::caller::Caller;
 use super::decision::{Decision, DecisionError};
 use super::dialect::Dialect;
 use super::problem::propose_error_status;

@@ -1,10 +1,10 @@
 //! The state of each app and the reason for it, from its tasks and the leader's launch queue.
 
 use super::closest_match::ClosestMatch;
-use super::listing::{Listed, contains};
-use super::tally::Tally;
-use super::task_index::TaskIndex;
 use super::words;
+use crate::http::listing::{Listed, contains};
+use crate::http::tally::Tally;
+use crate::http::task_index::TaskIndex;
 use drover_api::drover::{AppCells, AppItem, AppState};
 use drover_core::deployment::{ActionKind, Deployment};
 use drover_core::ids::{AgentId, AppId, DeploymentId};

@@ -1,11 +1,11 @@
 //! `GET /apps` and `GET /apps/ID`: one app has its instances and its deployment, too.
 
 use super::app_states::{AppRow, AppStates};
-use super::listing::ListQuery;
 use super::routing_errors::routing_errors;
 use super::{rollout, tasks, warnings};
 use crate::clock;
 use crate::http::api::Api;
+use crate::http::listing::ListQuery;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, AppDetail, AppItem, Apps, ValidationError};
 use drover_core::ids::{AppId, GroupId};

@@ -1,8 +1,8 @@
 //! `GET /frameworks` and `GET /offers`: the registered frameworks, and the resources that this leader offers to them.
 
-use super::listing::Listed;
 use crate::clock;
 use crate::http::api::Api;
+use crate::http::listing::Listed;
 use drover_api::drover::{ApiVersion, Framework, FrameworkState, Frameworks, Offer, Offers, Resources};
 use drover_core::ids::FrameworkId;
 use drover_core::leader::frameworks::SubscribedFrameworks;

@@ -1,10 +1,10 @@
 //! `GET /jobs` and `GET /jobs/NAME`: one job has its runs, too.
 
 use super::job_states::JobStates;
-use super::listing::{ListQuery, Listed, contains};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::drover::schedule::in_words;
+use crate::http::listing::{ListQuery, Listed, contains};
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, Job, JobDetail, Jobs, Run};
 use drover_core::ids::JobName;

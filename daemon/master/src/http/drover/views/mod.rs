@@ -1,6 +1,5 @@
 //! Responses to reads: the replicated state, with what this leader has received from agents, in the types of `/drover/v1`.
 
-mod listing;
 mod words;
 
 mod app_states;
@@ -16,8 +15,6 @@ mod roles;
 mod rollout;
 mod routing_errors;
 mod status;
-mod tally;
-mod task_index;
 mod tasks;
 mod warnings;
 
@@ -35,10 +32,4 @@ pub(super) use nodes::nodes;
 pub(super) use roles::roles;
 pub(super) use routing_errors::routing_errors;
 pub(super) use status::status;
-pub(crate) use task_index::SharedTaskIndex;
 pub(super) use tasks::{task, tasks};
-
-/// The number of items, as most responses have it.
-pub(super) fn count<T>(items: impl Iterator<Item = T>) -> u32 {
-    u32::try_from(items.count()).unwrap_or(u32::MAX)
-}

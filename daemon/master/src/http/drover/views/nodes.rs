@@ -1,9 +1,8 @@
 //! `GET /nodes`: the nodes, with their resources and usage.
 
-use super::count;
-use super::listing::{ListQuery, Listed, contains};
 use crate::clock;
 use crate::http::api::Api;
+use crate::http::listing::{ListQuery, Listed, contains, count};
 use crate::http::problem::ProblemResponse;
 use drover_api::agent::CgroupUsage;
 use drover_api::drover::{ApiVersion, Node, NodeCordon, NodeState, Nodes, Resources, Use};

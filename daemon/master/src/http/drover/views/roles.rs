@@ -1,7 +1,7 @@
 //! `GET /roles`: weights and quotas, and what each role uses of the cluster.
 
-use super::count;
 use crate::http::api::Api;
+use crate::http::listing::count;
 use drover_api::drover::{ApiVersion, Resources, Role as ApiRole, Roles};
 use drover_core::ids::{AppId, FrameworkId, Role};
 use drover_core::leader::offers::Offer;

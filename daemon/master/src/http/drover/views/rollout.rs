@@ -2,8 +2,8 @@
 
 use super::app_states::{AppRow, AppStates, last_failure};
 use super::closest_match::ClosestMatch;
-use super::listing::Listed;
-use super::{count, words};
+use super::words;
+use crate::http::listing::{Listed, count};
 use drover_api::drover::{AppState, Instance, Replacement, Rollout, RolloutStep, StepAction, StepApp, StepState, health_cause};
 use drover_core::deployment::{Action, ActionKind, Deployment};
 use drover_core::ids::AppId;

@@ -1,12 +1,13 @@
 //! `GET /status`: a summary of the whole cluster.
 
 use super::app_states::{AppRow, AppStates};
-use super::listing::{ListQuery, Listed};
-use super::task_index::TaskIndex;
+use super::job_states::JobStates;
 use super::warnings::{self, Warnings};
-use super::{JobStates, count, grants, masters, nodes};
+use super::{grants, masters, nodes};
 use crate::clock;
 use crate::http::api::Api;
+use crate::http::listing::{ListQuery, Listed, count};
+use crate::http::task_index::TaskIndex;
 use drover_api::drover::{
     AgentCounts, AppCounts, AppProgress, AppState, Capacity, Cell, CordonState, InstanceCounts, JobCounts, JobState, Leader,
     Master, MostFree, NextRun, Room, Status,

@@ -1,9 +1,9 @@
 //! `GET /tasks`: the tasks that are running, or may be on an unreachable node.
 
-use super::listing::{ListQuery, Listed, contains};
 use crate::agents::UsageOfNodes;
 use crate::clock;
 use crate::http::api::Api;
+use crate::http::listing::{ListQuery, Listed, contains};
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{Amounts, ApiVersion, Task, TaskHealth, TaskState, Tasks, Use, ValidationError, health_cause};
 use drover_core::health::Verdict;

@@ -1,13 +1,13 @@
 //! Apps, nodes and warnings as clients see them, in small clusters that the leader's decision logic controls.
 
 use super::app_states::AppStates;
-use super::listing::Listed;
 use super::status::summary;
-use super::task_index::TaskIndex;
 use super::warnings::{self, Warnings};
 use super::{rollout, routing_errors, words};
 use crate::http::drover::drains;
 use crate::http::drover::tests as jobs;
+use crate::http::listing::Listed;
+use crate::http::task_index::TaskIndex;
 use drover_api::drover::{AppItem, DrainedApp, Master, MasterRole, NextRun, Rollout, Warning};
 use drover_core::agent::{Cordon, Drain, unreserved};
 use drover_core::app::{App, Constraint, Operator, UnreachableStrategy, UpgradeStrategy};

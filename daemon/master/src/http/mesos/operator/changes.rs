@@ -3,8 +3,8 @@
 //! The leader rescinds offers if a change needs their resources.
 
 use crate::clock;
-use crate::http::access::Caller;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::decision::{Decision, DecisionError};
 use crate::http::dialect::Dialect;
 use crate::http::drover::{DEADLINE_DEFAULT, DEADLINE_MAX};

@@ -2,8 +2,8 @@
 //! `/destroy-volumes`, and those that have no meaning here. Most also exist below `/master`.
 
 use super::changes;
-use crate::http::access::Caller;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::dialect::Dialect;
 use crate::http::request::decode_pairs;
 use drover_api::mesos::operator::v1::{CallType, read_form, why_unsupported};

@@ -10,22 +10,19 @@
 //! read. Whoever changes something needs the role `admin`, as in drover's own API.
 
 mod stream;
-mod subscribers;
 
 #[cfg(test)]
 mod tests;
-
-pub(in crate::http) use subscribers::Subscribers;
 
 use super::changes;
 use super::metrics::snapshot;
 use super::server_info::server_info;
 use crate::clock;
-use crate::http::access::Caller;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::dialect::Dialect;
 use crate::http::mesos::files;
-use crate::http::mesos::protocol::{ENCODINGS, accepted_encoding, content_encoding};
+use crate::http::mesos_protocol::{ENCODINGS, accepted_encoding, content_encoding};
 use crate::http::shared_responses::{RequestKey, can_wait};
 use bytes::Bytes;
 use drover_api::mesos::Encoding;

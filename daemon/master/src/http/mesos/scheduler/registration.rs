@@ -10,8 +10,8 @@ use super::request::CallError;
 use super::stream;
 use crate::clock;
 use crate::frameworks::SubscribeError;
-use crate::http::access::Caller;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::dialect::Dialect;
 use crate::http::problem::propose_error_status;
 use crate::http::response::empty;
@@ -226,7 +226,7 @@ mod tests {
     use crate::agents::Agents;
     use crate::cluster_listener::tests::{Machine, SETTINGS};
     use crate::config::MasterConfig;
-    use crate::http::access::AuthMethod;
+    use crate::http::caller::AuthMethod;
     use drover_core::leader::LaunchQueue;
     use drover_core::principal::Grant;
     use drover_core::time::Millis;

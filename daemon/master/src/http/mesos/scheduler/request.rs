@@ -2,8 +2,7 @@
 
 use crate::frameworks::{Frameworks, Subscription};
 use crate::http::dialect::Dialect;
-use crate::http::mesos::STREAM_ID;
-use crate::http::mesos::protocol::{ENCODINGS, accepted_encoding, content_encoding};
+use crate::http::mesos_protocol::{ENCODINGS, STREAM_ID, accepted_encoding, content_encoding};
 use drover_api::mesos::Encoding;
 use drover_api::mesos::messages::call::{Call, Type};
 use drover_api::mesos::scheduler::{decode_call, validate};

@@ -2,14 +2,14 @@
 //! none. One task runs per stream. It ends when the client has disconnected or reads too slowly, when there are too many
 //! subscribers, and with the leadership.
 
-use super::subscribers::Reader;
 use crate::clock;
-use crate::http::access::Caller;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::dialect::Dialect;
 use crate::http::frame_sender::FrameSender;
 use crate::http::mesos::operator::server_info::server_info;
 use crate::http::mesos::record_stream::{leadership_lost, response};
+use crate::http::mesos_subscribers::Reader;
 use crate::metrics;
 use drover_api::mesos::Encoding;
 use drover_api::mesos::operator::v1::{Encode, Known, News, heartbeat, subscribed};

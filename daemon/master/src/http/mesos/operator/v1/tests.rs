@@ -4,7 +4,7 @@ use super::*;
 use crate::agents::Agents;
 use crate::cluster_listener::tests::{Machine, SETTINGS, soon};
 use crate::config::MasterConfig;
-use crate::http::access::AuthMethod;
+use crate::http::caller::AuthMethod;
 use crate::http::mesos::operator::tests::cluster;
 use drover_core::framework::FrameworkInfo;
 use drover_core::ids::FrameworkId;

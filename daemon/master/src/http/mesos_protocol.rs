@@ -1,19 +1,16 @@
 //! What other parts of the master know about Mesos' HTTP APIs, too.
 
-use crate::http::response::json;
 use drover_api::mesos::Encoding;
-use drover_api::mesos::operator::MESOS_VERSION;
 use drover_api::mesos::operator::v1::{Call, read_call};
 use drover_api::routes::{Id, Mesos};
-use drover_pki::client::Body;
+use hyper::StatusCode;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderMap, HeaderName};
-use hyper::{Response, StatusCode};
 
 /// The header with the id of a subscription. The response that opens a stream has it, and all later calls of the framework.
-pub(in crate::http) const STREAM_ID: HeaderName = HeaderName::from_static("mesos-stream-id");
+pub(super) const STREAM_ID: HeaderName = HeaderName::from_static("mesos-stream-id");
 
 /// Whether the response to a request is a stream of events.
-pub(in crate::http) fn opens_stream(route: Id, headers: &HeaderMap, body: &[u8]) -> bool {
+pub(super) fn opens_stream(route: Id, headers: &HeaderMap, body: &[u8]) -> bool {
     match route {
         // Of the calls of a framework, only the one that subscribes names no stream.
         Id::Mesos(Mesos::Scheduler) => !headers.contains_key(STREAM_ID),
@@ -41,11 +38,6 @@ pub(super) fn content_encoding(headers: &HeaderMap) -> Result<Encoding, (StatusC
 pub(super) fn accepted_encoding(headers: &HeaderMap) -> Option<Encoding> {
     let lists = || headers.get_all(ACCEPT).iter().filter_map(|list| list.to_str().ok());
     [Encoding::Json, Encoding::Protobuf].into_iter().find(|encoding| encoding.is_accepted(lists()))
-}
-
-/// `GET /version`. Needs no authentication, because clients send none.
-pub(in crate::http) fn version() -> Response<Body> {
-    json(StatusCode::OK, &serde_json::json!({ "version": MESOS_VERSION }))
 }
 
 #[cfg(test)]

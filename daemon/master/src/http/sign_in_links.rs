@@ -1,6 +1,6 @@
 //! The links that `drover ui` opens. Each signs a browser in, once.
 
-use crate::http::problem::ProblemResponse;
+use super::problem::ProblemResponse;
 use drover_core::time::{Millis, Timestamp};
 use drover_pki::{random_hex, sha256_hex};
 use std::collections::HashMap;
@@ -11,7 +11,7 @@ const LINK_LIFETIME: Millis = Millis::from_secs(120);
 
 /// The valid links, by the hash of their secret. Only the leader has any.
 #[derive(Default)]
-pub(in crate::http) struct SignInLinks(Mutex<HashMap<String, Link>>);
+pub(super) struct SignInLinks(Mutex<HashMap<String, Link>>);
 
 struct Link {
     /// The API token that the browser gets.

@@ -1,7 +1,7 @@
 //! The query parameters that all lists support: `search`, `state`, `order`, `offset` and `limit`. Lists are searched and sorted as references to
 //! the state; only the selected items are converted to API types.
 
-use crate::http::problem::ProblemResponse;
+use super::problem::ProblemResponse;
 use drover_api::drover::{ListCounts, ValidationError};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -199,6 +199,11 @@ fn read_order<T: Listed>(text: &str) -> Result<Order, String> {
 
 fn one_of(known: &[&'static str], word: &str) -> Result<&'static str, String> {
     known.iter().find(|known| **known == word).copied().ok_or_else(|| format!("must be one of {}", known.join(", ")))
+}
+
+/// The number of items, as most responses have it.
+pub(super) fn count<T>(items: impl Iterator<Item = T>) -> u32 {
+    u32::try_from(items.count()).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]

@@ -11,20 +11,20 @@ use hyper::header::{HeaderName, HeaderValue};
 use std::collections::BTreeSet;
 
 /// Names the caller in a forwarded request. Only masters may send it.
-pub(in crate::http) const CALLER_HEADER: HeaderName = HeaderName::from_static("drover-caller");
+pub(super) const CALLER_HEADER: HeaderName = HeaderName::from_static("drover-caller");
 
 /// Who sends a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::http) struct Caller {
+pub(super) struct Caller {
     /// The name in logs and events: that of a token (`ci`), the user at a socket (`root@m1`), or `anonymous`.
-    pub(in crate::http) name: String,
-    pub(in crate::http) grant: Grant,
-    pub(in crate::http) auth_method: AuthMethod,
+    pub(super) name: String,
+    pub(super) grant: Grant,
+    pub(super) auth_method: AuthMethod,
 }
 
 /// How a caller was authenticated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::http) enum AuthMethod {
+pub(super) enum AuthMethod {
     Socket,
     /// By the token with this hash.
     Token(String),
@@ -54,12 +54,12 @@ impl Caller {
         Some(Self { name: name.to_string(), grant: principal.grant.clone(), auth_method })
     }
 
-    pub(in crate::http) fn may_read_environments(&self) -> bool {
+    pub(super) fn may_read_environments(&self) -> bool {
         check(&self.grant, Verb::Read, Object::Environments).is_ok()
     }
 
     /// The value of [`CALLER_HEADER`] for this caller.
-    pub(in crate::http) fn to_header(&self) -> HeaderValue {
+    pub(super) fn to_header(&self) -> HeaderValue {
         let text = match (&self.auth_method, &self.grant) {
             (AuthMethod::Token(hash), _) => format!("token {hash}"),
             (AuthMethod::Socket, _) => format!("socket {}", self.name),
@@ -80,7 +80,7 @@ impl Caller {
     }
 
     /// The response to `GET /drover/v1/whoami`.
-    pub(in crate::http) fn who_am_i(&self) -> WhoAmI {
+    pub(super) fn who_am_i(&self) -> WhoAmI {
         let via = match self.auth_method {
             AuthMethod::Socket => "socket",
             AuthMethod::Token(_) => "token",
@@ -97,7 +97,7 @@ impl Caller {
     }
 }
 
-pub(in crate::http) fn role_of(grant: &Grant) -> AccessRole {
+pub(super) fn role_of(grant: &Grant) -> AccessRole {
     match grant {
         Grant::Viewer => AccessRole::Viewer,
         Grant::Deployer { .. } => AccessRole::Deployer,
@@ -106,7 +106,7 @@ pub(in crate::http) fn role_of(grant: &Grant) -> AccessRole {
 }
 
 /// The grant for a role. `None` if a deployer has no path, or another role has one. Only a deployer has resource roles.
-pub(in crate::http) fn grant_for(role: AccessRole, path: Option<GroupId>, resource_roles: BTreeSet<Role>) -> Option<Grant> {
+pub(super) fn grant_for(role: AccessRole, path: Option<GroupId>, resource_roles: BTreeSet<Role>) -> Option<Grant> {
     match (role, path) {
         (AccessRole::Viewer, None) => Some(Grant::Viewer),
         (AccessRole::Admin, None) => Some(Grant::Admin),

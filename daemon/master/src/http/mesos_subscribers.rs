@@ -1,6 +1,6 @@
 //! The subscribers of the operator API, and what they share: the state that new ones get first, and the encoded events.
 
-use crate::http::encoded_events::EncodedEvents;
+use super::encoded_events::EncodedEvents;
 use drover_api::mesos::Encoding;
 use drover_api::mesos::operator::v1::Known;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +25,7 @@ const STATES_MAX: usize = 4;
 const STATES_PER_CALLER_MAX: usize = 2;
 
 /// The subscribers at this leader.
-pub(in crate::http) struct Subscribers {
+pub(super) struct Subscribers {
     open: Mutex<Open>,
     /// The subscribers that are reading the state. Locked while the next one is encoded.
     readers: tokio::sync::Mutex<Vec<Weak<Reader>>>,
