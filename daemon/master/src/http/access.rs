@@ -17,11 +17,10 @@ mod redact;
 pub(super) mod session;
 mod site;
 
-pub(super) use super::caller::{AuthMethod, Caller};
 pub(super) use redact::{as_seen_by, without_outputs};
 
 use super::api::Api;
-use super::caller::CALLER_HEADER;
+use super::caller::{AuthMethod, CALLER_HEADER, Caller};
 use super::mesos_protocol::STREAM_ID;
 use super::rejection::Rejection;
 use super::request::Origin;

@@ -8,8 +8,8 @@
 //! ```
 //! The first decision about a change is made on a [predicted state](super::planning). So changes of many clients are committed together.
 
-use super::access::Caller;
 use super::api::Api;
+use super::caller::Caller;
 use super::problem::ProblemResponse;
 use super::request::is_read;
 use super::response::ApiResponse;
@@ -306,7 +306,7 @@ mod tests {
     use crate::agents::Agents;
     use crate::cluster_listener::tests::{Machine, SETTINGS, weight};
     use crate::config::MasterConfig;
-    use crate::http::access::AuthMethod;
+    use crate::http::caller::AuthMethod;
     use drover_api::chronos;
     use drover_core::ids::{AgentId, DeploymentId, JobName, Role};
     use drover_core::leader::LaunchQueue;

@@ -1,7 +1,7 @@
 //! Proposals on behalf of a caller: checks what it may write, proposes the commands and logs them.
 
-use super::access::Caller;
 use super::api::Api;
+use super::caller::Caller;
 use super::planning::{InFlight, Uninterrupted};
 use crate::command_log::CommandLog;
 use crate::metrics;

@@ -14,8 +14,8 @@ mod tests_owners;
 
 use crate::clock;
 use crate::config::Limits;
-use crate::http::access::Caller;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::decision::Decision;
 use crate::http::preconditions::Preconditions;
 use crate::http::problem::{ProblemResponse, parse};

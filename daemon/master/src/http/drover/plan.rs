@@ -6,8 +6,8 @@ mod effect;
 mod tests;
 
 use super::apply::{self, ApplyPlan};
-use crate::http::access::Caller;
 use crate::http::api::Api;
+use crate::http::caller::Caller;
 use crate::http::preconditions::Preconditions;
 use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{
