@@ -4,7 +4,8 @@ mod view;
 
 use crate::apply::{ApplyOptions, Request, apply_documents};
 use crate::changes::field_line;
-use crate::client::{Reply, own_code};
+use crate::client::calls::Reply;
+use crate::client::own_code;
 use crate::context::CommandContext;
 use crate::documents;
 use crate::exit::{Exit, Failure};

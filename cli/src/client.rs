@@ -1,11 +1,10 @@
 //! The HTTP client. It sends requests to the first master that responds, and converts the errors of all three APIs to [`Failure`].
 
-mod calls;
+pub(crate) mod calls;
 mod failures;
 mod request;
 mod streams;
 
-pub(crate) use calls::Reply;
 pub(crate) use failures::own_code;
 pub(crate) use streams::{ByteStream, EventStream, LineStream};
 

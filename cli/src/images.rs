@@ -1,6 +1,6 @@
 //! `drover images`: the OCI images on nodes. Each node gets requests of its own, a few nodes at a time.
 
-use crate::client::Reply;
+use crate::client::calls::Reply;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names::exact_node;

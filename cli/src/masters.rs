@@ -1,6 +1,6 @@
 //! `drover masters`: the members of the Raft cluster.
 
-use crate::client::Reply;
+use crate::client::calls::Reply;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Listing, StatusDot, Table};

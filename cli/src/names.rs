@@ -5,7 +5,8 @@
 //! of apps a unique end of the path, such as `web` for `/shop/web`; they print the name that matched. If several match, the
 //! error lists them.
 
-use crate::client::{Client, Reply, own_code};
+use crate::client::calls::Reply;
+use crate::client::{Client, own_code};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use drover_api::drover::{Framework, Frameworks, JobDetail, Node, Role, Roles, Run, Task, code};
