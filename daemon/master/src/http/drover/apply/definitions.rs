@@ -47,6 +47,12 @@ impl Definitions {
         let (jobs, job_errors) = chronos::read_applied(&request.jobs, now);
         let errors = app_errors.iter().chain(job_errors.iter());
         let mut errors: Vec<ValidationError> = errors.map(|(path, message)| validation_error(path, message)).collect();
+        for job in jobs.iter().map(|read| &read.job) {
+            if let Some((member, why)) = chronos::check_kill_grace(job, state.jobs.get(&job.name), limits.kill_grace) {
+                let index = request.jobs.iter().position(|document| name_of(document).as_ref() == Some(&job.name));
+                errors.push(validation_error(&format!("/jobs/{}{member}", index.unwrap_or_default()), &why));
+            }
+        }
         let app_ids = updates.iter().map(|update| update.app().clone()).collect();
         let (mut apps, mut rollbacks) = (Vec::new(), Vec::new());
         for update in updates {

@@ -99,6 +99,24 @@ fn instances_and_disabled_stay_unless_the_file_sets_them() {
 }
 
 #[test]
+fn the_group_and_the_time_to_stop_of_a_job_follow_the_file() {
+    let mut cluster = Cluster::new();
+    let etl = |grace: &str| job("etl", json!({"schedule": "@daily", "group": "/shop", "taskKillGracePeriodSeconds": grace}));
+    assert_eq!(
+        cluster.apply(json!([]), json!([daily("other"), etl("2h")])).unwrap_err(),
+        ["/jobs/1/taskKillGracePeriodSeconds: must be at most 3600: [master.limits] kill_grace"]
+    );
+    let shown = cluster.apply(json!([]), json!([etl("1h")])).unwrap().jobs.remove(0).after.unwrap();
+    assert_eq!((&shown["group"], &shown["taskKillGracePeriodSeconds"]), (&json!("/shop"), &json!(3600.0)));
+    let stored = cluster.state.jobs["etl"].job.clone();
+    cluster.apply(json!([]), json!([shown])).unwrap();
+    assert_eq!(cluster.state.jobs["etl"].job, stored, "what is shown can be applied");
+    cluster.apply(json!([]), json!([job("etl", json!({"schedule": "@daily"}))])).unwrap();
+    let job = &cluster.state.jobs["etl"].job;
+    assert_eq!((&job.options.group, job.kill_grace), (&None, None));
+}
+
+#[test]
 fn an_unchanged_file_proposes_nothing() {
     let mut cluster = Cluster::new();
     let request = json!({
