@@ -99,7 +99,7 @@ function Foot({ help }) {
     <button type="button" class="btn quiet" onClick=${help}><kbd>?</kbd> all shortcuts</button>
     <a href=${href("settings")}>Settings</a> <a href=${href("frameworks")}>Quotas and Mesos frameworks</a>
     ${user && html`<span>${user.name}, ${user.role}${user.path ? ` of ${user.path}` : ""}</span>`}
-    ${user?.via === "token" && html`<button type="button" class="btn quiet" onClick=${signOut}>Sign out</button>`}
+    ${user && user.via === "token" && html`<button type="button" class="btn quiet" onClick=${signOut}>Sign out</button>`}
     <fieldset class="theme"><legend class="vh">Colours</legend>
       ${["auto", "light", "dark"].map((name) => html`<label><input type="radio" name="theme" checked=${theme === name} onChange=${() => choose(name)} /> ${name[0].toUpperCase() + name.slice(1)}</label>`)}
     </fieldset>

@@ -14,6 +14,12 @@ test("an unchanged definition stays the same", () => {
   assert.deepEqual(definitionFrom(typed, typed), { name: "etl", command: "run", schedule: "R/2026-01-01T00:00:00Z/P1D", cpus: 0.5, retries: 2, shell: false, disabled: true });
 });
 
+test("a change of the command keeps the group and the grace period", () => {
+  const base = typedOf({ ...SHOWN, group: "/shop", taskKillGracePeriodSeconds: 0 });
+  const { group, taskKillGracePeriodSeconds } = definitionFrom({ ...base, command: "other" }, base);
+  assert.deepEqual([group, taskKillGracePeriodSeconds], ["/shop", 0]);
+});
+
 test("removing `disabled` from the text enables the job", () => {
   const base = typedOf(SHOWN), { disabled, ...enabled } = JSON.parse(base.rest);
   assert.equal(disabled, true);

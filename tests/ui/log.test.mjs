@@ -40,7 +40,7 @@ async function until(check) {
 /** @param {{ follows: boolean }} options */
 function open(options) {
   /** @type {string[]} */ const shown = [];
-  const log = readLog("/drover/v1/logs?lines=200&task=a.1", { isFollowed: () => options.follows, take: (lines) => shown.push(...lines.map(({ text }) => text)), refuse: () => {}, clear: () => void (shown.length = 0) });
+  const log = readLog({ lines: 200, task: "a.1" }, { isFollowed: () => options.follows, take: (lines) => shown.push(...lines.map(({ text }) => text)), refuse: () => {}, clear: () => void (shown.length = 0) });
   log.look();
   return { log, shown };
 }

@@ -1,5 +1,8 @@
 // @ts-check
-// Requests to the master that served this page. `daemon/api/src/drover.rs` defines the types of /drover/v1, Marathon those of /v2.
+// Requests to the master that served this page. The method and the path must be a route of the OpenAPI document, which also has the types of
+// its query, its body and its response.
+
+/** @import { Body, Filled, Method, Path, Pattern, Query, Reply, Value, Values } from "../routes.js" */
 
 /** @typedef {{ path: string, message: string }} Fault */
 
@@ -40,12 +43,21 @@ export const RETRY = 2000;
 const WRITE_MAX = 150_000;
 
 /**
- * @typedef {Record<string, string | number | boolean | string[] | null | undefined>} Query
- * @typedef {{ query?: Query, body?: unknown, signal?: AbortSignal, canWait?: boolean, ifMatch?: string, isNew?: boolean }} Options
+ * @template {Method} M @template A
+ * @typedef {{ query?: Query<M, A>, body?: Body<M, A>, signal?: AbortSignal, canWait?: boolean, ifMatch?: string, isNew?: boolean }} Options
  *   canWait: the master may delay the response by up to a second, to send the same one to several pages; ifMatch: fails if the current version is another one; isNew: fails if the app or job exists
  */
 
-/** The address of a request, without empty parameters. @param {string} path @param {Query} [query] */
+/**
+ * The path of a route with these values for its parameters. A value that starts with a slash is the id of an app or group, and keeps its slashes.
+ * @template {Pattern} P @param {P} pattern @param {Values<P>} [values]
+ */
+export const pathTo = (pattern, values) => /** @type {Filled<P>} */ (pattern.replace(/\/\{(\w+)\}/g, (_, name) => {
+  const value = /** @type {Record<string, string>} */ (values)[name];
+  return (value.startsWith("/") ? value.split("/").filter(Boolean) : [value]).map((segment) => `/${encodeURIComponent(segment)}`).join("");
+}));
+
+/** The address of a request, without empty parameters. @param {string} path @param {Record<string, Value>} [query] */
 export function address(path, query = {}) {
   const parameters = new URLSearchParams();
   for (const [key, value] of Object.entries(query)) {
@@ -56,8 +68,11 @@ export function address(path, query = {}) {
   return parameters.size ? `${path}?${parameters}` : path;
 }
 
-/** Whether the master sends the same response to several pages, and may therefore delay it. @param {string} path @param {Query} [query] */
-export const isShared = (path, query) => path === "/drover/v1/status" || (/^\/drover\/v1\/(apps|jobs|tasks|nodes)$/.test(path) && Boolean(query?.limit));
+/** The lists that the master filters, sorts and pages. */
+export const LISTS = /** @type {const} */ ({ apps: "/drover/v1/apps", jobs: "/drover/v1/jobs", tasks: "/drover/v1/tasks", nodes: "/drover/v1/nodes" });
+
+/** Whether the master sends the same response to several pages, and may therefore delay it. @param {Path<"GET">} path @param {Record<string, Value>} [query] */
+export const isShared = (path, query) => path === "/drover/v1/status" || (Object.values(LISTS).some((list) => list === path) && Boolean(query?.limit));
 
 /** Stores the page's half of a session. The cookie is useless without it. */
 const KEY = "drover-session-key";
@@ -73,7 +88,7 @@ export function keepSessionKey(key) {
 
 /**
  * Sends a request and returns the response.
- * @param {string} method @param {string} path @param {Options} [options]
+ * @template {Method} M @template {Path<M>} A @param {M} method @param {A} path @param {Options<M, A>} [options]
  * @throws {Problem} if the status is 400 or higher; if there is no response, an error without `status`
  */
 export async function send(method, path, { query, body, signal = method === "GET" ? undefined : AbortSignal.timeout(WRITE_MAX), canWait, ifMatch, isNew } = {}) {
@@ -100,16 +115,21 @@ export async function send(method, path, { query, body, signal = method === "GET
 
 /**
  * Like `request`, and also returns the version for `ifMatch`. Proxies that compress responses mark it as weak (`W/`).
- * @param {string} method @param {string} path @param {Options} [options] @returns {Promise<{ data: any, version: string }>}
+ * @template {Method} M @template {Path<M>} A @param {M} method @param {A} path @param {Options<M, A>} [options]
+ * @returns {Promise<{ data: Reply<M, A>, version: string }>}
  */
 export async function requestVersion(method, path, options) {
   const response = await send(method, path, options);
   return { data: await response.json(), version: response.headers.get("etag")?.replace(/^W\//, "").replaceAll('"', "") ?? "" };
 }
 
-/** Like `send`, and returns the parsed JSON of the response. @param {string} method @param {string} path @param {Options} [options] @returns {Promise<any>} */
+/**
+ * Like `send`, and returns the parsed JSON of the response.
+ * @template {Method} M @template {Path<M>} A @param {M} method @param {A} path @param {Options<M, A>} [options]
+ * @returns {Promise<Reply<M, A>>}
+ */
 export async function request(method, path, options) {
   const response = await send(method, path, options);
   const text = await response.text();
-  return text ? JSON.parse(text) : null;
+  return JSON.parse(text || "null");
 }

@@ -1,7 +1,7 @@
 // @ts-check
 // Functions about apps that several screens use.
 
-import { request } from "./api.js";
+import { pathTo, request } from "./api.js";
 import { count, shell } from "./format.js";
 import { status } from "./live.js";
 import { href } from "./router.js";
@@ -19,27 +19,27 @@ export function crumbsOf(id, isGroup) {
   return [["Apps", href("apps")], ...parts.map((part, at) => /** @type {[string, string]} */ ([part, to(at)]))];
 }
 
-/** The main facts of a definition: name, value and note. @param {any} app @returns {[string, string, string?][]} */
+/** The main facts of a definition: name, value and note. @param {Api["MarathonApp"]} app @returns {[string, string, string?][]} */
 export function factsOf({ id, cmd, args, user, container, portDefinitions, unit }) {
   const hasPort = portDefinitions?.length || container?.portMappings?.length;
-  /** @type {[string, string, string?][]} */ const facts = [
+  const facts = [
     ["Image", container?.docker?.image],
     ["Command", cmd || args?.map(shell).join(" ")],
     ["User", user],
-    ...(container?.volumes ?? []).map((/** @type {any} */ { hostPath, containerPath, mode }) => ["Volume", hostPath, `on its node, ${mode === "RW" ? "writable" : "read-only"} as ${containerPath}`]),
+    ...(container?.volumes ?? []).map(({ hostPath, containerPath, mode }) => ["Volume", hostPath, `on its node, ${mode === "RW" ? "writable" : "read-only"} as ${containerPath}`]),
     ["Writes", unit?.ReadWritePaths, "on its node"],
     ["DNS name", hasPort && `${id.split("/").filter(Boolean).reverse().join(".")}.drover.internal`, "with the default [dns] domain"],
   ];
-  return facts.filter(([, text]) => text);
+  return /** @type {[string, string, string?][]} */ (facts.filter(([, text]) => text));
 }
 
 /** With more apps than this, dependencies on the deleted apps are not searched. */
 const DEPENDENTS_MAX = 1000;
 
-/** The definitions of all apps. If there are very many, only those of `id`. @param {string} id  of an app, or of a group with a slash at its end @returns {Promise<any[]>} */
+/** The definitions of all apps. If there are very many, only those of `id`. @param {string} id  of an app, or of a group with a slash at its end @returns {Promise<Api["MarathonApp"][]>} */
 export async function readRelated(id) {
   if ((status.value?.apps.total ?? 0) <= DEPENDENTS_MAX) return (await request("GET", "/v2/apps")).apps;
-  return id.endsWith("/") ? (await request("GET", `/v2/apps${id}*`))["*"] : [(await request("GET", `/v2/apps${id}`)).app];
+  return id.endsWith("/") ? (await request("GET", pathTo("/v2/apps/{group}/*", { group: id })))["*"] : [(await request("GET", pathTo("/v2/apps/{id}", { id }))).app];
 }
 
 /** The number of things that a list names. For the others it only contains their number. */
@@ -48,7 +48,7 @@ const NAMED_MAX = 5;
 /** @param {string[]} names @param {(name: string) => string} say @param {(count: number) => string} sayMore */
 const few = (names, say, sayMore) => [...names.slice(0, NAMED_MAX).map(say), ...(names.length > NAMED_MAX ? [sayMore(names.length - NAMED_MAX)] : [])];
 
-/** Consequences of deleting apps: host names without an app, and other apps that depend on them or their groups. @param {any[]} taken @param {any[]} all @returns {string[]} */
+/** Consequences of deleting apps: host names without an app, and other apps that depend on them or their groups. @param {Api["MarathonApp"][]} taken @param {Api["MarathonApp"][]} all @returns {string[]} */
 export function consequencesOf(taken, all) {
   const ids = new Set(taken.map(({ id }) => id));
   const labels = taken.flatMap((app) => Object.entries(app.labels ?? {}));

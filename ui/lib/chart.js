@@ -19,7 +19,7 @@ export const FULL = 0.95;
 
 /**
  * @typedef {{ cpus?: number, memBytes?: number }} Limits
- * @typedef {{ series: string, title: string, text: (value: number, limits: Limits) => string, top: (peak: number, limits: Limits) => number,
+ * @typedef {{ series: keyof Api["UsageSeries"], title: string, text: (value: number, limits: Limits) => string, top: (peak: number, limits: Limits) => number,
  *   limit?: (limits: Limits) => number | undefined, isHot?: (value: number, limits: Limits) => boolean }} Kind
  * top: the value at the upper edge of the chart
  */
@@ -39,8 +39,8 @@ const KINDS = [
 /** @typedef {{ at: import("./format.js").When, text: string }} Mark  something that happened */
 
 /**
- * Charts of a task or a node: `of` is `{ task: ID }` or `{ node: NAME }`.
- * @param {{ of: import("./api.js").Query, marks?: Mark[] }} props
+ * Charts of a task or a node.
+ * @param {{ of: { task: string } | { node: string }, marks?: Mark[] }} props
  */
 export function Usage({ of, marks = [] }) {
   const range = RANGES.find(([word]) => word === route.value.query.get("range")) ?? RANGES[1];
@@ -48,7 +48,7 @@ export function Usage({ of, marks = [] }) {
   const [pointed, point] = useState(/** @type {number | null} */ (null));
   const chips = RANGES.map(([word, text]) => /** @type {[string, string, boolean]} */ ([text, withQuery({ range: word === "1h" ? null : word }), word === range[0]]));
   return html`<${Section} title=${range[2]} between=${html`<${Chips} label="Time range" items=${chips} />`}>
-    <${Loaded} of=${usage}>${(/** @type {any} */ { from, stepMs, series, limits = {} }) => {
+    <${Loaded} of=${usage}>${(/** @type {Data<typeof usage>} */ { from, stepMs, series, limits }) => {
       const drawn = KINDS.filter((kind) => series[kind.series]?.some((/** @type {number | null} */ value) => value !== null));
       if (!drawn.length) return html`<${Empty} title="There are no measurements yet"><p class="dim">A node measures its tasks every 10 seconds.</p><//>`;
       return html`<div class="charts">${drawn.map((kind) => html`<${Chart} key=${kind.series} kind=${kind} from=${millis(from)} step=${stepMs} values=${series[kind.series]}

@@ -39,8 +39,8 @@ const REST = 400;
 /**
  * The effects of a change. The request is sent after a pause in typing, and repeated until a master responds. The result always belongs to
  * the current input.
- * @param {{ apps?: any[], jobs?: any[], force?: boolean } | null} body  the body for `/drover/v1/plan`; null sends no request
- * @returns {{ answer?: any, problem?: any, isAsking: boolean }}
+ * @param {Api["ApplyRequest"] | null} body  null sends no request
+ * @returns {{ answer?: Api["Plan"], problem?: any, isAsking: boolean }}
  */
 export function usePlan(body) {
   const [{ of, answer, problem }, setPlan] = useState(/** @type {any} */ ({}));

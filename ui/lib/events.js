@@ -8,7 +8,7 @@ import { markOf } from "./marks.js";
 import { href } from "./router.js";
 import { send } from "./api.js";
 
-/** Past events, oldest first. @param {import("./api.js").Query} query @param {AbortSignal} signal @returns {Promise<any[]>} */
+/** Past events, oldest first. @param {import("../routes.js").Query<"GET", "/drover/v1/events">} query @param {AbortSignal} signal @returns {Promise<Api["Event"][]>} */
 export async function readEvents(query, signal) {
   const text = await (await send("GET", "/drover/v1/events", { query: { ...query, follow: 0 }, signal })).text();
   return text.split("\n\n").flatMap((frame) => {
@@ -26,11 +26,11 @@ const MARKS = /** @type {Marks} */ ({
 const HEALTH = /** @type {Marks} */ ({ healthy: "ok", failing: "warn", failed: "bad" });
 const RUNS = /** @type {Marks} */ ({ queued: "busy", active: "busy", ending: "busy", finished: "ok", killed: "off", dropped: "off" });
 
-/** Whether an instance of an app exited without an error while it was being stopped. Otherwise that has the state `failed`. @param {any} event */
+/** Whether an instance of an app exited without an error while it was being stopped. Otherwise that has the state `failed`. @param {Pick<Api["Event"], "type" | "state" | "app">} event */
 export const isExit = ({ type, state, app }) => type === "task-changed" && state === "finished" && Boolean(app);
 
-/** @param {any} event @returns {import("./marks.js").Mark} */
-export function markOfEvent({ type, state, app }) {
+/** @param {Api["Event"]} event @returns {import("./marks.js").Mark} */
+export function markOfEvent({ type, state = "", app }) {
   if (isExit({ type, state, app })) return "off";
   if (type === "health-changed") return HEALTH[state] ?? "busy";
   if (type === "run-changed") return RUNS[state] ?? "bad";
@@ -42,10 +42,10 @@ export function markOfEvent({ type, state, app }) {
 /** Intermediate states. They are shown only in the list of all events of one thing. */
 const PASSING = new Set(["staging", "starting", "killing", "queued", "active", "ending"]);
 
-/** Whether an event reports a result. For a run these are its own events, not those of its tasks. @param {any} event */
-export const isResult = ({ type, state, job }) => !PASSING.has(state) && !(type === "task-changed" && job) && !["deployment-started", "deployment-step-succeeded"].includes(type);
+/** Whether an event reports a result. For a run these are its own events, not those of its tasks. @param {Api["Event"]} event */
+export const isResult = ({ type, state = "", job }) => !PASSING.has(state) && !(type === "task-changed" && job) && !["deployment-started", "deployment-step-succeeded"].includes(type);
 
-/** The subject of an event: kind and name. @param {any} event @returns {[string, string]} */
+/** The subject of an event: kind and name. @param {Api["Event"]} event @returns {[string, string | undefined]} */
 export function subjectOf(event) {
   if (event.type === "run-changed" || event.type.startsWith("job") || (event.type === "owner-changed" && event.job)) return ["job", event.job];
   if (event.type === "task-changed" || event.type === "health-changed") return ["task", event.task];
@@ -69,16 +69,16 @@ const STATE_TEXTS = {
   cordoned: "was cordoned", draining: "is being drained", resumed: "can run tasks again",
 };
 
-/** The text of an event, without the name of its subject. @param {any} event */
-export function describe({ type, state, message, node, by, app }) {
-  const what = isExit({ type, state, app }) ? "exited" : EVENT_TEXTS[type] ?? (type === "health-changed" ? `is ${{ failing: "failing its checks", failed: "unhealthy" }[/** @type {string} */ (state)] ?? state}` : STATE_TEXTS[state] ?? `is ${state}`);
+/** The text of an event, without the name of its subject. @param {Api["Event"]} event */
+export function describe({ type, state = "", message, node, by, app }) {
+  const what = isExit({ type, state, app }) ? "exited" : EVENT_TEXTS[type] ?? (type === "health-changed" ? `is ${{ failing: "failing its checks", failed: "unhealthy" }[state] ?? state}` : STATE_TEXTS[state] ?? `is ${state}`);
   const where = node && !["node-changed", "cordon-changed", "master-removed"].includes(type) ? ` on ${node}` : "";
   // Some messages repeat the event, or only contain a version.
   const more = message && state !== "finished" && type !== "cordon-changed" && message !== app && message.replace(/^(told to end: |version \S+, )/, "");
   return `${what}${where}${more ? `${what || where ? ": " : ""}${more}` : ""}${by ? `${more ? "," : ""} by ${by}` : ""}`;
 }
 
-/** @param {{ event: any, isIn?: boolean }} props  isIn: in a list about one thing, whose name is omitted */
+/** @param {{ event: Api["Event"], isIn?: boolean }} props  isIn: in a list about one thing, whose name is omitted */
 export function Event({ event, isIn }) {
   const [kind, name] = subjectOf(event);
   const isNamed = name && !(isIn && kind !== "task");

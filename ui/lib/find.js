@@ -11,11 +11,22 @@ import { matching } from "./frameworks.js";
 
 /** @typedef {{ text: string, note?: string, mark?: import("./marks.js").Mark, to?: string, types?: string }} Match  types: the text that it enters into the field */
 
-/** The searched lists: path of the list, kind, and the field with the name. @type {[string, string, string][]} */
-const LISTS = [["apps", "app", "id"], ["jobs", "job", "name"], ["nodes", "node", "name"], ["tasks", "task", "id"], ["frameworks", "framework", "id"]];
-
 /** The number of matches from each list. */
 const EACH = 5;
+
+/** @typedef {{ name: string, text?: string, state: string, mark?: import("./marks.js").Mark, reason?: string }} Item  text: a shorter name */
+
+/** Searches each kind of thing. @type {Record<string, (query: { search: string, limit: number }) => Promise<Item[]>>} */
+const LISTS = {
+  app: async (query) => (await read("/drover/v1/apps", query)).apps.map((app) => ({ ...app, name: app.id })),
+  job: async (query) => (await read("/drover/v1/jobs", query)).jobs,
+  node: async (query) => (await read("/drover/v1/nodes", query)).nodes,
+  task: async (query) => (await read("/drover/v1/tasks", query)).tasks.map((task) => {
+    const { mark, word } = taskState(task);
+    return { name: task.id, text: shortTask(task.id), state: word, mark };
+  }),
+  framework: async ({ search, limit }) => matching((await read("/drover/v1/frameworks")).frameworks, search).slice(0, limit).map(({ id, state }) => ({ name: id, state })),
+};
 
 /**
  * Commands of the client: what they show, the address, and the kind of thing that may follow. A command for `any` kind has no address of its
@@ -43,16 +54,10 @@ async function search(typed) {
   const wanted = Object.hasOwn(WORDS, word) && WORDS[word].of;
   const name = rest.at(-1) ?? "";
   if (!wanted) return [];
-  const lists = LISTS.filter(([, kind]) => wanted === "any" || wanted === kind);
-  const found = await Promise.allSettled(lists.map(async ([list, kind, field]) => {
-    const answer = await read(`/drover/v1/${list}`, { search: name, limit: EACH });
-    const items = kind === "framework" ? matching(answer[list], name).slice(0, EACH) : answer[list];
-    return items.map((/** @type {any} */ item) => {
-      const { mark, word: state } = kind === "task" ? taskState(item) : { mark: markOf(kind, item.state), word: item.state };
-      const text = kind === "task" ? shortTask(item.id) : item[field];
-      return { text, note: `${kind}, ${item.reason && kind !== "task" ? item.reason : state}`, mark, to: `${href(kind, item[field])}${word === "logs" ? "#log" : ""}` };
-    });
-  }));
+  const lists = Object.entries(LISTS).filter(([kind]) => wanted === "any" || wanted === kind);
+  const found = await Promise.allSettled(lists.map(async ([kind, find]) => (await find({ search: name, limit: EACH })).map((item) => ({
+    text: item.text ?? item.name, note: `${kind}, ${item.reason || item.state}`, mark: item.mark ?? markOf(kind, item.state), to: `${href(kind, item.name)}${word === "logs" ? "#log" : ""}`,
+  }))));
   // An exact match comes first, then matches with problems.
   const worth = (/** @type {Match} */ { text, mark = "ok" }) => (text === name ? -1 : MARKS.indexOf(mark));
   const came = found.filter((answer) => answer.status === "fulfilled").map(({ value }) => value);

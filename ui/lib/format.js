@@ -5,25 +5,25 @@ const MONTHS = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "
 const DAYS = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 const SECOND = 1000, MINUTE = 60 * SECOND, HOUR = 60 * MINUTE, DAY = 24 * HOUR;
 
-/** @typedef {string | number | Date} When */
+/** @typedef {string | number | Date | undefined} When  undefined: for members that a response has only in some states */
 
 const two = (/** @type {number} */ n) => String(n).padStart(2, "0");
 
 /** Milliseconds since 1970. @param {When} at */
-export const millis = (at) => new Date(at).getTime();
+export const millis = (at) => new Date(at ?? NaN).getTime();
 
 /** The browser's time zone. */
 export const zoneHere = () => Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 /** `10:55`, with seconds `10:55:33`. @param {When} at @param {boolean} [seconds] */
 export function clock(at, seconds = false) {
-  const date = new Date(at);
+  const date = new Date(at ?? NaN);
   return `${two(date.getHours())}:${two(date.getMinutes())}${seconds ? `:${two(date.getSeconds())}` : ""}`;
 }
 
 /** `Today`, `Yesterday`, `Friday`, `16 Nov`, `16 Nov 2025`. @param {When} at @param {When} [now] */
 export function day(at, now = Date.now()) {
-  const date = new Date(at), today = new Date(now);
+  const date = new Date(at ?? NaN), today = new Date(now ?? NaN);
   const midnight = (/** @type {Date} */ d) => new Date(d.getFullYear(), d.getMonth(), d.getDate()).getTime();
   const days = Math.round((midnight(date) - midnight(today)) / DAY);
   if (days >= -1 && days <= 1) return ["Yesterday", "Today", "Tomorrow"][days + 1];
@@ -34,7 +34,7 @@ export function day(at, now = Date.now()) {
 
 /** `Sunday 22 November`, short `Sun 22 Nov`; with the year if it is not the current one. @param {When} at @param {boolean} [short] @param {When} [now] */
 export function date(at, short = false, now = Date.now()) {
-  const then = new Date(at), year = then.getFullYear() === new Date(now).getFullYear() ? "" : ` ${then.getFullYear()}`;
+  const then = new Date(at ?? NaN), year = then.getFullYear() === new Date(now ?? NaN).getFullYear() ? "" : ` ${then.getFullYear()}`;
   const month = short ? MONTHS[then.getMonth()] : then.toLocaleDateString("en-GB", { month: "long" });
   return `${DAYS[then.getDay()].slice(0, short ? 3 : undefined)} ${then.getDate()} ${month}${year}`;
 }

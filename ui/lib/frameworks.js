@@ -8,37 +8,39 @@ import { canChange, status, useLive } from "./live.js";
 import { Until } from "./jobs.js";
 import { href } from "./router.js";
 
-/** Whether an event concerns a framework or one of its tasks. @param {any} event */
+/** @typedef {"cpus" | "memBytes" | "diskBytes" | "gpus"} Scalar  a resource that every node has */
+
+/** Whether an event concerns a framework or one of its tasks. @param {Api["Event"]} event */
 export const isOfFrameworks = ({ framework }) => Boolean(framework);
 
-/** The names of frameworks by id. If several have the same name, their ids are used instead. @param {any[]} frameworks @returns {Map<string, string>} */
+/** The names of frameworks by id. If several have the same name, their ids are used instead. @param {Api["Framework"][]} frameworks @returns {Map<string, string>} */
 export function namesOf(frameworks) {
   /** @type {Map<string, number>} */ const counts = new Map();
   for (const { name } of frameworks) counts.set(name, (counts.get(name) ?? 0) + 1);
   return new Map(frameworks.map(({ id, name }) => [id, name && counts.get(name) === 1 ? name : id]));
 }
 
-/** The frameworks whose id or name contains a text. The master does not filter them. @param {any[]} frameworks @param {string} text */
+/** The frameworks whose id or name contains a text. The master does not filter them. @template {Api["Framework"]} T @param {T[]} frameworks @param {string} text */
 export function matching(frameworks, text) {
   const wanted = text.toLowerCase();
   return frameworks.filter(({ id, name }) => id.toLowerCase().includes(wanted) || name.toLowerCase().includes(wanted));
 }
 
-/** The number of tasks of a framework. @param {any} framework @returns {number} */
-export const taskCount = ({ tasks }) => /** @type {number[]} */ (Object.values(tasks)).reduce((sum, n) => sum + n, 0);
+/** The number of tasks of a framework. @param {Api["Framework"]} framework @returns {number} */
+export const taskCount = ({ tasks }) => Object.values(tasks).reduce((sum, n) => sum + n, 0);
 
-/** Resources and their names. @type {[string, string][]} */
+/** Resources and their names. @type {[Scalar, string][]} */
 const RESOURCES = [["cpus", "CPUs"], ["memBytes", "memory"], ["diskBytes", "disk"], ["gpus", "GPUs"]];
 
-/** The largest of the shares of the cluster's resources. The leader compares these. @param {any} used */
+/** The largest of the shares of the cluster's resources. The leader compares these. @param {Api["Resources"]} used */
 export function shareOf(used) {
-  const total = status.value?.capacity.total ?? {};
-  const shares = RESOURCES.map(([key, of]) => ({ of, share: total[key] ? used[key] / total[key] : 0 }));
-  for (const [of, amount] of Object.entries(used.custom ?? {})) shares.push({ of, share: total.custom?.[of] ? amount / total.custom[of] : 0 });
+  const total = status.value?.capacity.total;
+  const shares = RESOURCES.map(([key, of]) => ({ of, share: total?.[key] ? (used[key] ?? 0) / total[key] : 0 }));
+  for (const [of, amount] of Object.entries(used.custom ?? {})) shares.push({ of, share: total?.custom?.[of] ? Number(amount) / Number(total.custom[of]) : 0 });
   return shares.reduce((most, one) => (one.share > most.share ? one : most));
 }
 
-/** The result of `shareOf` with a bar. @param {{ used: any }} props */
+/** The result of `shareOf` with a bar. @param {{ used: Api["Resources"] }} props */
 export function Share({ used }) {
   const { share, of } = shareOf(used), text = `${percent(share)} of all ${of}`;
   return html`<span class="amount" title=${text}>${percent(share)}<${Bar} parts=${[["used", Math.min(1, share)]]} label=${text} /></span>`;
@@ -54,7 +56,7 @@ const sentence = (/** @type {string} */ text) => `${text[0].toUpperCase()}${text
 
 /**
  * Why a framework gets no offers, in the format of the masters' warnings. With the state `off` it is not a problem.
- * @param {any} framework @param {string} name @param {any} [why]  from `/drover/v1/why/frameworks/…`; without it, the reason follows from the other data
+ * @param {Api["Framework"]} framework @param {string} name @param {Api["FrameworkWhy"]} [why]  without it, the reason follows from the other data
  * @returns {any[]}
  */
 export function reasonsOf(framework, name, why) {
@@ -83,7 +85,7 @@ export function reasonsOf(framework, name, why) {
     next: `The most free resources on one node are ${cpus(room.cpus.amount)} CPUs and ${bytes(room.memBytes.amount)} of memory.` }];
 }
 
-/** The nodes that are not offered to a framework, by their reason. @param {{ id: string, nodes: any[] }} props */
+/** The nodes that are not offered to a framework, by their reason. @param {{ id: string, nodes: Api["NodesWithoutOffer"][] }} props */
 export const NodesWithoutOffer = ({ id, nodes }) => nodes.length > 0 && html`<${Section} title="Nodes without an offer" command=${`drover why framework:${shell(id)}`}>
   <table><thead><tr><th scope="col">Nodes</th><th scope="col">Reason</th></tr></thead>
     <tbody>${nodes.map(({ kind, message, count: total, names, until }) => html`<tr key=${`${kind} ${message}`}>
@@ -97,13 +99,13 @@ const OFFERS_MAX = 20;
 /** The outstanding offers, oldest first. @param {{ names?: Map<string, string>, of?: string }} props  names: of frameworks, by id; of: the id of the only framework */
 export function Offers({ names, of }) {
   const answer = useLive("/drover/v1/offers", {}, { every: 3000, concerns: isOfFrameworks });
-  const row = (/** @type {any} */ { id, framework, role, node, resources, ageMs }) => {
+  const row = (/** @type {Api["Offer"]} */ { id, framework, role, node, resources, ageMs }) => {
     const where = html`<a href=${href("node", node)}>${node}</a>`;
     return html`<tr key=${id}>${of ? html`<th scope="row">${where}</th>` : html`<th scope="row" title=${framework}><a href=${href("framework", framework)}>${names?.get(framework) ?? framework}</a></th><td>${where}</td>`}
       <td class="w">${role}</td><td class="n m">${cpus(resources.cpus)}</td><td class="n m">${bytes(resources.memBytes)}</td><td class="n">${span(ageMs)}</td></tr>`;
   };
   return html`<${Section} class="half" id="offers" title="Offers" note="resources that frameworks can use now" command="drover offers">
-    <${Loaded} of=${answer}>${(/** @type {{ offers: any[] }} */ { offers }) => {
+    <${Loaded} of=${answer}>${(/** @type {Data<typeof answer>} */ { offers }) => {
       const shown = of ? offers.filter(({ framework }) => framework === of) : offers;
       if (!shown.length) return html`<p class="dim">No resources are offered at the moment.</p>`;
       return html`<table class="long">

@@ -11,7 +11,7 @@ export const NEW = { name: "", schedule: "", scheduleTimeZone: "", parents: "", 
 
 /** @typedef {typeof NEW} Typed */
 
-/** @param {any} definition  in the format of Chronos @param {string} [written]  the original schedule; that of Chronos begins with the next time @returns {Typed} */
+/** @param {Api["ChronosJob"]} definition @param {string} [written]  the original schedule; that of Chronos begins with the next time @returns {Typed} */
 export function typedOf(definition, written) {
   const { name, command, schedule, scheduleTimeZone = "", parents = [], ...rest } = definition;
   const kept = Object.entries(rest).filter(([key, value]) => !COUNTED.includes(key) && value !== "" && (value !== false || key === "shell") && !(Array.isArray(value) && !value.length));

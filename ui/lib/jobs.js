@@ -8,18 +8,18 @@ import { mayWrite } from "./parts.js";
 import { announce } from "./announce.js";
 import { now } from "./live.js";
 import { href } from "./router.js";
-import { request } from "./api.js";
+import { pathTo, request } from "./api.js";
 
 /** The path of a job in drover's own API. @param {string} name */
-export const pathOf = (name) => `/drover/v1/jobs/${encodeURIComponent(name)}`;
+export const pathOf = (name) => pathTo("/drover/v1/jobs/{name}", { name });
 
 /** The path of its definition in the API of Chronos. @param {string} name */
-export const definitionPath = (name) => `/v1/scheduler/job/${encodeURIComponent(name)}`;
+export const definitionPath = (name) => pathTo("/v1/scheduler/job/{name}", { name });
 
-/** Whether an event concerns jobs. @param {any} event */
+/** Whether an event concerns jobs. @param {Api["Event"]} event */
 export const isOfJobs = ({ type }) => type === "run-changed" || type.startsWith("job-");
 
-/** The jobs that wait directly for each job. @param {any} graph  the response of `/drover/v1/graph` @returns {Map<string, string[]>} */
+/** The jobs that wait directly for each job. @param {Api["JobGraph"]} graph @returns {Map<string, string[]>} */
 export function waitingEdges({ edges }) {
   const held = new Map();
   for (const edge of edges) if (edge.held) held.set(edge.from, [...(held.get(edge.from) ?? []), edge.to]);
@@ -34,7 +34,7 @@ export function allWaitingFor(held, name) {
   return [...found];
 }
 
-/** How the last attempt of a run terminated: `exit 1`, `signal 9`, `killed`. @param {any} run */
+/** How the last attempt of a run terminated: `exit 1`, `signal 9`, `killed`. @param {Api["Run"]} run */
 export function resultText({ result, exitCode, signal }) {
   if (result === "finished") return "succeeded";
   if (result === "failed" && exitCode) return `exit ${exitCode}`;
@@ -42,30 +42,30 @@ export function resultText({ result, exitCode, signal }) {
   return result ?? "over";
 }
 
-/** The start of a run. For a run with several attempts only the last start is known, so it is the time at which the run was queued. @param {any} run */
+/** The start of a run. For a run with several attempts only the last start is known, so it is the time at which the run was queued. @param {Api["Run"]} run */
 export const startOf = (run) => millis((run.attempt === 0 && run.startedAt) || run.queuedAt);
 
-/** The duration of a run, until now if it is active. @param {any} run */
+/** The duration of a run, until now if it is active. @param {Api["Run"]} run */
 export const duration = (run) => (run.state === "done" ? millis(run.endedAt) : now.value) - startOf(run);
 
-/** Starts a run of a job. @param {string} job @param {string[]} [words] additional arguments @returns {Promise<any>} the run */
-export const start = async (job, words = []) => (await request("POST", `${pathOf(job)}/run`, { body: { arguments: words } })).run;
+/** Starts a run of a job. @param {string} job @param {string[]} [words] additional arguments */
+export const start = async (job, words = []) => (await request("POST", pathTo("/drover/v1/jobs/{name}/run", { name: job }), { body: { arguments: words } })).run;
 
-/** A button that starts a run, and then a link to this run. @param {{ job: string, kind?: "main" | "" }} props */
-export function RunNow({ job, kind = "" }) {
-  const [run, setRun] = useState(/** @type {any} */ (null));
+/** A button that starts a run, and then a link to this run. @param {{ job: string, group?: string, kind?: "main" | "" }} props */
+export function RunNow({ job, group, kind = "" }) {
+  const [run, setRun] = useState(/** @type {Api["Run"] | null} */ (null));
   const click = async () => {
     setRun(await start(job));
     announce(`${job} was started`);
   };
-  return html`<${Button} kind=${kind} allowed=${mayWrite()} onClick=${click} failed=${`${job} was not started`}>Run now<//>
+  return html`<${Button} kind=${kind} allowed=${mayWrite(group)} onClick=${click} failed=${`${job} was not started`}>Run now<//>
     ${run && html`<span><a href=${href("job", job, { run: run.id })}>Run</a> of ${clock(run.queuedAt, true)}</span>`}`;
 }
 
 /** The time until a moment, or `now` if it has come. @param {{ at: import("./format.js").When }} props */
 export const Until = ({ at }) => (millis(at) - now.value < 1000 ? "now" : html`<${Ago} at=${at} />`);
 
-/** The next runs, in order. @param {{ runs: any[] }} props */
+/** The next runs, in order. @param {{ runs: Api["NextRun"][] }} props */
 export const NextRuns = ({ runs }) => html`<table>
   <thead class="vh"><tr><th scope="col">At</th><th scope="col" class="m">In</th><th scope="col">Job</th><th scope="col">Schedule</th></tr></thead>
   <tbody>${runs.map(({ job, at, after, meaning, zone }) => html`<tr key=${`${job} ${at}`}>
@@ -73,7 +73,7 @@ export const NextRuns = ({ runs }) => html`<table>
     <th scope="row"><a href=${href("job", job)}>${job}</a></th><td class="dim">${after ? `after ${list(after)}` : `${meaning}${zone && zone !== zoneHere() ? ` (${zone})` : ""}`}</td></tr>`)}</tbody>
 </table>`;
 
-/** `3 s`, or `3 s, 2 attempts`: the duration of a run. @param {any} run */
+/** `3 s`, or `3 s, 2 attempts`: the duration of a run. @param {Api["Run"]} run */
 export const durationText = (run) => `${span(duration(run))}${run.attempt > 0 ? `, ${run.attempt + 1} attempts` : ""}`;
 
 /** `at 10:00`, `yesterday`, `Friday`, `16 Nov`: a short form for tables. @param {import("./format.js").When} at */

@@ -9,7 +9,7 @@ import { DOT, merged, positionIn } from "./timeline.js";
 /** @typedef {import("./timeline.js").Kind} Kind
  * @typedef {import("./timeline.js").Day} Day */
 
-/** @param {any} run @returns {Kind} */
+/** @param {Api["Run"]} run @returns {Kind} */
 function kindOf({ state, result }) {
   if (state !== "done") return state === "queued" ? "held" : "busy";
   return result === "finished" ? "ran" : result === "killed" || result === "dropped" ? "many" : "bad";
@@ -17,7 +17,7 @@ function kindOf({ state, result }) {
 
 /**
  * The past and future runs of a job on one day.
- * @param {{ day: Day, now: number, job: any, runs: any[], upcoming: any[] }} props
+ * @param {{ day: Day, now: number, job: Api["Job"], runs: Api["Run"][], upcoming: Api["Slot"][] }} props
  */
 export function Lane({ day, now, job, runs, upcoming }) {
   const usual = job.usualMs ?? 0;
@@ -33,7 +33,7 @@ export function Lane({ day, now, job, runs, upcoming }) {
   for (const slot of upcoming) add("due", millis(slot.at), millis(slot.until ?? slot.at) + usual);
   const isHeld = job.state === "waiting" && job.since && !job.live?.length;
   if (isHeld) add("held", millis(job.since), now);
-  return html`<svg class="runs" role="img" aria-label=${inWords(runs, upcoming, isHeld && job)}><${NowLine} day=${day} now=${now} />${merged(marks).map(({ kind, from, to }) => {
+  return html`<svg class="runs" role="img" aria-label=${inWords(runs, upcoming, Boolean(isHeld) && job)}><${NowLine} day=${day} now=${now} />${merged(marks).map(({ kind, from, to }) => {
     const isOutline = kind === "held" || kind === "due";
     const width = to - from > DOT * 1.01 ? `${(100 * (to - from)).toFixed(2)}%` : "3";
     return html`<rect class=${kind} x=${`${(100 * from).toFixed(2)}%`} y=${isOutline ? 8.5 : 8} width=${width} height=${isOutline ? 15 : 16} rx="1" />`;
@@ -46,7 +46,7 @@ export function NowLine({ day, now }) {
   return now > day.from && now < day.to && html`<line class="now" x1=${x} x2=${x} y1="-1" y2="100%" />`;
 }
 
-/** The content of a lane as text, for screen readers. @param {any[]} runs @param {any[]} upcoming @param {any} held  the job, if it is waiting */
+/** The content of a lane as text, for screen readers. @param {Api["Run"][]} runs @param {Api["Slot"][]} upcoming @param {Api["Job"] | false} held  the job, if it is waiting */
 function inWords(runs, upcoming, held) {
   const of = (/** @type {Kind} */ kind) => runs.filter((run) => kindOf(run) === kind);
   const failed = of("bad"), busy = of("busy"), queued = of("held"), ended = of("many"), ran = of("ran");

@@ -7,15 +7,23 @@
 // Data that is not in the log (launch queue, resource usage, last contact) comes with the next request, at the latest after `every`.
 
 import { useEffect, useRef, useState, batch, computed, signal } from "./html.js";
-import { address, isShared, Problem, request, keepSessionKey, sessionKey } from "./api.js";
+import { address, isShared, keepSessionKey, pathTo, Problem, request, sessionKey } from "./api.js";
+
+/** @import { Path, Query, Reply } from "../routes.js" */
+
+/** @typedef {Api["Event"] & { key: string }} KeyedEvent  key: is unique */
+/** @template A, T @typedef {(method: "GET", path: A, options: import("./api.js").Options<"GET", A>) => Promise<T>} Ask */
 
 /** The current time, updated every second. */
 export const now = signal(Date.now());
 
-/** The user: `null` before it is known, and `false` if nobody is signed in. @type {{ value: any }} */
+/** The user: `null` before it is known, and `false` if nobody is signed in. @type {{ value: Api["WhoAmI"] | false | null }} */
 export const who = signal(null);
 
-/** The summary of the cluster (`GET /drover/v1/status`). @type {{ value: any }} */
+/** The role of the user who is signed in. */
+export const myRole = () => (who.value ? who.value.role : undefined);
+
+/** The summary of the cluster. @type {{ value: Api["Status"] | null }} */
 export const status = signal(null);
 
 /** @typedef {"live" | "no-leader" | "lost"} Connection */
@@ -30,7 +38,7 @@ export const connection = signal({ state: "live", since: Date.now() });
 /** Whether the user can make changes at the moment. */
 export const canChange = computed(() => connection.value.state === "live");
 
-/** The newest events without a gap, newest first. Each has a unique `key`. @type {{ value: any[] }} */
+/** The newest events without a gap, newest first. @type {{ value: KeyedEvent[] }} */
 export const events = signal([]);
 
 /** The number of events that the page keeps, and that it requests at first. */
@@ -54,6 +62,7 @@ const DRAWN_EVERY = 50;
 /** How long the page reports the end of an interruption. */
 const OVER = 10_000;
 
+/** @type {Api["EventType"][]} */
 const TYPES = ["app-changed", "app-removed", "deployment-started", "deployment-step-succeeded", "deployment-succeeded",
   "deployment-failed", "task-changed", "health-changed", "node-changed", "cordon-changed", "job-changed", "job-removed", "owner-changed", "run-changed",
   "framework-subscribed", "framework-disconnected", "framework-removed", "master-removed", "version-raised"];
@@ -75,10 +84,11 @@ function resync() {
 
 /**
  * Like `request("GET", …)`, and updates `connection`. If there is no leader, it requests the master's own state instead.
- * @param {string} path @param {import("./api.js").Query} [query]
- * @param {{ abort?: AbortSignal, ask?: typeof request, canWait?: boolean }} [options]  ask: used instead of `request`
+ * @template {Path<"GET">} A @template [T=Reply<"GET", A>] @param {A} path @param {Query<"GET", A>} [query]
+ * @param {{ abort?: AbortSignal, ask?: Ask<A, T>, canWait?: boolean }} [options]  ask: used instead of `request`
+ * @returns {Promise<NoInfer<T>>}
  */
-export async function read(path, query, { abort, ask = request, canWait } = {}) {
+export async function read(path, query, { abort, ask = /** @type {any} */ (request), canWait } = {}) {
   const late = AbortSignal.timeout(PATIENCE), signal = abort ? AbortSignal.any([abort, late]) : late;
   try {
     const answer = await ask("GET", path, { query, signal, canWait });
@@ -90,7 +100,7 @@ export async function read(path, query, { abort, ask = request, canWait } = {}) 
     if (error instanceof TypeError || late.aborted) connected("lost");
     if (!(error instanceof Problem) || !error.isNoLeader) throw error;
     connected("no-leader");
-    return ask("GET", path, { query: { ...query, stale: 1 }, signal }).catch(() => {
+    return ask("GET", path, { query: /** @type {Query<"GET", A>} */ ({ ...query, stale: 1 }), signal }).catch(() => {
       // If this master does not know something, the cluster may still know it. So report the first error.
       throw error;
     });
@@ -110,16 +120,17 @@ export async function signOut() {
 /** The functions that are called for every event. @type {Set<(event: any) => void>} */
 const watchers = new Set();
 
-/** @typedef {{ data: any, problem: any, isOld: boolean, reload: () => void }} Resource */
+/** @template T @typedef {{ data: T | undefined, problem: any, isOld: boolean, reload: () => void }} Resource */
 
 /**
  * The response to a GET. The request is repeated after events that concern it, and after `every` milliseconds. The previous data stays until
  * the next response arrives; `isOld` means that it belongs to another address.
- * @param {string | null} path  null sends no request
- * @param {import("./api.js").Query} [query]
- * @param {{ every?: number, pause?: number, concerns?: (event: any) => boolean, ask?: typeof request }} [options]  pause: the shortest time
+ * @template {Path<"GET">} A @template [T=Reply<"GET", A>]
+ * @param {A | null} path  null sends no request
+ * @param {Query<"GET", A>} [query]
+ * @param {{ every?: number, pause?: number, concerns?: (event: Api["Event"]) => boolean, ask?: Ask<A, T> }} [options]  pause: the shortest time
  *   between two requests, in milliseconds; ask: as for `read`
- * @returns {Resource}
+ * @returns {Resource<NoInfer<T>>}
  */
 export function useLive(path, query, { every = 10_000, pause = PAUSE, concerns = () => true, ask: way } = {}) {
   const url = path && address(path, query);
@@ -183,7 +194,7 @@ export function useLive(path, query, { every = 10_000, pause = PAUSE, concerns =
   return { data: isSame ? answer.data : undefined, problem: answer.url === url ? answer.problem : undefined, isOld: answer.url !== url, reload: () => ask.current() };
 }
 
-/** Adds keys to the events of a stream. Several events may belong to one log entry, always in the same order. @returns {(event: any) => any} */
+/** Adds keys to the events of a stream. Several events may belong to one log entry, always in the same order. @returns {(event: Api["Event"]) => KeyedEvent} */
 export function numbering() {
   let index = -1, nth = 0;
   return (event) => {
@@ -201,7 +212,7 @@ export function follow() {
   /** @type {EventSource | null} */ let source = null;
   /** @type {any} */ let timer;
   let pause = 1000;
-  /** @type {any[]} */ let fresh = [];
+  /** @type {KeyedEvent[]} */ let fresh = [];
   let numbered = numbering();
   // Whether events may be missing between the known ones and the next ones.
   let isCut = false;
@@ -224,7 +235,7 @@ export function follow() {
     // A browser has only six connections to a host, and this stream uses one. So a hidden page closes it.
     if (document.hidden || source) return;
     isCut = true;
-    source = new EventSource(address("/drover/v1/events", { newest: EVENTS_FIRST, interval: INTERVAL, "session-key": sessionKey() }));
+    source = new EventSource(address(pathTo("/drover/v1/events"), { newest: EVENTS_FIRST, interval: INTERVAL, "session-key": sessionKey() }));
     for (const type of TYPES) source.addEventListener(type, take);
     source.addEventListener("resync", () => {
       isCut = true;

@@ -6,6 +6,8 @@ import { clock, count, day, number, shortTask } from "./format.js";
 import { address, Problem, send } from "./api.js";
 import { Command, ErrorMessage } from "./parts.js";
 
+/** @typedef {import("../routes.js").Query<"GET", "/drover/v1/logs">} Query */
+
 /** The number of lines that the page keeps. */
 const KEPT = 2000;
 
@@ -39,15 +41,15 @@ export function plain(text) {
 
 let lastId = 0;
 
-/** @param {any} item  one line of `/drover/v1/logs` @returns {Line} */
+/** @param {Api["LogItem"]} item @returns {Line} */
 function toLine(item) {
   const id = ++lastId;
-  if (item.ended) {
+  if ("ended" in item) {
     const { task, state, message, exitCode, signal } = item.ended;
     const how = exitCode !== undefined ? `exit ${exitCode}` : signal !== undefined ? `signal ${signal}` : state;
     return { id, kind: "end", text: plain(`${task} terminated: ${[how, message].filter(Boolean).join(", ")}`) };
   }
-  if (item.missing) return { id, kind: "gap", at: item.missing.at, text: plain(`${item.missing.node}: lines are missing here: ${item.missing.because}`) };
+  if ("missing" in item) return { id, kind: "gap", at: item.missing.at, text: plain(`${item.missing.node}: lines are missing here: ${item.missing.because}`) };
   const text = plain(item.message), isSystemd = item.pid === 1, worded = isSystemd || item.priority !== 6 ? undefined : priorityByWords(text);
   return { id, kind: "line", at: item.at, who: `${shortTask(item.task)} ${item.node}`, priority: item.priority, worded, isSystemd, text };
 }
@@ -63,7 +65,7 @@ export function useLastOutput(run) {
     if (!run) return;
     const abort = new AbortController();
     const read = async () => {
-      const response = await send("GET", address("/drover/v1/logs", { run, lines: CAUSE_LINES, programs: 1 }), { signal: abort.signal });
+      const response = await send("GET", "/drover/v1/logs", { query: { run, lines: CAUSE_LINES, programs: 1 }, signal: abort.signal });
       /** @type {Line[]} */ const lines = [];
       for await (const items of objects(/** @type {any} */ (response.body))) lines.push(...items.map(toLine).filter(({ kind, text }) => kind === "line" && text.trim()));
       // Python prints its error below the word `Traceback`.
@@ -94,18 +96,18 @@ async function* objects(stream) {
 /**
  * The lines of a log. After an interruption, and when the page becomes visible again, reading continues after the last line. A browser has only
  * six connections to a host, and each log uses one, so a hidden page closes them.
- * @param {import("./api.js").Query} query  for `/drover/v1/logs`, such as `{ app: "/shop/api" }`
+ * @param {Query} query  such as `{ app: "/shop/api" }`
  * @param {boolean} follows
  */
 function useLog(query, follows) {
   const [lines, setLines] = useState(/** @type {Line[]} */ ([]));
   const [problem, setProblem] = useState(/** @type {any} */ (null));
-  const url = address("/drover/v1/logs", query);
+  const asked = address("", query);
   const isFollowed = useRef(follows);
   isFollowed.current = follows;
   const reader = useRef({ look: () => {} });
   useEffect(() => {
-    const log = readLog(url, {
+    const log = readLog(query, {
       isFollowed: () => isFollowed.current,
       take: (came) => setLines((before) => [...before, ...came].slice(-KEPT)),
       refuse: setProblem,
@@ -119,19 +121,19 @@ function useLog(query, follows) {
       document.removeEventListener("visibilitychange", log.look);
       log.end();
     };
-  }, [url]);
+  }, [asked]);
   useEffect(() => reader.current.look(), [follows]);
   return { lines, problem };
 }
 
 /**
  * Reads a log while the page is visible.
- * @param {string} url  without `follow`
+ * @param {Query} query  without `follow`
  * @param {{ isFollowed: () => boolean, take: (lines: Line[]) => void, refuse: (problem: any) => void, clear: () => void }} to  refuse: shows an error,
  *   null removes it; clear: removes all lines, because reading starts again
  * @returns {{ look: () => void, end: () => void }}  look: must be called when the page is hidden or shown, or when `isFollowed` changes
  */
-export function readLog(url, { isFollowed, take, refuse, clear }) {
+export function readLog(query, { isFollowed, take, refuse, clear }) {
   /** The last line of each node. @type {Record<string, string>} */ let after = {};
   /** The time of the last line, and the time since which the page is hidden. @type {string | undefined} */ let last;
   let hiddenAt = Infinity;
@@ -157,8 +159,8 @@ export function readLog(url, { isFollowed, take, refuse, clear }) {
     // The last lines of a task may arrive after its termination, so one more request follows.
     const isResumed = Object.keys(after).length > 0, follow = isFollowed() && !isOver;
     // Nodes without a line so far have no cursor. They start at the time of the last line.
-    const since = isResumed && last ? `&since=${encodeURIComponent(last)}` : "";
-    const response = await send(isResumed ? "POST" : "GET", `${url}${follow ? "&follow=1" : ""}${since}`, { body: isResumed ? { after } : undefined, signal });
+    const asked = { query: { ...query, follow: follow && 1, since: isResumed && last }, signal };
+    const response = await (isResumed ? send("POST", "/drover/v1/logs", { ...asked, body: { after } }) : send("GET", "/drover/v1/logs", asked));
     refuse(null);
     for await (const items of objects(/** @type {any} */ (response.body))) {
       if (signal.aborted) return;
@@ -212,7 +214,7 @@ const FILTERS = /** @type {[string, number][]} */ ([["All", 7], ["Warnings", 4],
 
 /**
  * A log with its filters. It scrolls with new lines while its end is visible. With a title it is a complete section.
- * @param {{ query: import("./api.js").Query, follows?: boolean, one?: boolean, label?: string, title?: string, command?: string }} props  one: the log of one task, whose name is omitted
+ * @param {{ query: Query, follows?: boolean, one?: boolean, label?: string, title?: string, command?: string }} props  one: the log of one task, whose name is omitted
  */
 export function Log({ query, follows = true, one, title, label = title ?? "Log", command }) {
   const [filter, setFilter] = useState(0);

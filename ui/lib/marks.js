@@ -20,15 +20,15 @@ const OF = {
   run: { queued: "warn", active: "busy", ending: "busy" },
 };
 
-/** The mark of a state. An unknown state gets `lost`. @param {string} kind @param {string} state @returns {Mark} */
-export const markOf = (kind, state) => OF[kind]?.[state] ?? "lost";
+/** The mark of a state. An unknown state gets `lost`. @param {string} kind @param {string} [state] @returns {Mark} */
+export const markOf = (kind, state = "") => OF[kind]?.[state] ?? "lost";
 
 /** The worst of several marks. @param {Mark[]} marks @returns {Mark} */
 export const worst = (marks) => MARKS.find((mark) => marks.includes(mark)) ?? "ok";
 
 /**
  * The mark and the word for a task. While it is running, they depend on its health.
- * @param {any} task @returns {{ mark: Mark, word: string }}
+ * @param {Api["Task"]} task @returns {{ mark: Mark, word: string }}
  */
 export function taskState(task) {
   if (task.ending && task.state !== "killing") return { mark: "off", word: "ending" };
@@ -39,7 +39,7 @@ export function taskState(task) {
   return { mark: "ok", word: "running" };
 }
 
-/** The mark and the word for a run. @param {any} run @returns {{ mark: Mark, word: string }} */
+/** The mark and the word for a run. @param {Api["Run"]} run @returns {{ mark: Mark, word: string }} */
 export function runState(run) {
   if (run.state !== "done") return { mark: markOf("run", run.state), word: run.state === "active" ? "running" : run.state };
   return { mark: markOf("task", run.result ?? "unknown"), word: run.result === "finished" ? "succeeded" : run.result ?? "over" };

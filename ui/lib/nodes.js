@@ -11,20 +11,20 @@ import { SLOW } from "./chart.js";
 
 const WORDS = /** @type {Record<string, string>} */ ({ absent: "agent stopped", down: "shut down", gone: "removed" });
 
-/** The resource for which the tasks of a node wait most. @param {any} node @returns {{ of: string, share: number } | null} */
+/** The resource for which the tasks of a node wait most. @param {Api["Node"]} node @returns {{ of: string, share: number } | null} */
 export function pressureOf({ pressure }) {
   if (!pressure) return null;
   const [kind, share] = /** @type {[string, number][]} */ (Object.entries(pressure)).sort(([, a], [, b]) => b - a)[0];
   return { of: { memory: "memory", cpu: "CPU", io: "disk" }[kind] ?? kind, share };
 }
 
-/** The state of a node: whether it is cordoned if it is up, and whether it is up otherwise. @param {any} node @returns {string} */
+/** The state of a node: whether it is cordoned if it is up, and whether it is up otherwise. @param {Api["Node"]} node @returns {string} */
 export const stateOf = ({ state, cordon }) => (state === "up" && cordon ? cordon.state : state);
 
-/** @param {any} node @returns {Mark} */
+/** @param {Api["Node"]} node @returns {Mark} */
 export const markOfNode = (node) => (stateOf(node) === "up" && (pressureOf(node)?.share ?? 0) >= SLOW ? "warn" : markOf("node", stateOf(node)));
 
-/** The state of a node as mark and text. @param {{ node: any, short?: boolean }} props  short: without the mark, next to the node's name */
+/** The state of a node as mark and text. @param {{ node: Api["Node"], short?: boolean }} props  short: without the mark, next to the node's name */
 export function NodeState({ node, short }) {
   const slow = pressureOf(node);
   const mark = markOfNode(node);
@@ -37,13 +37,13 @@ export function NodeState({ node, short }) {
 /** Attributes with the location of a node. The first one that the node has is used. */
 const PLACES = ["zone", "rack"];
 
-/** The location of a node, such as `Zone a`. @param {any} node @returns {string | undefined} */
+/** The location of a node, such as `Zone a`. @param {Api["Node"]} node @returns {string | undefined} */
 export function placeOf({ attributes }) {
   const place = PLACES.find((name) => attributes[name]);
   return place && `${place[0].toUpperCase()}${place.slice(1)} ${attributes[place]}`;
 }
 
-/** Nodes by location, sorted by the name of the location. @template T @param {T[]} nodes @returns {[string, T[]][]} */
+/** Nodes by location, sorted by the name of the location. @template {Api["Node"]} T @param {T[]} nodes @returns {[string, T[]][]} */
 export function places(nodes) {
   /** @type {Map<string, T[]>} */ const found = new Map();
   for (const node of nodes) {

@@ -139,7 +139,7 @@ export function Memory({ used, limit }) {
 export function Ago({ at, plain }) {
   const ms = now.value - millis(at);
   const text = plain ? span(Math.abs(ms)) : ms >= 0 ? `${span(ms)} ago` : `in ${span(-ms)}`;
-  return html`<time dateTime=${new Date(at).toISOString()} title=${new Date(at).toString()}>${text}</time>`;
+  return html`<time dateTime=${new Date(millis(at)).toISOString()} title=${new Date(millis(at)).toString()}>${text}</time>`;
 }
 
 /** Filters as links: `[text, address, isChosen, mark?]`. @param {{ items: [any, string, boolean, Mark?][], label?: string }} props */
@@ -172,11 +172,11 @@ export const ErrorMessage = ({ problem, failed, title = failed && isUnknown(prob
   ${problem.code && html`<p class="dim">${problem.code}</p>`}
 </div>`;
 
-/** Shows the data of `useLive`, or an error, or a placeholder. @param {{ of: import("./live.js").Resource, children: (data: any) => any }} props */
+/** Shows the data of `useLive`, or an error, or a placeholder. @param {{ of: import("./live.js").Resource<unknown>, children: (data: any) => any }} props */
 export const Loaded = ({ of, children }) => (of.data && of.problem?.status !== 404 ? children(of.data) : of.problem ? html`<${ErrorMessage} problem=${of.problem} />` : html`<${Loading} />`);
 
 /**
- * Whether the user may write an app at this path. Without a path: whether the user may write jobs, which needs the path `/`.
+ * Whether the user may write an app at this path, or a job in this group. A job without a group needs the path `/`.
  * @param {string} [path]
  */
 export function mayWrite(path) {

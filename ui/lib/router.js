@@ -27,7 +27,7 @@ export const route = signal(current());
 
 /**
  * The address of a thing: `href("app", "/shop/api")`, `href("group", "/shop")`, `href("job", "etl")`, or of a screen: `href("jobs")`.
- * @param {string} kind @param {string} [name] @param {import("./api.js").Query} [query]
+ * @param {string} kind @param {string} [name] @param {Record<string, import("../routes.js").Value>} [query]
  */
 export function href(kind, name = "", query = {}) {
   const screen = { app: "apps", group: "apps", job: "jobs", task: "tasks", node: "nodes", framework: "frameworks", master: "settings", cluster: "" }[kind] ?? kind;

@@ -10,9 +10,12 @@
 import { html, useEffect, useLayoutEffect, useRef, useState } from "./html.js";
 import { ErrorMessage } from "./parts.js";
 import { LoadedPages, keyOf, PAGE } from "./loaded-pages.js";
-import { address } from "./api.js";
-import { read, useLive } from "./live.js";
+import { address, LISTS } from "./api.js";
+import { useLive } from "./live.js";
 import { route, withQuery } from "./router.js";
+
+/** @typedef {keyof typeof LISTS} List */
+/** @typedef {import("../routes.js").Query<"GET", (typeof LISTS)[List]>} ListQuery */
 
 /** The number of rows that are added or removed together. At least as many are drawn above and below the visible ones. */
 const STEP = 10;
@@ -33,12 +36,12 @@ function Row({ item, at, row }) {
 /**
  * The body of a table that loads its rows when the user scrolls to them.
  * @param {{
- *   path: string, query?: import("./api.js").Query, items: string, columns: number,
- *   row: (item: any) => any, concerns?: (event: any) => boolean, empty?: any, onAnswer?: (answer: any) => void,
- * }} props  items: the field of the response with the items; row: creates a `<tr>` from an item. An item with `hasLeft` is no longer at
+ *   items: List, query?: ListQuery, columns: number,
+ *   row: (item: any) => any, concerns?: (event: Api["Event"]) => boolean, empty?: any, onAnswer?: (answer: any) => void,
+ * }} props  items: the name of the list; row: creates a `<tr>` from an item. An item with `hasLeft` is no longer at
  *   this place in the list. It stays until the user no longer points at the list
  */
-export function Rows({ path, query = {}, items, columns, row, concerns, empty, onAnswer }) {
+export function Rows({ items, query = {}, columns, row, concerns, empty, onAnswer }) {
   const body = useRef(/** @type {any} */ (null));
   const [held] = useState(() => new LoadedPages());
   const [drawn, setDrawn] = useState({ from: 0, to: 6 * STEP });
@@ -47,11 +50,11 @@ export function Rows({ path, query = {}, items, columns, row, concerns, empty, o
   const [, draw] = useState(0);
   const taken = useRef(/** @type {any} */ (null));
   const lines = useRef({ row, of: new WeakMap() });
-  const answer = useLive(path, { ...query, ...asked }, { concerns });
+  const answer = useLive(LISTS[items], { ...query, ...asked }, { concerns });
   if (answer.data && !answer.isOld && answer.data !== taken.current) {
-    const list = address(path, query);
+    const list = address(items, query);
     const isStill = list === held.list && body.current?.matches(":hover, :focus-within");
-    held.take(list, asked.offset, answer.data[items], answer.data.matched, isStill);
+    held.take(list, asked.offset, /** @type {any} */ (answer.data)[items], answer.data.matched, isStill);
     taken.current = answer.data;
   }
   useEffect(() => {
@@ -121,14 +124,4 @@ export function SortableHeading({ order, class: className, children }) {
   const sort = isFirst ? "other" : isDown ? "descending" : "ascending";
   const to = withQuery({ order: isFirst ? null : chosen === order ? reversed : order });
   return html`<th scope="col" class=${className} aria-sort=${isChosen ? sort : undefined}><a href=${to}>${children}${isChosen && !isFirst && html`<span aria-hidden="true"> ${isDown ? "↓" : "↑"}</span>`}</a></th>`;
-}
-
-/** Loads all items of a list, page by page, for views that need all of them. @param {string} path @param {string} items @param {import("./api.js").Query} [query] */
-export async function readAll(path, items, query = {}) {
-  const all = [];
-  for (;;) {
-    const answer = await read(path, { ...query, offset: all.length, limit: 1000 });
-    all.push(...answer[items]);
-    if (!answer[items].length || all.length >= (answer.matched ?? all.length)) return all;
-  }
 }

@@ -4,9 +4,11 @@
 
 import { millis } from "./format.js";
 
+/** @import { KeyedEvent } from "./live.js" */
+
 /**
  * @typedef {"deployment" | "instances" | "node" | "runs" | "framework" | "other"} Kind
- * @typedef {{ key: string, kind: Kind, names: string[], events: any[], from: number, to: number, isOpen: boolean, wentWrong: boolean, isOver: boolean }} Story
+ * @typedef {{ key: string, kind: Kind, names: string[], events: KeyedEvent[], from: number, to: number, isOpen: boolean, wentWrong: boolean, isOver: boolean }} Story
  *   events: oldest first; isOpen: not finished; wentWrong: something failed; isOver: the problem is solved
  */
 
@@ -20,7 +22,7 @@ const FAILED = new Set(["failed", "error", "lost", "dropped"]);
 
 /**
  * The newest events that follow the known ones, or null if some are missing in between.
- * @param {any[]} all  oldest first @param {any[]} newest  newest first @returns {any[] | null} oldest first
+ * @param {KeyedEvent[]} all  oldest first @param {KeyedEvent[]} newest  newest first @returns {KeyedEvent[] | null} oldest first
  */
 export function following(all, newest) {
   const last = all.at(-1)?.index ?? -Infinity, oldest = newest.at(-1)?.index ?? -Infinity;
@@ -30,12 +32,12 @@ export function following(all, newest) {
   return newest.filter(({ index, key }) => index > last || (index === last && !known.has(key))).reverse();
 }
 
-/** Whether an event is a failure. @param {any} event */
-export const isFailure = ({ type, state }) =>
+/** Whether an event is a failure. @param {Api["Event"]} event */
+export const isFailure = ({ type, state = "" }) =>
   ((type === "task-changed" || type === "run-changed") && FAILED.has(state) && !(type === "run-changed" && state === "dropped"))
   || (type === "node-changed" && state !== "up") || (type === "health-changed" && state === "failed");
 
-/** @param {any[]} events  oldest first @returns {Story[]} the newest first */
+/** @param {KeyedEvent[]} events  oldest first @returns {Story[]} the newest first */
 export function stories(events) {
   /** @type {Story[]} */ const all = [];
   /** @type {Map<string, Story>} */ const present = new Map();
@@ -44,14 +46,14 @@ export function stories(events) {
   /** The last change of apps. The deployment with the same index belongs to it. */
   let change = /** @type {{ index: number, story: Story } | undefined} */ (undefined);
 
-  const begin = (/** @type {Kind} */ kind, /** @type {any} */ event, /** @type {string[]} */ names, /** @type {string[]} */ places = []) => {
+  const begin = (/** @type {Kind} */ kind, /** @type {KeyedEvent} */ event, /** @type {string[]} */ names, /** @type {string[]} */ places = []) => {
     const at = millis(event.at);
     /** @type {Story} */ const story = { key: `${kind} ${kind === "runs" ? event.job : event.key}`, kind, names, events: [], from: at, to: at, isOpen: false, wentWrong: false, isOver: false };
     all.push(story);
     for (const place of places) present.set(place, story);
     return story;
   };
-  const ofDeployment = (/** @type {any} */ event) => {
+  const ofDeployment = (/** @type {KeyedEvent} */ event) => {
     const known = present.get(`deployment ${event.deployment}`);
     if (known) return known;
     const apps = event.app ? [event.app] : (event.message ?? "").replace(/^step \d+ of \d+: /, "").split(", ").filter(Boolean);
@@ -60,13 +62,13 @@ export function stories(events) {
     story.isOpen = true;
     return story;
   };
-  const ofApp = (/** @type {any} */ event) => {
+  const ofApp = (/** @type {KeyedEvent} */ event) => {
     const place = `app ${event.app}`, last = present.get(place), at = millis(event.at);
     const isSame = last && (last.isOpen || at - last.to < (last.kind === "instances" ? SAME : MOMENT));
-    return isSame ? last : begin("instances", event, [event.app], [place]);
+    return isSame ? last : begin("instances", event, [event.app ?? ""], [place]);
   };
-  const storyOf = (/** @type {any} */ event) => {
-    const { type, app, job, node, index } = event;
+  const storyOf = (/** @type {KeyedEvent} */ event) => {
+    const { type, app = "", job = "", node = "", index } = event;
     if (type === "node-changed" || losses.has(`${index} ${node}`)) {
       const place = `node ${node}`, last = present.get(place);
       if (last?.isOpen) return last;
@@ -128,12 +130,12 @@ function conclude(story, present) {
   }
 }
 
-/** The runs in the story of a job, oldest first, each with its newest event. @param {Story} story @returns {{ began: string, last: any, isOver: boolean }[]} */
+/** The runs in the story of a job, oldest first, each with its newest event. @param {Story} story @returns {{ began: string, last: KeyedEvent, isOver: boolean }[]} */
 export function runsOf({ events }) {
-  /** @type {Map<string, { began: string, last: any, isOver: boolean }>} */ const runs = new Map();
+  /** @type {Map<string, { began: string, last: KeyedEvent, isOver: boolean }>} */ const runs = new Map();
   for (const event of events) {
-    if (event.type !== "run-changed") continue;
-    const isOver = !["queued", "active", "ending"].includes(event.state);
+    if (event.type !== "run-changed" || !event.run) continue;
+    const isOver = !["queued", "active", "ending"].includes(event.state ?? "");
     runs.set(event.run, { began: runs.get(event.run)?.began ?? event.at, last: event, isOver });
   }
   return [...runs.values()];

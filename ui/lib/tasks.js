@@ -4,9 +4,9 @@
 import { html } from "./html.js";
 import { ConfirmDialog } from "./parts.js";
 import { shortTask, taskWord } from "./format.js";
-import { request } from "./api.js";
+import { pathTo, request } from "./api.js";
 
-/** The host ports of a task, each with a link. @param {{ task: any, mark?: string }} props  mark: the text before each number */
+/** The host ports of a task, each with a link. @param {{ task: Api["Task"], mark?: string }} props  mark: the text before each number */
 export function Ports({ task: { address, ports, startedAt }, mark = "" }) {
   // An IPv6 address contains colons.
   const host = address?.includes(":") ? `[${address}]` : address;
@@ -14,10 +14,10 @@ export function Ports({ task: { address, ports, startedAt }, mark = "" }) {
     ? html`<a href=${`http://${host}:${port}/`} target="_blank" rel="noreferrer" aria-label=${`Port ${port}, in a new tab`}>${mark}${port}</a>` : `${mark}${port}`}`);
 }
 
-/** Asks for confirmation before a task is stopped. @param {{ task: any, close: () => void }} props */
+/** Asks for confirmation before a task is stopped. @param {{ task: Api["Task"], close: () => void }} props */
 export function StopTask({ task: { id, app, job, framework, frameworkName, node }, close }) {
   const answer = async (/** @type {boolean} */ isYes) => {
-    if (isYes) await request("POST", `/drover/v1/tasks/${encodeURIComponent(id)}/stop`);
+    if (isYes) await request("POST", pathTo("/drover/v1/tasks/{id}/stop", { id }));
     close();
   };
   const title = app ? `Replace this instance of ${app}?` : job ? `Stop this run of ${job}?` : "Stop this task?";

@@ -5,6 +5,7 @@ import { html, useState } from "./html.js";
 import { Command, Loaded } from "./parts.js";
 import { count, list } from "./format.js";
 import { status, useLive } from "./live.js";
+import { pathTo } from "./api.js";
 
 /** Up to this number of nodes, the list is open at first. */
 const FEW = 50;
@@ -12,27 +13,30 @@ const FEW = 50;
 /** The number of rows in the table, and of nodes named in one row. */
 const LINES = 20, NAMED = 6;
 
-/** Groups nodes with the same reasons, largest group first. @param {any[]} waiting  from `/drover/v1/why/…` @returns {{ why: string, nodes: string[] }[]} */
+/** Groups nodes with the same reasons, largest group first. @param {Api["Waiting"][]} waiting @returns {{ why: string, nodes: string[] }[]} */
 export function sameReasons(waiting) {
   /** @type {Map<string, Set<string>>} */ const by = new Map();
   for (const { node, reasons } of waiting.flatMap(({ nodes }) => nodes)) {
-    const why = reasons.map((/** @type {any} */ { message }) => message).join("; ");
+    const why = reasons.map(({ message }) => message).join("; ");
     by.set(why, (by.get(why) ?? new Set()).add(node));
   }
   return [...by].map(([why, nodes]) => ({ why, nodes: [...nodes] })).sort((a, b) => b.nodes.length - a.nodes.length);
 }
 
-/** @param {{ of: string, command: string }} props  of: `apps/shop/web`, `jobs/etl` */
-export function Why({ of, command }) {
-  const [isOpen, open] = useState((status.value?.agents.total ?? 0) <= FEW);
+/** @typedef {{ app: string, command: string } | { job: string, command: string }} Subject */
+
+/** @param {Subject} props */
+export function Why(props) {
+  const [isOpen, open] = useState(Object.values(status.value?.agents.states ?? {}).reduce((sum, n) => sum + n, 0) <= FEW);
   return html`<details class="more" open=${isOpen} onToggle=${(/** @type {any} */ event) => open(event.target.open)}>
-    <summary>Why it fits on no node</summary>${isOpen && html`<${Nodes} of=${of} command=${command} />`}</details>`;
+    <summary>Why it fits on no node</summary>${isOpen && html`<${Nodes} ...${props} />`}</details>`;
 }
 
-/** @param {{ of: string, command: string }} props */
-function Nodes({ of, command }) {
-  const why = useLive(`/drover/v1/why/${of}`, {}, { every: 15_000, concerns: ({ type }) => type === "node-changed" });
-  return html`<${Loaded} of=${why}>${(/** @type {any} */ { waiting, summary }) => {
+/** @param {Subject} props */
+function Nodes({ command, ...of }) {
+  const path = "app" in of ? pathTo("/drover/v1/why/apps/{id}", { id: of.app }) : pathTo("/drover/v1/why/jobs/{name}", { name: of.job });
+  const why = useLive(path, {}, { every: 15_000, concerns: ({ type }) => type === "node-changed" });
+  return html`<${Loaded} of=${why}>${(/** @type {Data<typeof why>} */ { waiting, summary }) => {
     const lines = sameReasons(waiting);
     if (!lines.length) return html`<p>${summary}</p>`;
     return html`<table><thead><tr><th scope="col">Node</th><th scope="col">Reason</th></tr></thead>

@@ -8,7 +8,7 @@ import { differences, valueText } from "../lib/definition.js";
 import { consequencesOf, readRelated } from "../lib/apps.js";
 import { events, now } from "../lib/live.js";
 import { useAnnounced } from "../lib/announce.js";
-import { request } from "../lib/api.js";
+import { pathTo, request } from "../lib/api.js";
 import { go, href, withQuery } from "../lib/router.js";
 
 /**
@@ -25,13 +25,13 @@ export function follow(app, answer, what) {
 /** How long the page shows it, in milliseconds. */
 const SHOWN = 600_000;
 
-/** The progress of the last change. @param {{ id: string, data: any }} props  data: the response of `/drover/v1/apps/{id}` */
+/** The progress of the last change. @param {{ id: string, data: Api["AppDetail"] }} props */
 export function LastChange({ id, data }) {
   const change = lastChange.value?.app === id && now.value - lastChange.value.at < SHOWN ? lastChange.value : null;
   return change && html`<${ChangeProgress} key=${change.at} change=${change} data=${data} />`;
 }
 
-/** @param {{ change: { deployment?: string, what: string, at: number }, data: any }} props */
+/** @param {{ change: { deployment?: string, what: string, at: number }, data: Api["AppDetail"] }} props */
 function ChangeProgress({ change, data }) {
   const end = events.value.find(({ type, deployment }) => deployment && deployment === change.deployment && /succeeded|failed/.test(type) && !/step/.test(type));
   const isNow = data.rollout && data.rollout.deployment === change.deployment;
@@ -47,16 +47,16 @@ function ChangeProgress({ change, data }) {
 }
 
 /**
- * @typedef {{ app: any, rollout?: any, close: () => void }} Asked  app: an item of `/drover/v1/apps`; close: called after the answer
+ * @typedef {{ app: Api["AppItem"], rollout?: Api["Rollout"], close: () => void }} Asked  close: called after the answer
  */
 
-/** The other apps of a deployment, as text. @param {any[]} steps @param {string} id */
+/** The other apps of a deployment, as text. @param {Api["RolloutStep"][]} steps @param {string} id */
 function othersIn(steps, id) {
-  const others = [...new Set(steps.flatMap((step) => step.apps.map((/** @type {any} */ one) => one.app)))].filter((other) => other !== id);
+  const others = [...new Set(steps.flatMap((step) => step.apps.map((one) => one.app)))].filter((other) => other !== id);
   return others.length > 3 ? count(others.length, "other app") : list(others);
 }
 
-/** A note that the change cancels the current deployment. @param {{ app: any, rollout?: any }} props */
+/** A note that the change cancels the current deployment. @param {{ app: Api["AppItem"], rollout?: Api["Rollout"] }} props */
 function Ended({ app, rollout }) {
   const others = othersIn(rollout?.steps ?? [], app.id);
   return rollout && html`<p><${State} mark="warn">Cancels<//> the deployment that started <${Ago} at=${rollout.startedAt} />${others && `, also for ${others}`}.</p>`;
@@ -78,8 +78,8 @@ function Change({ app, rollout, close, what, command, send, children, ...questio
   <//>`;
 }
 
-/** Changes the number of instances. Fails if somebody else has changed the app in the meantime. @param {any} app @param {number | null} instances */
-const scaleTo = ({ id, version }, instances) => (/** @type {boolean} */ force) => request("PUT", `/v2/apps${id}`, { query: { force }, body: { instances }, ifMatch: version });
+/** Changes the number of instances. Fails if somebody else has changed the app in the meantime. @param {Api["AppItem"]} app @param {number} instances */
+const scaleTo = ({ id, version }, instances) => (/** @type {boolean} */ force) => request("PUT", pathTo("/v2/apps/{id}", { id }), { query: { force }, body: { instances }, ifMatch: version });
 
 /** The number of instances before the app was stopped. @param {string} id @param {string[]} versions */
 async function instancesBefore(id, versions) {
@@ -102,7 +102,7 @@ export function Scale({ versions, ...props }) {
   const amount = instances === null ? "" : count(instances, "instance");
   return html`<${Change} ...${props} title=${isStopped ? `Start ${app.id}` : `Scale ${app.id}`} confirm=${isStopped ? "Start" : "Scale"}
     what=${isStopped ? `Start with ${amount}` : `Scaling to ${amount}`} disabled=${instances === null && "Enter a whole number"}
-    command=${`drover apps scale ${app.id}=${instances ?? "N"}`} send=${scaleTo(app, instances)}>
+    command=${`drover apps scale ${app.id}=${instances ?? "N"}`} send=${scaleTo(app, instances ?? app.instances)}>
     <div class="field"><label for="instances">Instances</label>
       <input type="text" inputmode="numeric" id="instances" autocomplete="off" value=${typed} onInput=${(/** @type {any} */ event) => setTyped(event.target.value)} aria-describedby="instances-now" />
       <p id="instances-now">${isStopped ? "currently none" : `currently ${app.instances}`}</p></div>
@@ -111,7 +111,7 @@ export function Scale({ versions, ...props }) {
 
 /** @param {Asked} props */
 export const Restart = (props) => html`<${Change} ...${props} title=${`Restart ${props.app.id}?`} confirm="Restart" what="Restart"
-  command=${`drover apps restart ${props.app.id}`} send=${(/** @type {boolean} */ force) => request("POST", `/v2/apps${props.app.id}/restart`, { query: { force } })}>
+  command=${`drover apps restart ${props.app.id}`} send=${(/** @type {boolean} */ force) => request("POST", pathTo("/v2/apps/{id}/restart", { id: props.app.id }), { query: { force } })}>
   <p>${props.app.instances === 1 ? "Its instance is" : `All ${props.app.instances} instances are`} replaced, as many at a time as the app's upgrade strategy allows.</p>
 <//>`;
 
@@ -128,7 +128,7 @@ export function Delete({ app, rollout, versions, close }) {
     readRelated(app.id).then((all) => setLost(consequencesOf(all.filter(({ id }) => id === app.id), all)), () => {});
   }, []);
   const answer = async (/** @type {boolean} */ isYes) => {
-    if (isYes) await request("DELETE", `/v2/apps${app.id}`);
+    if (isYes) await request("DELETE", pathTo("/v2/apps/{id}", { id: app.id }));
     close();
     if (isYes) go(href("apps"));
   };
@@ -139,7 +139,7 @@ export function Delete({ app, rollout, versions, close }) {
 }
 
 /** Ends the back-off of an app, so that its instances start immediately. @param {string} id */
-export const endBackoff = (id) => request("DELETE", `/v2/queue${id}/delay`);
+export const endBackoff = (id) => request("DELETE", pathTo("/v2/queue/{id}/delay", { id }));
 
 /** The ways to cancel a deployment. */
 const ENDS = [["revert", "Restore the previous version"], ["stop", "Keep the current state"]];
@@ -148,8 +148,8 @@ const ENDS = [["revert", "Restore the previous version"], ["stop", "Keep the cur
 export function Undo({ app, rollout, close }) {
   const [end, setEnd] = useState("revert");
   // Another deployment may start while the dialog is open.
-  const [{ deployment, steps }] = useState(rollout);
-  const others = othersIn(steps, app.id), isStop = end === "stop", path = `/v2/deployments/${deployment}`;
+  const [{ deployment, steps }] = useState(/** @type {Api["Rollout"]} */ (rollout));
+  const others = othersIn(steps, app.id), isStop = end === "stop", path = pathTo("/v2/deployments/{id}", { id: deployment });
   const answer = async (/** @type {boolean} */ isYes) => {
     if (isYes) {
       const started = await request("DELETE", path, { query: { force: isStop } });
@@ -166,7 +166,7 @@ export function Undo({ app, rollout, close }) {
 }
 
 /** The definition of a version. @param {string} id @param {string} version */
-const readVersion = (id, version) => request("GET", `/v2/apps${id}/versions/${version}`, { query: { embed: ["unit", "settling"] } });
+const readVersion = (id, version) => request("GET", pathTo("/v2/apps/{id}/versions/{version}", { id, version }), { query: { embed: ["unit", "settling"] } });
 
 /**
  * Rolls back to a version, by default to the newest one whose configuration differs.
@@ -174,7 +174,7 @@ const readVersion = (id, version) => request("GET", `/v2/apps${id}/versions/${ve
  */
 export function RollBack({ versions, to, ...props }) {
   const { id } = props.app;
-  const [found, setFound] = useState(/** @type {any} */ (null));
+  const [found, setFound] = useState(/** @type {{ version?: string, changes?: import("../lib/definition.js").Difference[], problem?: any } | null} */ (null));
   useEffect(() => {
     const find = async () => {
       const present = await readVersion(id, versions[0]);
@@ -196,7 +196,7 @@ export function RollBack({ versions, to, ...props }) {
   const why = !found ? "Searching for the version" : problem ? problem.message : !version && "There is no older version with a different configuration";
   return html`<${Change} ...${props} title=${when ? `Roll back to the version of ${when}?` : `Roll back ${id}`} confirm="Roll back" what=${`Rollback to the version of ${when}`} disabled=${why}
     command=${`drover apps rollback ${id}${to ? ` ${to}` : ""}`} send=${send}>
-    ${why ? html`<p class="dim" role="status">${why}.</p>` : html`<dl class="facts">${changes.map((/** @type {any} */ { path, before, after }) => html`
+    ${why ? html`<p class="dim" role="status">${why}.</p>` : html`<dl class="facts">${changes.map(({ path, before, after }) => html`
       <dt><code>${path}</code></dt><dd>${before === undefined ? "not set" : valueText(before)} → ${after === undefined ? "not set" : valueText(after)}</dd>`)}
       <dt>Instances</dt><dd>${props.app.instances}, unchanged</dd></dl>`}
   <//>`;

@@ -15,18 +15,19 @@ import { useStableRows, useHighlight } from "../lib/lists.js";
 import { StopTask, Ports } from "../lib/tasks.js";
 import { Why } from "../lib/why.js";
 import { crumbsOf, factsOf } from "../lib/apps.js";
+import { pathTo } from "../lib/api.js";
 
 /** The number of instances and versions that are shown at first. */
 const INSTANCES_MAX = 50, VERSIONS_MAX = 8;
 
 /** @param {{ id: string, query: URLSearchParams }} props */
 export default function App({ id, query }) {
-  const concerns = (/** @type {any} */ event) => event.app === id || event.type.startsWith("deployment") || event.type === "node-changed";
-  const app = useLive(`/drover/v1/apps${id}`, {}, { every: 5000, concerns });
-  const listed = useLive(`/v2/apps${id}/versions`, {}, { every: 60_000, concerns: ({ type, app }) => app === id && type === "app-changed" });
+  const concerns = (/** @type {Api["Event"]} */ event) => event.app === id || event.type.startsWith("deployment") || event.type === "node-changed";
+  const app = useLive(pathTo("/drover/v1/apps/{id}", { id }), {}, { every: 5000, concerns });
+  const listed = useLive(pathTo("/v2/apps/{id}/versions", { id }), {}, { every: 60_000, concerns: ({ type, app }) => app === id && type === "app-changed" });
   const [Asked, ask] = useState(/** @type {any} */ (null));
   if (app.problem?.status === 404) return html`<${Missing} id=${id} />`;
-  return html`<${Loaded} of=${app}>${(/** @type {any} */ data) => {
+  return html`<${Loaded} of=${app}>${(/** @type {Data<typeof app>} */ data) => {
     const versions = listed.data?.versions ?? [];
     const close = () => {
       ask(null);
@@ -37,11 +38,11 @@ export default function App({ id, query }) {
     return html`<${Fragment}>
       <${Headline} data=${data} />
       <${LastChange} id=${id} data=${data} />
-      <${Reasons} warnings=${data.warnings} actions=${(/** @type {any} */ { state }) => html`
+      <${Reasons} warnings=${data.warnings} actions=${(/** @type {Api["Warning"]} */ { state }) => html`
         ${state === "bad" && versions.length > 1 && html`<${Button} kind="main" allowed=${mayWrite(id)} onClick=${open(RollBack, { versions })}>Roll back<//>`}
         ${isDelayed(data) && html`<${Button} allowed=${mayWrite(id)} onClick=${() => endBackoff(id).then(app.reload)}>Try now<//>`}
         ${mayWrite(id) && html`<a class="btn" href=${href("edit", id)}>Edit</a>`}`} />
-      ${data.app.cells.waiting > 0 && html`<${Why} of=${`apps${id}`} command=${`drover why ${id}`} />`}
+      ${data.app.cells.waiting > 0 && html`<${Why} app=${id} command=${`drover why ${id}`} />`}
       ${data.rollout && html`<${Rollout} id=${id} data=${data} versions=${versions} undo=${open(Undo)} />`}
       <${Instances} data=${data} versions=${versions} open=${open} />
       <${About} app=${data.app} />
@@ -52,8 +53,8 @@ export default function App({ id, query }) {
   }}<//>`;
 }
 
-/** Whether instances are delayed by a back-off: more are failing than there are failing tasks. @param {any} data */
-const isDelayed = ({ app, tasks }) => app.cells.failing > tasks.filter((/** @type {any} */ task) => taskState(task).word === "failing").length;
+/** Whether instances are delayed by a back-off: more are failing than there are failing tasks. @param {Api["AppDetail"]} data */
+const isDelayed = ({ app, tasks }) => app.cells.failing > tasks.filter((task) => taskState(task).word === "failing").length;
 
 /** The screen if there is no app at this address. There may be a group. @param {{ id: string }} props */
 function Missing({ id }) {
@@ -65,10 +66,10 @@ function Missing({ id }) {
     <div class="btns"><a class="btn" href=${href("apps")}>All apps</a>${!apps && mayWrite(id) && html`<a class="btn" href=${href("new", "", { id })}>New app ${id}</a>`}</div><//>`;
 }
 
-/** @param {{ data: any }} props */
+/** @param {{ data: Api["AppDetail"] }} props */
 function Headline({ data: { app, rollout } }) {
   const { id, state, instances, up, cells, version } = app;
-  const isStuck = rollout?.steps.some((/** @type {any} */ step) => step.state === "stuck");
+  const isStuck = rollout?.steps.some((step) => step.state === "stuck");
   const all = instances === 1 ? "Its instance" : instances === 2 ? "Both instances" : `All ${number(instances)} instances`;
   const some = (/** @type {number} */ n, /** @type {string} */ one, /** @type {string} */ more) => `${n >= instances ? all : count(n, "instance")} ${n === 1 ? one : more}`;
   const title = isStuck ? `The deployment is stuck: ${number(up)} of ${number(instances)} are up`
@@ -107,51 +108,51 @@ const STEPS = /** @type {Record<string, [string, import("../lib/marks.js").Mark]
 /** The number of steps shown around the current one, of apps in one step, and of pairs of instances. */
 const STEPS_MAX = 6, APPS_MAX = 4, PAIRS_MAX = 20;
 
-/** @param {{ id: string, data: any, versions: string[], undo: () => void }} props */
+/** @param {{ id: string, data: Api["AppDetail"] & { rollout: Api["Rollout"] }, versions: string[], undo: () => void }} props */
 function Rollout({ id, data: { app, rollout, tasks }, versions, undo }) {
   const { steps, step, startedAt, instances = [] } = rollout;
   const first = Math.max(0, Math.min(step - 2, steps.length - STEPS_MAX));
   const shown = steps.slice(first, first + STEPS_MAX);
-  const before = tasks.find((/** @type {any} */ task) => task.version && task.version !== app.version)?.version;
-  const isOver = (/** @type {any} */ { waitsFor }) => !waitsFor;
+  const before = tasks.find((task) => task.version && task.version !== app.version)?.version;
+  const isOver = (/** @type {Api["Replacement"]} */ { waitsFor }) => !waitsFor;
   // If there are many, the ones that are waiting come first.
   const pairs = instances.length > PAIRS_MAX ? [...instances].sort((a, b) => Number(isOver(a)) - Number(isOver(b))) : instances;
-  const isReplaced = steps.some((/** @type {any} */ step) => step.apps.some((/** @type {any} */ one) => one.app === id && one.action === "restart"));
+  const isReplaced = steps.some((step) => step.apps.some((one) => one.app === id && one.action === "restart"));
   return html`<${Section} title="Deployment" note=${`step ${Math.min(step, steps.length)} of ${steps.length}, for ${span(now.value - new Date(startedAt).getTime())}`} end=${html`<div class="btns"><${Button} allowed=${mayWrite(id)} onClick=${undo}>Undo<//><${Command} command="drover events -f" /></div>`}>
-    <ol class="steps" start=${first + 1}>${shown.map((/** @type {any} */ { state, apps, more = 0 }) => {
+    <ol class="steps" start=${first + 1}>${shown.map(({ state, apps, more = 0 }) => {
       const [kind, mark] = STEPS[state] ?? STEPS.later;
       const left = Math.max(0, apps.length - APPS_MAX) + more;
       return html`<li class=${kind} aria-current=${kind === "now" || kind === "bad" ? "step" : undefined}><${Icon} mark=${mark} /><div>
-        ${apps.slice(0, APPS_MAX).map((/** @type {any} */ one) => html`<p><b>${one.app === id ? id : html`<a href=${href("app", one.app)}>${one.app}</a>`}</b> <span class="dim">${stepText(state, one)}</span></p>`)}
+        ${apps.slice(0, APPS_MAX).map((one) => html`<p><b>${one.app === id ? id : html`<a href=${href("app", one.app)}>${one.app}</a>`}</b> <span class="dim">${stepText(state, one)}</span></p>`)}
         ${left > 0 && html`<p class="dim">and ${count(left, "more app")}</p>`}</div></li>`;
     })}</ol>
     ${pairs.length > 0 && html`<table>
       <thead><tr>${isReplaced && html`<th scope="col">${before ? `Version of ${labelOf(before, versions)}` : "Before"}</th><th scope="col" class="m"><span class="vh">replaced by</span></th>`}<th scope="col">Version of ${labelOf(app.version, versions)}</th><th scope="col" class="say">Waiting for</th></tr></thead>
-      <tbody>${pairs.slice(0, PAIRS_MAX).map((/** @type {any} */ pair) => html`<tr key=${pair.new?.task ?? pair.old?.task}>
+      <tbody>${pairs.slice(0, PAIRS_MAX).map((pair) => html`<tr key=${pair.new?.task ?? pair.old?.task}>
         ${isReplaced && html`<td><${Side} of=${pair.old} none="stopped" /></td><td class="dim m">→</td>`}<td><${Side} of=${pair.new} none="not yet" /></td>
         <td class=${isOver(pair) ? "dim" : undefined}>${pair.waitsFor || "nothing"}</td></tr>`)}</tbody></table>
       <${More} shown=${PAIRS_MAX} total=${pairs.length} noun="instances" />`}
   <//>`;
 }
 
-/** @param {string} state @param {any} app */
+/** @param {string} state @param {Api["StepApp"]} app */
 function stepText(state, { action, up, instances }) {
   const [later, now, done] = ACTIONS[action] ?? ["changes later", (/** @type {string} */ text) => text, "changed"];
   return state === "done" ? done : state === "later" ? later : `${now(`${number(up)} of ${number(instances)}`)}${state === "stuck" ? ", and stuck" : ""}`;
 }
 
-/** An instance before or after a deployment. @param {{ of?: any, none: string }} props */
+/** An instance before or after a deployment. @param {{ of?: Api["Instance"], none: string }} props */
 function Side({ of, none }) {
   if (!of) return html`<${State} mark="off">${none}<//>`;
   return html`<${State} mark=${markOf("task", of.state)}>${of.state}<//> <span class="dim m">on <a href=${href("task", of.task)}>${of.node}</a></span>`;
 }
 
-/** @param {{ data: any, versions: string[], open: (View: any, more?: any) => () => void }} props */
+/** @param {{ data: Api["AppDetail"], versions: string[], open: (View: any, more?: any) => () => void }} props */
 function Instances({ data: { app, tasks }, versions, open }) {
   const { id, instances, up } = app;
   const { table, sort } = useStableRows();
-  const urgency = (/** @type {any} */ task) => MARKS.indexOf(taskState(task).mark);
-  const sorted = sort(tasks, ({ id }) => id, (/** @type {any} */ a, /** @type {any} */ b) => urgency(a) - urgency(b) || b.stagedAt.localeCompare(a.stagedAt) || a.id.localeCompare(b.id));
+  const urgency = (/** @type {Api["Task"]} */ task) => MARKS.indexOf(taskState(task).mark);
+  const sorted = sort(tasks, ({ id }) => id, (a, b) => urgency(a) - urgency(b) || b.stagedAt.localeCompare(a.stagedAt) || a.id.localeCompare(b.id));
   const allowed = mayWrite(id);
   const buttons = allowed && html`<div class="btns">
     <a class="btn" href=${href("edit", id)}>Edit</a>
@@ -167,7 +168,7 @@ function Instances({ data: { app, tasks }, versions, open }) {
   <//>`;
 }
 
-/** @param {{ task: any, end: false | (() => void) }} props */
+/** @param {{ task: Api["Task"], end: false | (() => void) }} props */
 function Instance({ task, end }) {
   const { mark, word } = taskState(task);
   const { use, limits } = task;
@@ -185,9 +186,9 @@ function Instance({ task, end }) {
 }
 
 /** A version never changes. @param {string} id @param {string | undefined} version */
-const useVersion = (id, version) => useLive(version ? `/v2/apps${id}/versions/${version}` : null, { embed: ["unit", "settling"] }, { every: 3_600_000, concerns: () => false });
+const useVersion = (id, version) => useLive(version ? pathTo("/v2/apps/{id}/versions/{version}", { id, version }) : null, { embed: ["unit", "settling"] }, { every: 3_600_000, concerns: () => false });
 
-/** What the app runs, where its data is, and how it is reached. @param {{ app: any }} props */
+/** What the app runs, where its data is, and how it is reached. @param {{ app: Api["AppItem"] }} props */
 function About({ app: { id, version, owner } }) {
   const definition = useVersion(id, version).data;
   return definition && html`<${Section} title="About" command=${`drover apps show ${id}`}><dl class="facts">
@@ -201,7 +202,7 @@ const EVENTS_SEARCHED = 10_000;
 
 /** Returns who made a version, as long as the master has that event. @param {string} id @returns {(version: string) => string | undefined} */
 function useAuthors(id) {
-  const [older, setOlder] = useState(/** @type {any[]} */ ([]));
+  const [older, setOlder] = useState(/** @type {Api["Event"][]} */ ([]));
   useEffect(() => {
     const abort = new AbortController();
     readEvents({ event_type: "app-changed", newest: EVENTS_SEARCHED }, abort.signal).then((all) => setOlder(all.filter(({ app }) => app === id)), () => {});
@@ -211,7 +212,7 @@ function useAuthors(id) {
   return (version) => changes.find(({ message }) => message?.startsWith(`version ${version},`))?.by;
 }
 
-/** @param {{ id: string, data: any, versions: string[], chosen: string | null, isAll: boolean, open: (View: any, more?: any) => () => void }} props */
+/** @param {{ id: string, data: Api["AppDetail"], versions: string[], chosen: string | null, isAll: boolean, open: (View: any, more?: any) => () => void }} props */
 function Versions({ id, data: { app, tasks, rollout }, versions, chosen, isAll, open }) {
   const at = Math.max(0, versions.indexOf(chosen ?? ""));
   const version = useVersion(id, versions[at]), before = useVersion(id, versions[at + 1]);
@@ -220,7 +221,7 @@ function Versions({ id, data: { app, tasks, rollout }, versions, chosen, isAll, 
   const label = (/** @type {string} */ of) => labelOf(of, versions);
   const capital = (/** @type {string} */ text) => text[0].toUpperCase() + text.slice(1);
   // The response contains at most a hundred instances. If there are more, the number for each version is unknown.
-  const runs = (/** @type {string} */ of) => (tasks.length < 100 ? tasks.filter((/** @type {any} */ task) => task.version === of).length : 0);
+  const runs = (/** @type {string} */ of) => (tasks.length < 100 ? tasks.filter((task) => task.version === of).length : 0);
   const mark = (/** @type {string} */ of, /** @type {number} */ n) => (of === app.version && rollout ? "busy" : n || (of === app.version && app.running > 0) ? "ok" : "off");
   if (!versions.length) return null;
   const end = at > 0 && html`<div class="btns"><${Button} allowed=${mayWrite(id)} onClick=${open(RollBack, { versions, to: versions[at] })}>Roll back to it<//><${Command} command=${`drover apps rollback ${id} ${versions[at]}`} /></div>`;
@@ -238,7 +239,7 @@ function Versions({ id, data: { app, tasks, rollout }, versions, chosen, isAll, 
   </div>`;
 }
 
-/** @param {{ before?: any, after: any, titles: string[] }} props */
+/** @param {{ before?: Api["MarathonApp"], after: Api["MarathonApp"], titles: string[] }} props */
 function Changes({ before, after, titles }) {
   const fields = [...fieldsOf(after)].filter(([path]) => path !== "id");
   const changes = differences(before ?? after, after);
@@ -246,7 +247,7 @@ function Changes({ before, after, titles }) {
   // For the first version, show all fields that do not have their default.
   const own = before ? [] : fields.filter(([path, value]) => !isDefault(path, value));
   const rest = fields.filter((field) => !changed.has(field[0]) && !own.includes(field));
-  const value = (/** @type {any} */ of) => (of === undefined ? html`<span class="dim">not set</span>` : html`<code>${valueText(of)}</code>`);
+  const value = (/** @type {Api["Instance"]} */ of) => (of === undefined ? html`<span class="dim">not set</span>` : html`<code>${valueText(of)}</code>`);
   const facts = (/** @type {[string, any][]} */ some) => html`<dl class="facts">${some.map(([path, of]) => html`<dt><code>${path}</code></dt><dd>${value(of)}</dd>`)}</dl>`;
   return html`
     ${own.length > 0 && facts(own)}

@@ -4,7 +4,7 @@
 import { html, signal, useEffect, useState } from "../lib/html.js";
 import { Bar, Button, Cells, Chips, Command, Empty, Head, Icon, Loaded, mayWrite, Memory, More, Reasons, Section, State } from "../lib/parts.js";
 import { bytes, clock, count, cpus, day, list, millis, number } from "../lib/format.js";
-import { now, status, useLive, who } from "../lib/live.js";
+import { myRole, now, status, useLive } from "../lib/live.js";
 import { markOf, MARKS } from "../lib/marks.js";
 import { href, withQuery } from "../lib/router.js";
 import { Search, States, useStableRows, useHighlight } from "../lib/lists.js";
@@ -12,6 +12,7 @@ import { Rows } from "../lib/rows.js";
 import { crumbsOf, isIn, parentOf } from "../lib/apps.js";
 import App from "./app.js";
 import { DeleteGroup, StopGroup } from "./group-changes.js";
+import { pathTo } from "../lib/api.js";
 
 /** The largest number of apps that are shown as a tree. */
 const TREE_MAX = 1000;
@@ -37,15 +38,15 @@ function Group({ group, query }) {
   const [total, setTotal] = useState(isRoot ? status.value?.apps.total ?? 0 : 0);
   const isLong = total > TREE_MAX;
   const filter = { group: isRoot ? undefined : group, search: query.get("search"), state: query.getAll("state") };
-  const concerns = (/** @type {any} */ event) => (event.app ? isIn(event.app, group) : /^(deployment|node)/.test(event.type));
+  const concerns = (/** @type {Api["Event"]} */ event) => (event.app ? isIn(event.app, group) : /^(deployment|node)/.test(event.type));
   const apps = useLive("/drover/v1/apps", { ...filter, limit: isLong ? 1 : TREE_MAX }, { concerns });
   useEffect(() => {
     if (apps.data) setTotal(apps.data.total);
   }, [apps.data]);
-  return html`<${Loaded} of=${apps}>${(/** @type {any} */ { apps: items, total, matched, states }) => {
-    const warnings = (status.value?.warnings ?? []).filter((/** @type {any} */ { subject }) => subject?.kind === "app" && isIn(subject.name, group));
+  return html`<${Loaded} of=${apps}>${(/** @type {Data<typeof apps>} */ { apps: items, total, matched, states }) => {
+    const warnings = (status.value?.warnings ?? []).filter(({ subject }) => subject?.kind === "app" && isIn(subject.name, group));
     const isFiltered = Boolean(filter.search || filter.state.length);
-    const add = who.value?.role !== "viewer" && html`<a class="btn main" href=${href("new", "", { group: isRoot ? "" : group })}>New app</a>`;
+    const add = myRole() !== "viewer" && html`<a class="btn main" href=${href("new", "", { group: isRoot ? "" : group })}>New app</a>`;
     return html`
       <${Headline} group=${group} total=${total} states=${states} />
       <${Reasons} warnings=${warnings.slice(0, REASONS_MAX)} />
@@ -93,12 +94,12 @@ function Headline({ group, total, states }) {
 const Columns = () => html`<thead><tr><th scope="col">App</th><th scope="col" class="m">Instances</th><th scope="col" class="n">Up</th><th scope="col" class="say">State</th>
   <th scope="col" class="n w">CPUs in use</th><th scope="col" class="n w"><span class="amount">Memory<span /></span></th><th scope="col" class="n w">Changed</th></tr></thead>`;
 
-/** The instances of an app as marks. @param {any} cells */
+/** The instances of an app as marks. @param {Api["AppCells"]} cells */
 const marksOf = ({ healthy = 0, failing = 0, waiting = 0, unreachable = 0, starting = 0 }) => ({ ok: healthy, bad: failing, warn: waiting, lost: unreachable, busy: starting });
 
 const upText = (/** @type {number} */ up, /** @type {number} */ instances) => `${number(up)} of ${count(instances, "instance")} up`;
 
-/** @param {{ app: any, name: string, inside?: boolean }} props  inside: the row is below that of its group */
+/** @param {{ app: Api["AppItem"], name: string, inside?: boolean }} props  inside: the row is below that of its group */
 function AppRow({ app, name, inside }) {
   const { id, state, reason, instances, up, running, use, memBytes, version } = app;
   const fresh = useHighlight(`${state} ${up} ${instances}`);
@@ -120,9 +121,9 @@ function Changed({ at }) {
   return html`<time dateTime=${at} title=${new Date(at).toString()}>${text}</time>`;
 }
 
-/** @typedef {{ id: string, apps: any[], groups: Node[] }} Node */
+/** @typedef {{ id: string, apps: Api["AppItem"][], groups: Node[] }} Node */
 
-/** @param {any[]} apps @param {string} root @returns {Node} */
+/** @param {Api["AppItem"][]} apps @param {string} root @returns {Node} */
 function treeOf(apps, root) {
   /** @type {Map<string, Node>} */ const nodes = new Map();
   const nodeOf = (/** @type {string} */ id) => {
@@ -137,21 +138,21 @@ function treeOf(apps, root) {
   return nodeOf(root);
 }
 
-/** All apps below a group. @param {Node} node @returns {any[]} */
+/** All apps below a group. @param {Node} node @returns {Api["AppItem"][]} */
 const allOf = ({ apps, groups }) => [...apps, ...groups.flatMap(allOf)];
 
-/** The rank of apps: worst state first. @param {any[]} apps */
+/** The rank of apps: worst state first. @param {Api["AppItem"][]} apps */
 const urgency = (apps) => Math.min(3, ...apps.map((app) => MARKS.indexOf(markOf("app", app.state))));
 
 /** Groups that the user has opened or closed. @type {{ value: Record<string, boolean> }} */
 const toggled = signal({});
 
-/** @param {{ apps: any[], group: string, isFiltered: boolean }} props */
+/** @param {{ apps: Api["AppItem"][], group: string, isFiltered: boolean }} props */
 function Tree({ apps, group, isFiltered }) {
   const { table, sort } = useStableRows();
   const root = treeOf(apps, group);
-  const byName = (/** @type {any} */ a, /** @type {any} */ b) => a.id.localeCompare(b.id);
-  const sortApps = (/** @type {any[]} */ some) => sort(some, ({ id }) => id, (a, b) => urgency([a]) - urgency([b]) || byName(a, b));
+  const byName = (/** @type {{ id: string }} */ a, /** @type {{ id: string }} */ b) => a.id.localeCompare(b.id);
+  const sortApps = (/** @type {Api["AppItem"][]} */ some) => sort(some, ({ id }) => id, (a, b) => urgency([a]) - urgency([b]) || byName(a, b));
   const sortGroups = (/** @type {Node[]} */ some) => sort(some, ({ id }) => `${id}/`, (a, b) => urgency(allOf(a)) - urgency(allOf(b)) || byName(a, b));
 
   /** @param {Node} node @returns {any} */
@@ -175,9 +176,9 @@ function Tree({ apps, group, isFiltered }) {
   </table>`;
 }
 
-/** A group with the sums of its apps. @param {{ id: string, apps: any[], isOpen: boolean, toggle: () => void }} props */
+/** A group with the sums of its apps. @param {{ id: string, apps: Api["AppItem"][], isOpen: boolean, toggle: () => void }} props */
 function GroupRow({ id, apps, isOpen, toggle }) {
-  const sum = (/** @type {(app: any) => number | undefined} */ value) => apps.reduce((total, app) => total + (value(app) ?? 0), 0);
+  const sum = (/** @type {(app: Api["AppItem"]) => number | undefined} */ value) => apps.reduce((total, app) => total + (value(app) ?? 0), 0);
   const instances = sum((app) => app.instances), up = sum((app) => app.up);
   const marks = apps.map((app) => marksOf(app.cells));
   const share = (/** @type {("ok" | "busy" | "warn" | "lost" | "bad")[]} */ ...some) => some.reduce((total, mark) => total + marks.reduce((n, of) => n + of[mark], 0), 0) / (instances || 1);
@@ -194,14 +195,14 @@ function GroupRow({ id, apps, isOpen, toggle }) {
 /** The number of groups shown above a long list. */
 const GROUPS_MAX = 40;
 
-/** A long list of apps, those with problems first, with links to the groups. @param {{ filter: any, group: string, concerns: (event: any) => boolean }} props */
+/** A long list of apps, those with problems first, with links to the groups. @param {{ filter: import("../routes.js").Query<"GET", "/drover/v1/apps">, group: string, concerns: (event: Api["Event"]) => boolean }} props */
 function List({ filter, group, concerns }) {
-  const below = useLive(`/v2/groups${group === "/" ? "" : group}`, { embed: "group.groups" }, { every: 60_000, concerns: () => false });
+  const below = useLive(pathTo("/v2/groups/{group}", { group }), { embed: "group.groups" }, { every: 60_000, concerns: () => false });
   const groups = below.data?.groups ?? [];
   return html`
-    ${groups.length > 0 && html`<${Chips} label="Groups" items=${groups.slice(0, GROUPS_MAX).map((/** @type {any} */ { id }) => [id, href("group", id), false])} />`}
+    ${groups.length > 0 && html`<${Chips} label="Groups" items=${groups.slice(0, GROUPS_MAX).map(({ id }) => [id, href("group", id), false])} />`}
     <${More} shown=${GROUPS_MAX} total=${groups.length} noun="groups" />
     <table class="tree"><${Columns} />
-      <${Rows} path="/drover/v1/apps" query=${filter} items="apps" columns=${COLUMNS} concerns=${concerns} row=${(/** @type {any} */ app) => html`<${AppRow} key=${app.id} app=${app} name=${app.id} />`} />
+      <${Rows} query=${filter} items="apps" columns=${COLUMNS} concerns=${concerns} row=${(/** @type {Api["AppItem"]} */ app) => html`<${AppRow} key=${app.id} app=${app} name=${app.id} />`} />
     </table>`;
 }

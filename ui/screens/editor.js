@@ -7,9 +7,9 @@ import { Button, Command, Empty, Head, Icon, Loaded, mayWrite, ErrorMessage, Sec
 import { clock, count, cpus, day } from "../lib/format.js";
 import { changeOf, definitionOf, differences, fieldsOf, isDefault, merge, valueText } from "../lib/definition.js";
 import { FORMATS } from "../lib/formats.js";
-import { useLive, who } from "../lib/live.js";
+import { myRole, useLive } from "../lib/live.js";
 import { go, href } from "../lib/router.js";
-import { request } from "../lib/api.js";
+import { pathTo, request } from "../lib/api.js";
 import { crumbsOf } from "../lib/apps.js";
 import { FIELDS_MAX, Outdated, NameTaken, useDraft, usePlan } from "../lib/drafts.js";
 import { follow } from "./app-changes.js";
@@ -20,7 +20,7 @@ import { NAME, PARTS, SHOWN } from "./editor-fields.js";
 /** @param {{ path: string[], query: URLSearchParams }} props */
 export default function Editor({ path, query }) {
   const id = path.length ? `/${path.join("/")}` : null;
-  if (id ? !mayWrite(id) : who.value.role === "viewer") {
+  if (id ? !mayWrite(id) : myRole() === "viewer") {
     return html`<${Empty} title="You have read access only"><p class="dim">To ${id ? `change ${id}` : "create an app"}, you need the role deployer. Ask an administrator of this cluster.</p>
       <a class="btn" href=${id ? href("app", id) : href("apps")}>${id ?? "All apps"}</a><//>`;
   }
@@ -32,8 +32,8 @@ const New = ({ wanted }) => html`<${Form} id=${null} version="" definition=${{ i
 
 /** @param {{ id: string }} props */
 function Present({ id }) {
-  const app = useLive(`/v2/apps${id}`, { embed: ["unit", "settling"] }, { concerns: (event) => event.app === id && event.type === "app-changed" });
-  return html`<${Loaded} of=${app}>${(/** @type {any} */ { app: shown }) => html`<${Form} id=${id} version=${shown.version} definition=${definitionOf(shown)} isDeployed=${shown.deployments?.length > 0} reload=${app.reload} />`}<//>`;
+  const app = useLive(pathTo("/v2/apps/{id}", { id }), { embed: ["unit", "settling"] }, { concerns: (event) => event.app === id && event.type === "app-changed" });
+  return html`<${Loaded} of=${app}>${(/** @type {Data<typeof app>} */ { app: shown }) => html`<${Form} id=${id} version=${shown.version} definition=${definitionOf(shown)} isDeployed=${Boolean(shown.deployments?.length)} reload=${app.reload} />`}<//>`;
 }
 
 /**
@@ -41,7 +41,7 @@ function Present({ id }) {
  * @typedef {{ base: Definition, version: string, draft: Definition, typed: Record<string, string>, text?: string, format?: string }} Draft
  */
 
-/** The resource usage of instances, from the lowest to the highest value. @param {any[]} tasks */
+/** The resource usage of instances, from the lowest to the highest value. @param {Api["Task"][]} tasks */
 function useOf(tasks) {
   const uses = tasks.flatMap(({ use }) => use ?? []);
   const range = (/** @type {number[]} */ values, /** @type {(n: number) => string} */ text) => [...new Set([text(Math.min(...values)), text(Math.max(...values))])].join(" to ");
@@ -63,7 +63,7 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
   const begin = () => ({ base: definition, version, draft: definition, typed: {} });
   const [{ base, version: baseVersion, draft, typed, text, format = "TOML" }, change, forget] = useDraft(id ?? "new", /** @type {() => Draft} */ (begin));
   const [refused, setRefused] = useState(/** @type {any} */ (null));
-  const use = useOf(useLive(id && `/drover/v1/apps${id}`, {}, { every: 30_000, concerns: () => false }).data?.tasks ?? []);
+  const use = useOf(useLive(id ? pathTo("/drover/v1/apps/{id}", { id }) : null, {}, { every: 30_000, concerns: () => false }).data?.tasks ?? []);
   const changes = differences(id ? base : {}, draft);
   const isUntouched = changes.length === 0 && text === undefined && !Object.keys(typed).length;
   const isOutdated = version !== baseVersion;
@@ -92,7 +92,7 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
 
   const isIdle = faults.length > 0 || isOutdated || isUntouched || (!id && !draft.cmd && !draft.args && !draft.container);
   // If a new app has the name of one that is being deployed, `force` makes the plan report the name instead of the lock.
-  const plan = usePlan(isIdle ? null : { apps: [draft], force: isDeployed || !id });
+  const plan = usePlan(isIdle ? null : { apps: [/** @type {Api["AppDefinition"]} */ (draft)], force: isDeployed || !id });
   const answered = refused?.faults?.length ? refused : plan.problem;
   const [planned] = plan.answer?.changes ?? [];
   const isTaken = !id && (refused?.status === 412 || (planned && planned.change !== "create"));
@@ -128,7 +128,7 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
     try {
       const { body, isWhole } = changeOf(base, draft);
       const answer = id
-        ? await request("PUT", `/v2/apps${id}`, { query: { force: isDeployed, partialUpdate: isWhole ? "false" : undefined }, body, ifMatch: baseVersion })
+        ? await request("PUT", pathTo("/v2/apps/{id}", { id }), { query: { force: isDeployed, partialUpdate: isWhole ? "false" : undefined }, body, ifMatch: baseVersion })
         : await request("POST", "/v2/apps", { body: draft, isNew: true });
       follow(name, answer, id ? "New version" : "First deployment");
       forget();
@@ -224,7 +224,7 @@ function Others({ app }) {
 /** Converts `/env/A` to `env.A`. @param {string} pointer */
 const nameOf = (pointer) => pointer.slice(1).replaceAll("/", ".").replaceAll("~1", "/").replaceAll("~0", "~");
 
-/** @param {{ answer: any, isNew: boolean }} props */
+/** @param {{ answer: Api["Plan"], isNew: boolean }} props */
 function Plan({ answer, isNew }) {
   const [change] = answer?.changes ?? [];
   if (!change) return html`<h2 id="plan">${isNew ? "Effects of the deployment" : "Effects of your changes"}</h2><p class="dim">They are shown here while you type. Nothing is saved yet.</p>`;
@@ -234,7 +234,7 @@ function Plan({ answer, isNew }) {
   const fields = isNew ? [] : change.fields;
   return html`<h2 id="plan">${first ? first[0].toUpperCase() + first.slice(1) : (change.change === "none" ? "This changes nothing" : change.change === "create" ? `This creates ${change.name}` : `This changes ${change.name}`)}</h2>
     <dl class="facts">
-      ${fields.slice(0, FIELDS_MAX).map((/** @type {any} */ { path, before, after }) => html`<dt><code>${nameOf(path)}</code></dt><dd>${before === undefined ? "" : `${valueText(before)} → `}${after === undefined ? "not set" : valueText(after)}</dd>`)}
+      ${fields.slice(0, FIELDS_MAX).map(({ path, before, after }) => html`<dt><code>${nameOf(path)}</code></dt><dd>${before === undefined ? "" : `${valueText(before)} → `}${after === undefined ? "not set" : valueText(after)}</dd>`)}
       ${fields.length > FIELDS_MAX && html`<dt>and</dt><dd>${count(fields.length - FIELDS_MAX, "more field")}</dd>`}
       ${then.map((/** @type {string} */ text, /** @type {number} */ at) => html`<dt>${at ? "" : "Then"}</dt><dd>${text}</dd>`)}
     </dl>`;

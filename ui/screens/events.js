@@ -11,6 +11,8 @@ import { Search, useStableRows } from "../lib/lists.js";
 import { following, isFailure, runsOf, stories } from "../lib/stories.js";
 import { ticks } from "../lib/timeline.js";
 
+/** @import { KeyedEvent } from "../lib/live.js" */
+
 /** @typedef {import("../lib/stories.js").Story} Story */
 
 /** The default number of events that the masters keep. The page keeps the same number. */
@@ -29,7 +31,7 @@ const PAUSE = 10_000;
 
 /** All events that the masters keep, and new ones. */
 function useAll() {
-  const [all, setAll] = useState(/** @type {any[] | null} */ (null));
+  const [all, setAll] = useState(/** @type {KeyedEvent[] | null} */ (null));
   const [problem, setProblem] = useState(/** @type {any} */ (null));
   const reading = useRef(/** @type {AbortController | null} */ (null));
   const readAt = useRef(0);
@@ -68,7 +70,7 @@ function useAll() {
 /** @type {[string, string, number][]} in the address, on the screen, in milliseconds */
 const RANGES = [["15m", "15 min", 15 * MINUTE], ["1h", "1 hour", 60 * MINUTE], ["", "Today", 0], ["all", "All", Infinity]];
 
-/** The selected time range. @param {URLSearchParams} query @param {any[]} all @param {number} at */
+/** The selected time range. @param {URLSearchParams} query @param {Api["Event"][]} all @param {number} at */
 function rangeOf(query, all, at) {
   const from = Number(query.get("from")), to = Number(query.get("to")), [word, text, length] = RANGES.find(([word]) => word === (query.get("range") ?? "")) ?? RANGES[2];
   if (from > 0 && to > from) return { word: null, from, to, title: `${moment(from)} to ${clock(to)}`, when: `from ${clock(from)} to ${clock(to)}` };
@@ -130,7 +132,7 @@ export default function Events({ query }) {
     </section>`;
 }
 
-/** A histogram of the events. Dragging over it selects a range. @param {{ events: any[], range: { from: number, to: number } }} props */
+/** A histogram of the events. Dragging over it selects a range. @param {{ events: Api["Event"][], range: { from: number, to: number } }} props */
 function Strip({ events, range: { from, to } }) {
   const [drag, setDrag] = useState(/** @type {[number, number] | null} */ (null));
   const sums = new Array(BARS).fill(0), failures = new Array(BARS).fill(0);
@@ -173,7 +175,7 @@ function timeOf({ kind, from, to, isOpen }) {
   return kind === "runs" || to - from < MINUTE ? moment(from) : `${moment(from)} to ${clock(to)}`;
 }
 
-/** The newest event of a framework itself, not of its tasks. @param {any[]} events */
+/** The newest event of a framework itself, not of its tasks. @param {Api["Event"][]} events */
 const newestOfFramework = (events) => events.findLast(({ type }) => type.startsWith("framework-"));
 
 /** The result of a story, without its names. @param {Story} story */

@@ -6,30 +6,30 @@ import { Ago, Button, ConfirmDialog, Head, Loaded, Reasons, Section } from "../l
 import { bytes, count, cpus, list, moment, number, percent, shell } from "../lib/format.js";
 import { isOfFrameworks, namesOf, NodesWithoutOffer, Offers, reasonsOf, shareOf, taskCount } from "../lib/frameworks.js";
 import { Search, States } from "../lib/lists.js";
-import { useLive, who } from "../lib/live.js";
+import { myRole, useLive } from "../lib/live.js";
 import { go, href } from "../lib/router.js";
-import { request } from "../lib/api.js";
+import { pathTo, request } from "../lib/api.js";
 import { TaskTable } from "./tasks.js";
 
 /** @param {{ id: string }} props */
 export default function FrameworkScreen({ id }) {
   const answer = useLive("/drover/v1/frameworks", {}, { every: 5000, concerns: (event) => event.framework === id });
-  return html`<${Loaded} of=${answer}>${(/** @type {{ frameworks: any[] }} */ { frameworks }) => {
+  return html`<${Loaded} of=${answer}>${(/** @type {Data<typeof answer>} */ { frameworks }) => {
     const framework = frameworks.find((one) => one.id === id);
     if (!framework) return html`<${Head} mark="off" title=${`There is no framework ${id}`} crumbs=${[["Frameworks", href("frameworks")]]}>It was removed, or it has never subscribed.<//>`;
     return html`<${View} framework=${framework} name=${namesOf(frameworks).get(id)} />`;
   }}<//>`;
 }
 
-/** @param {{ framework: any, name: string }} props */
+/** @param {{ framework: Api["Framework"], name: string }} props */
 function View({ framework, name }) {
   const { id, used } = framework, tasks = taskCount(framework), { share, of } = shareOf(used);
   const [isAsking, ask] = useState(false);
-  const why = useLive(`/drover/v1/why/frameworks/${encodeURIComponent(id)}`, {}, { every: 5000, concerns: isOfFrameworks }).data;
+  const why = useLive(pathTo("/drover/v1/why/frameworks/{id}", { id }), {}, { every: 5000, concerns: isOfFrameworks }).data;
   const reasons = reasonsOf(framework, name, why), warning = reasons.find(({ state }) => state === "warn");
   return html`
     <${Head} mark=${warning ? "warn" : "ok"} title=${warning?.message ?? `${name} is connected`} crumbs=${[["Frameworks", href("frameworks")], [name, href("framework", id)]]}
-      command=${`drover frameworks show ${shell(id)}`} end=${html`<${Button} allowed=${who.value?.role === "admin"} onClick=${() => ask(true)}>Remove<//>`}>
+      command=${`drover frameworks show ${shell(id)}`} end=${html`<${Button} allowed=${myRole() === "admin"} onClick=${() => ask(true)}>Remove<//>`}>
       ${tasks ? `${count(tasks, "task")} with ${cpus(used.cpus)} CPUs and ${bytes(used.memBytes)} of memory. The largest share is ${percent(share)} of all ${of}.` : "It has no tasks."}
     <//>
     <${Reasons} warnings=${reasons} />
@@ -42,12 +42,12 @@ function View({ framework, name }) {
     ${isAsking && html`<${Remove} framework=${framework} done=${() => go(href("frameworks"))} leave=${() => ask(false)} />`}`;
 }
 
-/** @param {{ framework: any, done: () => void, leave: () => void }} props */
+/** @param {{ framework: Api["Framework"], done: () => void, leave: () => void }} props */
 export function Remove({ framework, done, leave }) {
   const { id, unacknowledged } = framework, tasks = taskCount(framework);
   const answer = async (/** @type {boolean} */ isYes) => {
     if (!isYes) return leave();
-    await request("POST", `/drover/v1/frameworks/${encodeURIComponent(id)}/remove`);
+    await request("POST", pathTo("/drover/v1/frameworks/{id}/remove", { id }));
     done();
   };
   return html`<${ConfirmDialog} title=${`Remove ${id} permanently?`} confirm="Remove" danger name=${tasks ? id : undefined} command=${`drover frameworks remove ${shell(id)}`} onAnswer=${answer}>
@@ -56,7 +56,7 @@ export function Remove({ framework, done, leave }) {
   <//>`;
 }
 
-/** @param {{ framework: any }} props */
+/** @param {{ framework: Api["Framework"] }} props */
 function Properties({ framework }) {
   const { id, name, roles, suppressedRoles = [], user, principal, webuiUrl, state, since, registeredAt, tasks, unacknowledged } = framework;
   const counts = /** @type {[string, number][]} */ (Object.entries(tasks)).map(([state, n]) => `${number(n)} ${state}`);
@@ -79,8 +79,8 @@ function Properties({ framework }) {
 
 /** @param {{ id: string }} props */
 function Tasks({ id }) {
-  const [counts, setCounts] = useState(/** @type {any} */ (null));
-  return html`<${Section} title="Tasks" between=${counts?.total > 0 && html`<${States} kind="task" states=${counts.states} total=${counts.total} /><${Search} label="Find tasks" />`} command=${`drover tasks list --framework ${shell(id)}`}>
+  const [counts, setCounts] = useState(/** @type {Api["Tasks"] | null} */ (null));
+  return html`<${Section} title="Tasks" between=${counts && Boolean(counts.total) && html`<${States} kind="task" states=${counts.states} total=${counts.total} /><${Search} label="Find tasks" />`} command=${`drover tasks list --framework ${shell(id)}`}>
     <${TaskTable} filter=${{ framework: id }} onAnswer=${setCounts} />
   <//>`;
 }

@@ -28,7 +28,7 @@ export default function Frameworks({ path, query }) {
 /** @param {{ query: URLSearchParams }} props */
 function All({ query }) {
   const answer = useLive("/drover/v1/frameworks", {}, { every: 5000, concerns: isOfFrameworks });
-  return html`<${Loaded} of=${answer}>${(/** @type {{ frameworks: any[] }} */ data) => {
+  return html`<${Loaded} of=${answer}>${(/** @type {Data<typeof answer>} */ data) => {
     if (!data.frameworks.length) return html`<${NoFrameworks} /><${Roles} />`;
     const names = namesOf(data.frameworks);
     const frameworks = data.frameworks.map((framework) => {
@@ -50,22 +50,24 @@ function All({ query }) {
 const NoFrameworks = () => html`
   <${Head} mark="off" title="No frameworks are registered" command="drover frameworks list">A framework is a program that launches tasks itself, with the resources that the leader offers to it.<//>
   <${Empty} title="Register a framework"><p class="dim">It must use version 1 of Mesos' scheduler API.</p>
-    <ol>${status.value?.version < VERSION && html`<li>raise the version of the cluster <${Command} command="drover cluster raise-version" /></li>`}
+    <ol>${status.value && status.value.version < VERSION && html`<li>raise the version of the cluster <${Command} command="drover cluster raise-version" /></li>`}
       <li>create a token for it <${Command} command="drover access create my-framework --role deployer --path /my-framework --resource-role '*'" /></li>
       <li>start it with this token as its secret, and with the address of any master as its Mesos master, such as <code>${location.host}</code></li></ol>
     <p class="dim">docs/frameworks.md has an example and lists what is not supported.</p><//>`;
 
-/** @param {{ frameworks: any[], warnings: any[] }} props */
+/** @param {{ frameworks: Api["Framework"][], warnings: Api["Warning"][] }} props */
 function Headline({ frameworks, warnings }) {
-  const total = frameworks.length, sum = (/** @type {(framework: any) => number} */ of) => frameworks.reduce((all, framework) => all + of(framework), 0);
+  const total = frameworks.length, sum = (/** @type {(framework: Api["Framework"]) => number} */ of) => frameworks.reduce((all, framework) => all + of(framework), 0);
   const title = warnings.length > 2 ? `${number(warnings.length)} of ${count(total, "framework")} need attention`
     : warnings.length ? warnings.map(({ message }) => message).join(", ")
     : total === 1 ? "The only framework is connected" : `All ${number(total)} frameworks are connected`;
-  return html`<${Head} mark=${worst(warnings.map(({ state }) => state))} title=${title} command="drover frameworks list">
+  return html`<${Head} mark=${worst(warnings.map(({ state = "warn" }) => state))} title=${title} command="drover frameworks list">
     ${count(sum(taskCount), "task")}, ${count(sum(({ offers }) => offers), "outstanding offer")}.<//>`;
 }
 
-/** @param {{ frameworks: any[], query: URLSearchParams }} props */
+/** @typedef {Api["Framework"] & { shownName: string, warning?: Api["Warning"] }} Shown */
+
+/** @param {{ frameworks: Shown[], query: URLSearchParams }} props */
 function Table({ frameworks, query }) {
   const { table, sort } = useStableRows();
   const chosen = query.getAll("state");
@@ -85,7 +87,7 @@ function Table({ frameworks, query }) {
   <//>`;
 }
 
-/** @param {any} framework */
+/** @param {Shown} framework */
 function row(framework) {
   const { id, shownName, state, warning, removeAt, roles, used, offers, unacknowledged } = framework;
   const why = removeAt ? html`removed <${Until} at=${removeAt} />` : warning?.because;

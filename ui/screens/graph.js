@@ -22,12 +22,12 @@ const DRAWN = 300;
 export default function Graph({ query }) {
   const asked = query.get("job");
   const all = useLive("/drover/v1/graph", {}, { concerns: isOfJobs });
-  return html`<${Loaded} of=${all}>${(/** @type {any} */ graph) => {
+  return html`<${Loaded} of=${all}>${(/** @type {Data<typeof all>} */ graph) => {
     if (!graph.jobs.length) return html`<${Empty} title="There are no dependencies"><p class="dim">A job with <code>parents</code> runs when they have succeeded.</p><a class="btn" href=${href("jobs")}>All jobs</a><//>`;
-    const held = waitingEdges(graph), counts = new Map(graph.jobs.map((/** @type {any} */ { name }) => [name, allWaitingFor(held, name).length]));
-    const trouble = [...graph.jobs].sort((a, b) => rank(a) - rank(b) || counts.get(b.name) - counts.get(a.name));
+    const held = waitingEdges(graph), counts = new Map(graph.jobs.map(({ name }) => [name, allWaitingFor(held, name).length]));
+    const trouble = [...graph.jobs].sort((a, b) => rank(a) - rank(b) || (counts.get(b.name) ?? 0) - (counts.get(a.name) ?? 0));
     // The requested job may be one of those that the response omits.
-    const chosen = graph.jobs.find((/** @type {any} */ job) => job.name === asked) ?? (asked && graph.truncated ? { name: asked } : trouble[0]);
+    const chosen = graph.jobs.find((job) => job.name === asked) ?? (asked && graph.truncated ? { name: asked } : trouble[0]);
     return html`<${Headline} graph=${graph} worst=${trouble[0]} />
       <div class="graphs">
         ${graph.jobs.length > DRAWN || graph.truncated ? html`<${Part} of=${chosen.name} all=${graph} />` : html`<${Drawing} graph=${graph} chosen=${chosen.name} />`}
@@ -40,7 +40,7 @@ export default function Graph({ query }) {
 /** @param {{ state: string }} job */
 const rank = ({ state }) => MARKS.indexOf(markOf("job", state));
 
-/** @param {{ graph: any, worst: any }} props */
+/** @param {{ graph: Api["JobGraph"], worst: Api["GraphJob"] }} props */
 function Headline({ graph, worst }) {
   const held = allWaitingFor(waitingEdges(graph), worst.name), crumbs = [["Jobs", href("jobs")], ["Dependencies", href("graph")]];
   const title = held.length ? `${count(held.length, "job is", "jobs are")} waiting for ${worst.name}` : worst.state === "failed" ? `${worst.name} failed, but no job is waiting for it` : "No job is waiting for a failed one";
@@ -48,16 +48,16 @@ function Headline({ graph, worst }) {
     ${held.length ? `They run automatically when it succeeds.` : "A job runs when all its parents have succeeded."}<//>`;
 }
 
-/** The jobs connected with one job, if there are too many for one drawing. @param {{ of: string, all: any }} props */
+/** The jobs connected with one job, if there are too many for one drawing. @param {{ of: string, all: Api["JobGraph"] }} props */
 function Part({ of, all }) {
   const part = useLive("/drover/v1/graph", { job: of, limit: DRAWN }, { concerns: isOfJobs });
-  return html`<${Loaded} of=${part}>${(/** @type {any} */ graph) => html`<div><p class="dim">${graph.jobs.length} of ${all.truncated ? "more than " : ""}${count(all.jobs.length, "job")} are connected with ${of}${graph.truncated && ". There are more, which are not shown"}.</p><${Drawing} graph=${graph} chosen=${of} /></div>`}<//>`;
+  return html`<${Loaded} of=${part}>${(/** @type {Data<typeof part>} */ graph) => html`<div><p class="dim">${graph.jobs.length} of ${all.truncated ? "more than " : ""}${count(all.jobs.length, "job")} are connected with ${of}${graph.truncated && ". There are more, which are not shown"}.</p><${Drawing} graph=${graph} chosen=${of} /></div>`}<//>`;
 }
 
-/** @param {{ graph: any, chosen: string }} props */
+/** @param {{ graph: Api["JobGraph"], chosen: string }} props */
 function Drawing({ graph: { columns, rows, jobs, edges }, chosen }) {
   const view = useRef(/** @type {any} */ (null));
-  const places = new Map(jobs.map((/** @type {any} */ job) => [job.name, { x: 1 + STEP.x * job.column, y: 1 + STEP.y * job.row }]));
+  const places = new Map(jobs.map((job) => [job.name, { x: 1 + STEP.x * job.column, y: 1 + STEP.y * job.row }]));
   const width = STEP.x * (columns - 1) + BOX.width + 2, height = STEP.y * (rows - 1) + BOX.height + 2;
   // On a narrow screen, scroll to the selected job.
   useLayoutEffect(() => {
@@ -68,12 +68,12 @@ function Drawing({ graph: { columns, rows, jobs, edges }, chosen }) {
     <svg class="graph" width=${width} height=${height} role="group" aria-label=${`Dependencies between ${count(jobs.length, "job")}`}>
       <defs>${[["g-tip", "tip"], ["g-held", "tip held"]].map(([id, kind]) => html`
         <marker id=${id} viewBox="0 0 8 8" refX="7" refY="4" markerWidth="6" markerHeight="6" orient="auto"><path d="M0 0 8 4 0 8z" class=${kind} /></marker>`)}</defs>
-      ${edges.map((/** @type {any} */ { from, to, held, via = [] }) => {
+      ${edges.map(({ from, to, held, via = [] }) => {
         const a = places.get(from), b = places.get(to);
         return a && b && html`<path key=${`${from} ${to}`} class=${held ? "edge held" : "edge"} d=${path(a, b, via)} marker-end=${`url(#${held ? "g-held" : "g-tip"})`} />`;
       })}
-      ${jobs.map((/** @type {any} */ { name, state }) => {
-        const { x, y } = places.get(name), mark = markOf("job", state);
+      ${jobs.map(({ name, state }) => {
+        const { x = 0, y = 0 } = places.get(name) ?? {}, mark = markOf("job", state);
         return html`<a key=${name} href=${withQuery({ job: name })} aria-current=${name === chosen ? "true" : undefined} aria-label=${`${name}: ${state}`}><title>${name}</title><g class=${mark}>
           <rect x=${x} y=${y} width=${BOX.width} height=${BOX.height} rx="6" />
           <svg x=${x + 10} y=${y + 8} width="16" height="16" class=${`i ${mark}`} aria-hidden="true"><use href=${`#i-${mark}`} /></svg>
@@ -99,13 +99,13 @@ function path(a, b, via) {
   return text;
 }
 
-/** @param {{ name: string, graph: any }} props */
+/** @param {{ name: string, graph: Api["JobGraph"] }} props */
 function Chosen({ name, graph }) {
   const detail = useLive(pathOf(name), {}, { concerns: (event) => event.job === name });
-  const after = graph.edges.filter((/** @type {any} */ edge) => edge.to === name).map((/** @type {any} */ edge) => edge.from);
-  return html`<section class="panel" aria-label=${name}><${Loaded} of=${detail}>${(/** @type {any} */ { job, runs }) => {
+  const after = graph.edges.filter((edge) => edge.to === name).map((edge) => edge.from);
+  return html`<section class="panel" aria-label=${name}><${Loaded} of=${detail}>${(/** @type {Data<typeof detail>} */ { job, runs }) => {
     const mark = markOf("job", job.state), [run] = runs, newest = runs.slice(0, 14);
-    const marks = newest.map((/** @type {any} */ one) => runState(one).mark);
+    const marks = newest.map((one) => runState(one).mark);
     const sums = Object.fromEntries(MARKS.map((mark) => [mark, marks.filter((/** @type {string} */ one) => one === mark).length]));
     const bad = sums.bad;
     return html`<h2 class="st"><${Icon} mark=${mark} /><a href=${href("job", name)}>${name}</a></h2>
@@ -126,7 +126,7 @@ function Chosen({ name, graph }) {
 /** The number of rows in the table. The list of jobs contains the others. */
 const ROWS = 200;
 
-/** @param {{ graph: any, jobs: any[] }} props  jobs: those with problems first */
+/** @param {{ graph: Api["JobGraph"], jobs: Api["GraphJob"][] }} props  jobs: those with problems first */
 function Table({ graph, jobs }) {
   /** @type {Map<string, string[]>} */ const parents = new Map();
   for (const { from, to } of graph.edges) parents.set(to, [...(parents.get(to) ?? []), from]);

@@ -11,8 +11,8 @@ import { definitionPath, start } from "../lib/jobs.js";
 /** Enables or disables a job. Fails if somebody else has changed the definition in the meantime. @param {string} name @param {boolean} disabled */
 export async function switchTo(name, disabled) {
   const { data: definition, version } = await requestVersion("GET", definitionPath(name));
-  const path = definition.parents?.length ? "dependency" : "iso8601";
-  await request("POST", `/v1/scheduler/${path}?only=disabled`, { body: { ...definition, disabled }, ifMatch: version });
+  const path = definition.parents?.length ? "/v1/scheduler/dependency" : "/v1/scheduler/iso8601";
+  await request("POST", path, { query: { only: "disabled" }, body: { ...definition, disabled }, ifMatch: version });
 }
 
 /** @param {{ job: string, close: () => void }} props */
@@ -34,7 +34,7 @@ export function RunWith({ job, close }) {
 /** What happens to the dependents of a scheduled job. */
 const FATES = [["inherit", "get its schedule"], ["detach", "keep their other parents"]];
 
-/** @param {{ job: any, children: string[], close: () => void }} props */
+/** @param {{ job: Api["Job"], children: string[], close: () => void }} props */
 export function Delete({ job: { name, parents = [], live = [] }, children, close }) {
   const [fate, setFate] = useState("inherit");
   const hasChoice = children.length > 0 && !parents.length;

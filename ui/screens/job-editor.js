@@ -2,10 +2,10 @@
 // The editor of a job: schedule and command as fields with an explanation, everything else as JSON.
 
 import { html, useEffect, useState } from "../lib/html.js";
-import { Button, Command, Head, Icon, Loaded, ErrorMessage, mayWrite } from "../lib/parts.js";
+import { Button, Command, Head, Icon, Loaded, ErrorMessage } from "../lib/parts.js";
 import { count, list, moment } from "../lib/format.js";
 import { useAnnounced } from "../lib/announce.js";
-import { useLive } from "../lib/live.js";
+import { myRole, useLive } from "../lib/live.js";
 import { go, href } from "../lib/router.js";
 import { Problem, request, requestVersion } from "../lib/api.js";
 import { differences, isSame, jsonText, valueText } from "../lib/definition.js";
@@ -27,20 +27,21 @@ function useDebounced(value) {
 
 /** @param {{ name?: string }} props  none for a new job */
 export function Editor({ name }) {
-  if (!mayWrite()) return html`<${ErrorMessage} problem=${new Problem(403, { error: "You have read access only", because: "To change jobs, you need the role deployer with the path /." })} />`;
+  if (myRole() === "viewer") return html`<${ErrorMessage} problem=${new Problem(403, { error: "You have read access only", because: "To change jobs, you need the role deployer." })} />`;
   return name ? html`<${Present} name=${name} />` : html`<${Form} first=${NEW} version="" />`;
 }
 
 /** @param {{ name: string }} props */
 function Present({ name }) {
-  const ask = async (/** @type {string} */ method, /** @type {string} */ path, /** @type {import("../lib/api.js").Options | undefined} */ options) => {
+  /** @type {import("../lib/live.js").Ask<ReturnType<typeof definitionPath>, { first: Typed, version: string }>} */
+  const ask = async (method, path, options) => {
     const { data, version } = await requestVersion(method, path, options);
     // This request comes second, so its schedule is not older than the version. If it is newer, saving fails because of the version.
-    const { job } = await request("GET", pathOf(name), options);
+    const { job } = await request("GET", pathOf(name), { query: options.query, signal: options.signal });
     return { first: typedOf(data, job.schedule), version };
   };
   const present = useLive(definitionPath(name), {}, { ask, every: 60_000, concerns: (event) => event.job === name && event.type === "job-changed" });
-  return html`<${Loaded} of=${present}>${(/** @type {any} */ { first, version }) => html`<${Form} first=${first} version=${version} name=${name} reload=${present.reload} />`}<//>`;
+  return html`<${Loaded} of=${present}>${(/** @type {Data<typeof present>} */ { first, version }) => html`<${Form} first=${first} version=${version} name=${name} reload=${present.reload} />`}<//>`;
 }
 
 /** @param {any} value */
@@ -69,11 +70,11 @@ function Form({ first, version, name, reload }) {
   const [planned] = plan.answer?.changes ?? [];
   const isNew = planned?.change === "create", isTaken = !name && ((planned && !isNew) || refused?.status === 412);
   /** @type {{ path: string, message: string }[]} */
-  const faults = [...(plan.problem?.faults ?? []).map((/** @type {any} */ fault) => ({ ...fault, path: fault.path.replace(/^\/jobs\/0/, "") })),
+  const faults = [...(plan.problem?.faults ?? []).map((/** @type {import("../lib/api.js").Fault} */ fault) => ({ ...fault, path: fault.path.replace(/^\/jobs\/0/, "") })),
     ...(isTaken ? [{ path: "/name", message: "is the name of an existing job" }] : []), ...(wrongJson ? [{ path: "/rest", message: wrongJson }] : [])];
   const of = (/** @type {string} */ key) => faults.filter(({ path }) => path === `/${key}` || path.startsWith(`/${key}/`)).map(({ message }) => message);
   const ofRest = faults.filter(({ path }) => !Object.keys(NEW).some((key) => key !== "rest" && (path === `/${key}` || path.startsWith(`/${key}/`))));
-  const changes = planned?.fields.filter((/** @type {any} */ { path }) => !COUNTED.includes(path.slice(1))) ?? [];
+  const changes = planned?.fields.filter(({ path }) => !COUNTED.includes(path.slice(1))) ?? [];
   const wait = isOutdated ? "Merge the other changes first" : !planned || faults.length ? "There is nothing to save yet" : !isNew && !changes.length && "There are no changes";
   const back = name ? href("job", name) : href("jobs");
   const save = async () => {
@@ -128,13 +129,13 @@ function Form({ first, version, name, reload }) {
           <div><h2 id="p-rest">Everything else</h2><p class="dim">fields of Chronos</p></div>
           <div class="fields"><div class=${`field full code ${ofRest.length ? "wrong" : name && typed.rest !== base.rest ? "changed" : ""}`}><label for="f-rest">As JSON</label>
             <textarea id="f-rest" rows=${Math.min(24, typed.rest.split("\n").length + 1)} spellcheck=${false} value=${typed.rest} aria-invalid=${ofRest.length > 0} aria-describedby="f-rest-note" onInput=${set("rest")} />
-            <p id="f-rest-note">${ofRest.length ? ofRest.map(({ path, message }) => html`<code>${path === "/rest" ? "" : path.slice(1)}</code> ${message}. `) : "cpus, mem in MiB, retries, owner, environmentVariables, …"}</p></div></div></div>
+            <p id="f-rest-note">${ofRest.length ? ofRest.map(({ path, message }) => html`<code>${path === "/rest" ? "" : path.slice(1)}</code> ${message}. `) : "group, cpus, mem in MiB, retries, owner, environmentVariables, taskKillGracePeriodSeconds, …"}</p></div></div></div>
       </div>
       <div class="beside">
         <section class="panel" aria-labelledby="plan" aria-busy=${plan.isAsking}>
           <h2 id="plan" aria-live="polite">${title}</h2>
           ${isTaken && html`<${NameTaken} kind="job" name=${definition.name} />`}
-          <dl class="facts">${!isNew && !isTaken && changes.map((/** @type {any} */ { path, before, after }) => html`<dt><code>${path.slice(1)}</code></dt><dd><code>${short(before)}</code> → <code>${short(after)}</code></dd>`)}
+          <dl class="facts">${!isNew && !isTaken && changes.map(({ path, before, after }) => html`<dt><code>${path.slice(1)}</code></dt><dd><code>${short(before)}</code> → <code>${short(after)}</code></dd>`)}
             ${changes.length > 0 && !isTaken && planned.effect.map((/** @type {string} */ text, /** @type {number} */ at) => html`<dt>${at ? "" : "Then"}</dt><dd>${text}</dd>`)}
             ${plan.answer?.warnings?.map((/** @type {string} */ warning) => html`<dt><${Icon} mark="warn" /></dt><dd>${warning}</dd>`)}</dl>
           ${plan.problem && !plan.problem.faults?.length && html`<${ErrorMessage} problem=${plan.problem} />`}
@@ -155,7 +156,7 @@ function ScheduleMeaning({ schedule, zone }) {
   const answer = useLive(asked[0] ? "/drover/v1/schedule" : null, { schedule: asked[0], zone: asked[1] }, { every: 60_000, concerns: () => false });
   useAnnounced(answer.data && `Runs ${answer.data.meaning}`);
   if (!asked[0]) return html`<code>0 3 * * mon-fri</code>, <code>@daily</code>, <code>OnCalendar=Mon..Fri 03:00</code> or <code>R/2026-01-01T03:00:00/P1D</code>`;
-  if (answer.problem) return html`<span class="bad">${answer.problem.faults?.length ? list(answer.problem.faults.map((/** @type {any} */ fault) => fault.message)) : answer.problem.message}</span>`;
+  if (answer.problem) return html`<span class="bad">${answer.problem.faults?.length ? list(answer.problem.faults.map((/** @type {import("../lib/api.js").Fault} */ fault) => fault.message)) : answer.problem.message}</span>`;
   if (!answer.data) return "…";
   const { meaning, next, zone: clocks, remarks = [] } = answer.data;
   return html`Runs ${meaning} (${clocks}). ${next.length ? `Next times, in your time zone: ${list(next.map((/** @type {string} */ at) => moment(at)))}.` : "There are no future times."}${remarks.map((/** @type {string} */ remark) => ` ${remark[0].toUpperCase()}${remark.slice(1)}.`)}`;

@@ -14,6 +14,7 @@ import { Delete, RunWith, switchTo } from "./job-changes.js";
 import { Log, useLastOutput } from "../lib/log.js";
 import { StopTask } from "../lib/tasks.js";
 import { Why } from "../lib/why.js";
+import { pathTo } from "../lib/api.js";
 
 /** The number of columns in the chart of runs. */
 const COLUMNS = 20;
@@ -26,48 +27,50 @@ const AHEAD = 400;
 
 /** @param {{ name: string, query: URLSearchParams }} props */
 export function Job({ name, query }) {
-  const isOfIt = (/** @type {any} */ event) => event.job === name;
+  const isOfIt = (/** @type {Api["Event"]} */ event) => event.job === name;
   const detail = useLive(pathOf(name), {}, { concerns: isOfIt });
   const around = useLive("/drover/v1/graph", { job: name }, { concerns: isOfJobs });
+  const definition = useLive(definitionPath(name), {}, { every: 60_000, concerns: (event) => event.job === name && event.type === "job-changed" });
+  const group = definition.data?.group;
   const shown = useRef(/** @type {string | undefined} */ (undefined));
-  return html`<${Loaded} of=${detail}>${(/** @type {any} */ { job, runs }) => {
+  return html`<${Loaded} of=${detail}>${(/** @type {Data<typeof detail>} */ { job, runs }) => {
     const graph = around.data ?? { jobs: [], edges: [] };
-    const find = (/** @type {string | null | undefined} */ id) => runs.find((/** @type {any} */ run) => run.id === id);
+    const find = (/** @type {string | null | undefined} */ id) => runs.find((run) => run.id === id);
     // When the next run starts, the page keeps showing the log that the user is reading.
     const chosen = find(query.get("run")) ?? find(shown.current) ?? runs[0];
     shown.current = chosen?.id;
-    return html`<${Headline} job=${job} runs=${runs} graph=${graph} />
+    return html`<${Headline} job=${job} group=${group} runs=${runs} graph=${graph} />
       ${graph.edges.length > 0 && html`<${Dependencies} job=${job} graph=${graph} />`}
       ${runs.length > 0 && html`<${RunsChart} job=${job} runs=${runs} chosen=${chosen} />
-        <div class="cols"><${RunsList} runs=${runs} chosen=${chosen} all=${query.get("runs") === "all"} /><${Run} key=${chosen.id} run=${chosen} name=${nameOf(chosen, runs)} attempt=${query.get("attempt")} /></div>`}
-      <div class="cols"><${ScheduleSection} job=${job} /><${Definition} job=${job} children=${graph.edges.filter((/** @type {any} */ edge) => edge.from === name).map((/** @type {any} */ edge) => edge.to)} /></div>`;
+        <div class="cols"><${RunsList} runs=${runs} chosen=${chosen} all=${query.get("runs") === "all"} /><${Run} key=${chosen.id} run=${chosen} group=${group} name=${nameOf(chosen, runs)} attempt=${query.get("attempt")} /></div>`}
+      <div class="cols"><${ScheduleSection} job=${job} group=${group} /><${Definition} job=${job} answer=${definition} children=${graph.edges.filter((edge) => edge.from === name).map((edge) => edge.to)} /></div>`;
   }}<//>`;
 }
 
-/** @param {{ job: any, runs: any[], graph: any }} props */
-function Headline({ job, runs, graph }) {
+/** @param {{ job: Api["Job"], group?: string, runs: Api["Run"][], graph: Api["JobGraph"] }} props */
+function Headline({ job, group, runs, graph }) {
   const { name, state } = job;
-  const why = useLive(state === "waiting" ? `/drover/v1/why/jobs/${encodeURIComponent(name)}` : null);
+  const why = useLive(state === "waiting" ? pathTo("/drover/v1/why/jobs/{name}", { name }) : null);
   const held = allWaitingFor(waitingEdges(graph), name).length, last = runs.find((run) => run.state === "done");
   const title = {
     failed: `${name} failed${held ? `, ${count(held, "job is", "jobs are")} waiting for it` : ""}`,
     waiting: job.blockedBy && !job.live ? `${name} is blocked: ${job.blockedBy} failed` : `${name} ${job.reason ?? "is waiting"}`, running: `${name} is running`, succeeded: `${name} succeeded`, idle: `${name} has not run yet`, disabled: `${name} is disabled`,
   }[/** @type {string} */ (state)] ?? name;
-  const warnings = (status.value?.warnings ?? []).filter((/** @type {any} */ { subject }) => subject?.kind === "job" && subject.name === name);
+  const warnings = (status.value?.warnings ?? []).filter(({ subject }) => subject?.kind === "job" && subject.name === name);
   const waits = why.data && !warnings.length ? [{ message: "It is waiting", state: "warn", since: job.since, because: why.data.summary, try: `drover why ${name}` }] : warnings;
   const output = useLastOutput(state === "failed" ? runs.find((run) => runState(run).mark === "bad")?.id : undefined);
-  const withOutput = (/** @type {any} */ warning) => (output && warning.state === "bad" ? { ...warning, because: html`${warning.because} It printed: <code>${output}</code>` } : warning);
-  const run = html`<${RunNow} job=${name} kind=${waits.length ? "main" : ""} />`;
+  const withOutput = (/** @type {{ state?: string, because?: string }} */ warning) => (output && warning.state === "bad" ? { ...warning, because: html`${warning.because} It printed: <code>${output}</code>` } : warning);
+  const run = html`<${RunNow} job=${name} group=${group} kind=${waits.length ? "main" : ""} />`;
   return html`<${Head} mark=${markOf("job", state)} title=${title} command=${`drover jobs show ${name}`} end=${!waits.length && run} crumbs=${[["Jobs", href("jobs")], [name, href("job", name)]]}>
       ${last && `${last.result === "finished" ? state === "succeeded" ? "Succeeded" : "Its last run succeeded" : `Failed: ${resultText(last)}`} ${when(last.endedAt)}, after ${durationText(last)}. `}
       ${streak(runs)}
       ${!job.disabled && job.next && html`The next run is <${Until} at=${job.next} />.`}
     <//>
     <${Reasons} warnings=${waits.map(withOutput)} actions=${() => run} />
-    ${why.data?.waiting.some((/** @type {any} */ { nodes }) => nodes.length) && html`<${Why} of=${`jobs/${encodeURIComponent(name)}`} command=${`drover why ${name}`} />`}`;
+    ${why.data?.waiting.some(({ nodes }) => nodes.length) && html`<${Why} job=${name} command=${`drover why ${name}`} />`}`;
 }
 
-/** `The 15 runs before it succeeded.` @param {any[]} runs */
+/** `The 15 runs before it succeeded.` @param {Api["Run"][]} runs */
 function streak(runs) {
   const [last, ...before] = runs.filter((run) => run.state === "done");
   if (!last || last.result === "finished") return "";
@@ -84,17 +87,17 @@ const STATE_TEXTS = {
 };
 const STEPS = { ok: "done", busy: "now", bad: "bad", warn: "held", lost: "held", off: undefined };
 
-/** The parents and dependents of a job. @param {{ job: any, graph: any }} props */
+/** The parents and dependents of a job. @param {{ job: Api["Job"], graph: Api["JobGraph"] }} props */
 function Dependencies({ job, graph }) {
-  const states = Object.fromEntries(graph.jobs.map((/** @type {any} */ one) => [one.name, one.state]));
+  const states = Object.fromEntries(graph.jobs.map((one) => [one.name, one.state]));
   const seen = new Set([job.name]);
   const after = (/** @type {string[]} */ names) => {
-    const next = new Set(graph.edges.filter((/** @type {any} */ edge) => names.includes(edge.from) && !seen.has(edge.to)).map((/** @type {any} */ edge) => edge.to));
+    const next = new Set(graph.edges.filter((edge) => names.includes(edge.from) && !seen.has(edge.to)).map((edge) => edge.to));
     next.forEach((name) => seen.add(name));
     return /** @type {string[]} */ ([...next]);
   };
   const children = after([job.name]);
-  const parents = graph.edges.filter((/** @type {any} */ edge) => edge.to === job.name).map((/** @type {any} */ edge) => edge.from);
+  const parents = graph.edges.filter((edge) => edge.to === job.name).map((edge) => edge.from);
   const steps = [parents, [job.name], children, after(children)].filter((names) => names.length);
   return html`<${Section} title="Dependencies" end=${html`<a href=${href("graph", "", { job: job.name })}>All dependencies</a>`}>
     <ol class="steps">${steps.map((names) => {
@@ -102,8 +105,8 @@ function Dependencies({ job, graph }) {
       const kinds = [...new Set(names.map((/** @type {string} */ name) => states[name]))];
       const how = kinds.map((state) => {
         const n = names.filter((/** @type {string} */ name) => states[name] === state).length;
-        const held = state === "waiting" ? graph.edges.filter((/** @type {any} */ edge) => edge.held && names.includes(edge.to)) : [];
-        const by = new Set(held.map((/** @type {any} */ edge) => edge.from));
+        const held = state === "waiting" ? graph.edges.filter((edge) => edge.held && names.includes(edge.to)) : [];
+        const by = new Set(held.map((edge) => edge.from));
         return `${kinds.length > 1 ? `${n} ` : ""}${STATE_TEXTS[state]?.[n === 1 ? 0 : 1] ?? state}${by.size === 1 ? ` for ${[...by][0]}` : ""}`;
       });
       const isIt = names[0] === job.name;
@@ -112,16 +115,16 @@ function Dependencies({ job, graph }) {
     })}</ol><//>`;
 }
 
-/** The start of a run, with seconds if another run started in the same minute. @param {any} run @param {any[]} runs */
+/** The start of a run, with seconds if another run started in the same minute. @param {Api["Run"]} run @param {Api["Run"][]} runs */
 function nameOf(run, runs) {
   const text = moment(startOf(run));
   return runs.some((other) => other !== run && moment(startOf(other)) === text) ? text + clock(startOf(run), true).slice(5) : text;
 }
 
-/** @param {any} run */
+/** @param {Api["Run"]} run */
 const inWords = (run) => `${moment(startOf(run))}: ${runState(run).word === "failed" ? resultText(run) : runState(run).word}, ${durationText(run)}`;
 
-/** A chart with a column for each run. Its height is the duration, and its attempts are stacked. @param {{ job: any, runs: any[], chosen: any }} props */
+/** A chart with a column for each run. Its height is the duration, and its attempts are stacked. @param {{ job: Api["Job"], runs: Api["Run"][], chosen: Api["Run"] }} props */
 function RunsChart({ job, runs, chosen }) {
   const shown = runs.slice(0, COLUMNS).reverse(), width = 100 / COLUMNS;
   // An even number of seconds, so that the middle of the axis is a whole one.
@@ -162,7 +165,7 @@ function RunsChart({ job, runs, chosen }) {
 /**
  * The attempts of a run, in milliseconds from its start. Only the times of the last attempt are known. The earlier ones share the time before it
  * equally, with pauses in between.
- * @param {any} run @returns {{ kind: string, from: number, to: number }[]}
+ * @param {Api["Run"]} run @returns {{ kind: string, from: number, to: number }[]}
  */
 function attempts(run) {
   const all = duration(run), { mark } = runState(run);
@@ -174,7 +177,7 @@ function attempts(run) {
   return run.state === "queued" ? before : [...before, { kind, from: last, to: all }];
 }
 
-/** @param {{ runs: any[], chosen: any, all: boolean }} props */
+/** @param {{ runs: Api["Run"][], chosen: Api["Run"], all: boolean }} props */
 function RunsList({ runs, chosen, all }) {
   const { table, sort } = useStableRows();
   const sorted = sort(runs, (run) => run.id, (a, b) => runs.indexOf(a) - runs.indexOf(b)), shown = all ? sorted : sorted.slice(0, LISTED);
@@ -190,8 +193,8 @@ function RunsList({ runs, chosen, all }) {
 
 const CAUSES = /** @type {Record<string, string>} */ ({ manual: "started manually", parents: "started by its parents" });
 
-/** A run with its log. @param {{ run: any, name: string, attempt: string | null }} props */
-function Run({ run, name, attempt }) {
+/** A run with its log. @param {{ run: Api["Run"], group?: string, name: string, attempt: string | null }} props */
+function Run({ run, group, name, attempt }) {
   const { mark, word } = runState(run), isOver = run.state === "done";
   const asked = Number(attempt ?? run.attempt), shown = Number.isInteger(asked) && asked >= 0 && asked <= run.attempt ? asked : run.attempt;
   // The id of a task in the format of Chronos.
@@ -209,24 +212,24 @@ function Run({ run, name, attempt }) {
   const [isAsking, ask] = useState(false), isActive = run.state === "active";
   return html`<section class="twothirds" id="run">
     <div class="sec"><h2>Run of ${name.replace("Y", "y")}</h2><p>${note.filter(Boolean).join(", ")}</p>
-      ${isActive && html`<div class="btns"><a class="btn" href=${href("task", task)}>Resource usage</a><${Button} allowed=${mayWrite()} onClick=${() => ask(true)}>Stop<//></div>`}</div>
+      ${isActive && html`<div class="btns"><a class="btn" href=${href("task", task)}>Resource usage</a><${Button} allowed=${mayWrite(group)} onClick=${() => ask(true)}>Stop<//></div>`}</div>
     ${isAsking && html`<${StopTask} task=${{ id: task, job: run.job, node: run.node }} close=${() => ask(false)} />`}
-    ${run.arguments?.length > 0 && html`<p>With <code>${run.arguments.map(shell).join(" ")}</code></p>`}
+    ${run.arguments && run.arguments.length > 0 && html`<p>With <code>${run.arguments.map(shell).join(" ")}</code></p>`}
     <div class="sec">${run.attempt > 0 && html`<${Chips} items=${chips} label="Attempts" />`}<${Command} command=${`drover logs ${run.id}`} /></div>
     <${Log} key=${task} query=${{ task }} follows=${!isOver && shown === run.attempt} one=${true} label=${`Log of attempt ${shown + 1}`} />
   </section>`;
 }
 
-/** The schedule in words, and the next times. @param {{ job: any }} props */
-function ScheduleSection({ job }) {
+/** The schedule in words, and the next times. @param {{ job: Api["Job"], group?: string }} props */
+function ScheduleSection({ job, group }) {
   const { name, zone, disabled } = job;
   const coming = useLive("/drover/v1/schedule", { job: name, count: zone ? AHEAD : 5 }, { every: 60_000, concerns: (event) => event.job === name });
   const [isAsking, ask] = useState(false);
   const here = zoneHere();
   return html`<${Section} class="half" title="Schedule" end=${html`<div class="btns">
-      <${Button} allowed=${mayWrite()} onClick=${() => ask(true)}>Run with arguments<//><${Button} allowed=${mayWrite()} onClick=${() => switchTo(name, !disabled)}>${disabled ? "Enable" : "Disable"}<//></div>`}>
+      <${Button} allowed=${mayWrite(group)} onClick=${() => ask(true)}>Run with arguments<//><${Button} allowed=${mayWrite(group)} onClick=${() => switchTo(name, !disabled)}>${disabled ? "Enable" : "Disable"}<//></div>`}>
     ${isAsking && html`<${RunWith} job=${name} close=${() => ask(false)} />`}
-    <${Loaded} of=${coming}>${(/** @type {any} */ { meaning, next, remarks = [], zone: clocks }) => html`
+    <${Loaded} of=${coming}>${(/** @type {Data<typeof coming>} */ { meaning, next, remarks = [], zone: clocks }) => html`
       <p>${disabled ? "If enabled, it runs" : "Runs"} ${meaning}${clocks && ` (${clocks})`}.${next.length > 0 && clocks && clocks !== here && ` Next times in the time zone ${here}:`}</p>
       ${next.length > 0 && html`<${Times} next=${next} zone=${zone} />`}
       ${remarks.map((/** @type {string} */ remark) => html`<p class="more dim">${remark[0].toUpperCase()}${remark.slice(1)}.</p>`)}`}<//>
@@ -261,23 +264,24 @@ function changed(times, zone) {
 
 /** Members of a definition that have their own line below, or that drover computes. */
 const SAID = new Set(["name", "command", "parents", "schedule", "scheduleTimeZone", "owner", "ownerName", "description", "retries", "cpus", "mem", "disk", "disabled", "shell",
-  "successCount", "errorCount", "lastSuccess", "lastError", "errorsSinceLastSuccess", "arguments"]);
+  "successCount", "errorCount", "lastSuccess", "lastError", "errorsSinceLastSuccess", "arguments", "group", "taskKillGracePeriodSeconds"]);
 
-/** @param {{ job: any, children: string[] }} props */
-function Definition({ job, children }) {
-  const answer = useLive(definitionPath(job.name), {}, { every: 60_000, concerns: (event) => event.job === job.name && event.type === "job-changed" });
+/** @param {{ job: Api["Job"], answer: import("../lib/live.js").Resource<Api["ChronosJob"]>, children: string[] }} props */
+function Definition({ job, answer, children }) {
   const [isAsking, ask] = useState(false);
-  return html`<${Section} class="half" title="Definition" end=${mayWrite() && html`<div class="btns"><a class="btn" href=${href("job", `${job.name}/edit`)}>Edit</a><${Button} onClick=${() => ask(true)}>Delete<//></div>`}>
+  return html`<${Section} class="half" title="Definition" end=${mayWrite(answer.data?.group) && html`<div class="btns"><a class="btn" href=${href("job", `${job.name}/edit`)}>Edit</a><${Button} onClick=${() => ask(true)}>Delete<//></div>`}>
     ${isAsking && html`<${Delete} job=${job} children=${children} close=${() => ask(false)} />`}
-    <${Loaded} of=${answer}>${(/** @type {any} */ definition) => {
-      const { command, arguments: words = [], owner, ownerName, description, retries, cpus, mem, disk } = definition;
+    <${Loaded} of=${answer}>${(/** @type {Data<typeof answer>} */ definition) => {
+      const { command, arguments: words = [], owner, ownerName, description, retries, cpus, mem, disk, group, taskKillGracePeriodSeconds: grace } = definition;
       const more = Object.entries(definition).filter(([key, value]) => !SAID.has(key) && value && linesOf(value).length);
       return html`<dl class="facts">
         ${description && html`<dt>About</dt><dd>${description}</dd>`}
+        ${group && html`<dt>Group</dt><dd><code>${group}</code></dd>`}
         <dt>Command</dt><dd><code>${[command, ...words.map(shell)].join(" ")}</code></dd>
         ${(owner || ownerName) && html`<dt>Contact</dt><dd>${[ownerName, owner].filter(Boolean).join(", ")}</dd>`}
         <dt>Attempts</dt><dd>${retries ? `at most ${retries + 1}` : "one"}</dd>
         <dt>Resources</dt><dd>${cpus} CPUs, ${bytes(mem * 2 ** 20)} of memory, ${bytes(disk * 2 ** 20)} of disk</dd>
+        ${grace !== undefined && html`<dt>Stop</dt><dd>SIGKILL ${span(1000 * grace)} after SIGTERM</dd>`}
         <dt>Runs</dt><dd>${number(job.successCount)} succeeded, ${number(job.errorCount)} failed</dd>
         ${more.map(([key, value]) => html`<dt><code>${key}</code></dt><dd>${linesOf(value).map((line) => html`<p><code>${line}</code></p>`)}</dd>`)}
       </dl>`;

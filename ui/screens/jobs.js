@@ -2,9 +2,9 @@
 // Jobs: failed and waiting ones, the runs of a day, and the next runs.
 
 import { computed, html } from "../lib/html.js";
-import { Ago, Chips, Command, Empty, Head, Icon, Loaded, Reasons, Section, mayWrite } from "../lib/parts.js";
+import { Ago, Chips, Command, Empty, Head, Icon, Loaded, Reasons, Section } from "../lib/parts.js";
 import { clock, count, date, day as nameOf, list, millis, moment, number, span, zoneHere } from "../lib/format.js";
-import { now, status, useLive } from "../lib/live.js";
+import { myRole, now, status, useLive } from "../lib/live.js";
 import { href, withQuery } from "../lib/router.js";
 import { markOf, runState } from "../lib/marks.js";
 import { resultText, isOfJobs, NextRuns, RunNow, duration, Until, when } from "../lib/jobs.js";
@@ -33,12 +33,12 @@ export default function Screen({ path: [name, part], query }) {
 function Jobs({ query }) {
   const offset = Math.max(0, Number(query.get("offset")) || 0), search = query.get("search") ?? "";
   const jobs = useLive("/drover/v1/jobs", { search, state: query.getAll("state"), offset, limit: SHOWN }, { concerns: isOfJobs });
-  return html`<${Loaded} of=${jobs}>${(/** @type {any} */ answer) => {
+  return html`<${Loaded} of=${jobs}>${(/** @type {Data<typeof jobs>} */ answer) => {
     if (!answer.total) return html`<${NoJobs} />`;
-    const warnings = (status.value?.warnings ?? []).filter((/** @type {any} */ warning) => warning.subject?.kind === "job");
+    const warnings = (status.value?.warnings ?? []).filter((warning) => warning.subject?.kind === "job");
     const upcoming = status.value?.jobs.nextOfEach ?? [];
     return html`<${Headline} answer=${answer} />
-      <${Reasons} warnings=${warnings} actions=${(/** @type {any} */ { subject, state }) => state === "bad" && html`
+      <${Reasons} warnings=${warnings} actions=${(/** @type {Api["Warning"] & { subject: Api["Subject"] }} */ { subject, state }) => state === "bad" && html`
         <${RunNow} job=${subject.name} kind=${warnings.length === 1 ? "main" : ""} /><a class="btn" href=${href("job", subject.name)}>Log</a>`} />
       <${Day} answer=${answer} query=${query} offset=${offset} />
       <${Section} title="Next runs" note=${`times in ${zoneHere()}`} end=${html`<a href=${href("graph")}>Dependencies</a>`}>
@@ -52,13 +52,13 @@ const NoJobs = () => html`<${Empty} title="No jobs yet">
   <div class="btns"><${NewJob} kind="main" /><${Command} command="drover apply -f job.toml" /></div><//>`;
 
 /** @param {{ kind?: "main" | "" }} props */
-const NewJob = ({ kind = "" }) => mayWrite() && html`<a class=${`btn ${kind}`} href=${href("new-job")}>New job</a>`;
+const NewJob = ({ kind = "" }) => myRole() !== "viewer" && html`<a class=${`btn ${kind}`} href=${href("new-job")}>New job</a>`;
 
-/** @param {{ answer: any }} props */
+/** @param {{ answer: Api["Jobs"] }} props */
 function Headline({ answer: { jobs, total, states } }) {
   const { failed = 0, waiting = 0, disabled = 0 } = states;
   const well = total - failed - waiting - disabled;
-  const first = jobs.find((/** @type {any} */ job) => job.state === (failed ? "failed" : "waiting"));
+  const first = jobs.find((job) => job.state === (failed ? "failed" : "waiting"));
   const named = (/** @type {number} */ n, /** @type {string} */ verb) => `${n === 1 && first ? first.name : count(n, "job")} ${verb}`;
   const waits = waiting && `${count(waiting, "job")} waiting`;
   const title = failed ? [named(failed, "failed"), waits].filter(Boolean).join(", ") : waiting ? named(waiting, waiting === 1 ? "is waiting" : "are waiting") : "No job has failed";
@@ -90,17 +90,17 @@ function dayText(at) {
   return [date.getFullYear(), date.getMonth() + 1, date.getDate()].map((n) => String(n).padStart(2, "0")).join("-");
 }
 
-/** @param {{ answer: any, query: URLSearchParams, offset: number }} props */
+/** @param {{ answer: Api["Jobs"], query: URLSearchParams, offset: number }} props */
 function Day({ answer: { jobs, total, matched, states }, query, offset }) {
   const asked = /^\d{4}-\d\d-\d\d$/.test(query.get("day") ?? "") ? new Date(`${query.get("day")}T12:00`).getTime() : NaN;
   const from = midnight(asked || minute.value, 0), to = midnight(from, 1);
   const today = midnight(minute.value, 0), range = RANGES.find(({ name }) => name === query.get("range"));
   const day = range?.at(minute.value) ?? { from, to };
-  const names = jobs.map((/** @type {any} */ job) => job.name).sort();
+  const names = jobs.map((job) => job.name).sort();
   const answer = useLive(names.length ? "/drover/v1/runs" : null, { from: new Date(day.from).toISOString(), to: new Date(day.to).toISOString(), job: names, limit: MARKS }, { concerns: isOfJobs });
   const { runs = [], upcoming = [], atOnce = [], keptSince = {}, truncated = false } = answer.data ?? {};
   const { table, sort } = useStableRows();
-  const rows = sort(/** @type {any[]} */ (jobs), (job) => job.name, (a, b) => jobs.indexOf(a) - jobs.indexOf(b));
+  const rows = sort(jobs, (job) => job.name, (a, b) => jobs.indexOf(a) - jobs.indexOf(b));
   const of = (/** @type {any[]} */ items, /** @type {string} */ name) => items.filter((item) => item.job === name);
   const days = [...new Set([midnight(from, -1), from, to, today])].sort((a, b) => a - b);
   const which = nameOf(from, minute.value), isNear = ["Yesterday", "Today", "Tomorrow"].includes(which);
@@ -173,7 +173,7 @@ function ConcurrentRuns({ day, total, atOnce }) {
     <td class="last m dim">${text}</td><td class="next w"></td></tr>`;
 }
 
-/** The current or last run of a job. @param {{ job: any }} props */
+/** The current or last run of a job. @param {{ job: Api["Job"] }} props */
 function Last({ job }) {
   const run = job.live?.at(-1), { last } = job;
   // `2 h 30` instead of `2 h 30 min`, because the column is narrow.
@@ -185,7 +185,7 @@ function Last({ job }) {
   return html`<span class=${mark === "bad" ? "bad" : undefined}>${last.result === "finished" ? span(duration(last)) : resultText(last)}</span> <span class="dim">${when(last.endedAt)}</span>`;
 }
 
-/** @param {{ job: any }} props */
+/** @param {{ job: Api["Job"] }} props */
 function Next({ job }) {
   if (job.disabled) return "–";
   if (!job.next) return job.parents?.length ? (job.parents.length === 1 ? `after ${job.parents[0]}` : `after ${count(job.parents.length, "job")}`) : "–";

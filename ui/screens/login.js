@@ -9,7 +9,7 @@ import { keepSessionKey, request } from "../lib/api.js";
 export default function Login() {
   const [token, setToken] = useState("");
   const [problem, setProblem] = useState(/** @type {any} */ (null));
-  const enter = async (/** @type {any} */ proof) => {
+  const enter = async (/** @type {Api["SignIn"]} */ proof) => {
     try {
       setProblem(null);
       const { key, ...user } = await request("POST", "/drover/v1/session", { body: proof });

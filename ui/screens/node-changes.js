@@ -4,13 +4,13 @@
 import { html, useEffect, useState } from "../lib/html.js";
 import { Button, ConfirmDialog, State } from "../lib/parts.js";
 import { count, list, shell } from "../lib/format.js";
-import { request } from "../lib/api.js";
+import { pathTo, request } from "../lib/api.js";
 
-/** @param {any} node @param {"cordon" | "drain" | "resume" | "remove"} action @param {object} [body] */
-const change = ({ id }, action, body) => request("POST", `/drover/v1/nodes/${encodeURIComponent(id)}/${action}`, { body });
+/** @param {Api["Node"]} node @param {"cordon" | "resume"} action */
+const change = ({ id }, action) => request("POST", pathTo(`/drover/v1/nodes/{id}/${action}`, { id }));
 
 /**
- * The buttons for the changes that are possible now. @param {{ node: any, ask: (question: "drain" | "remove") => void }} props
+ * The buttons for the changes that are possible now. @param {{ node: Api["Node"], ask: (question: "drain" | "remove") => void }} props
  *   ask: opens a dialog
  */
 export function Changes({ node, ask }) {
@@ -24,16 +24,16 @@ export function Changes({ node, ask }) {
 /** When the tasks are killed that cannot be moved: the value for the master, and the text. */
 const DEADLINES = [["10min", "10 minutes"], ["1h", "1 hour"], ["1d", "1 day"], ["0s", "now, all of them"]];
 
-/** @param {{ node: any, close: () => void }} props */
+/** @param {{ node: Api["Node"], close: () => void }} props */
 export function Drain({ node, close }) {
   const { id, name } = node;
   const [deadline, setDeadline] = useState("1h");
-  const [preview, setPreview] = useState(/** @type {any} */ (null));
+  const [preview, setPreview] = useState(/** @type {Api["DrainPreview"] | { problem: Error } | null} */ (null));
   useEffect(() => {
-    request("GET", `/drover/v1/nodes/${encodeURIComponent(id)}/drain`).then(setPreview, (problem) => setPreview({ problem }));
+    request("GET", pathTo("/drover/v1/nodes/{id}/drain", { id })).then(setPreview, (problem) => setPreview({ problem }));
   }, []);
   const answer = async (/** @type {boolean} */ isYes) => {
-    if (isYes) await change(node, "drain", { deadline });
+    if (isYes) await request("POST", pathTo("/drover/v1/nodes/{id}/drain", { id }), { body: { deadline } });
     close();
   };
   return html`<${ConfirmDialog} title=${`Drain ${name}?`} confirm="Drain" danger command=${`drover nodes drain ${shell(name)} --deadline ${deadline}`} onAnswer=${answer}>
@@ -44,14 +44,15 @@ export function Drain({ node, close }) {
   <//>`;
 }
 
-/** What leaves the node. @param {{ preview: any }} props */
-function Preview({ preview: { problem, apps, moreApps, jobs, frameworkTasks } }) {
-  if (problem) return html`<p class="dim">What would move is unknown: ${problem.message}</p>`;
-  const moving = apps.reduce((/** @type {number} */ sum, /** @type {any} */ { instances, immovable }) => sum + instances - immovable, 0);
+/** What leaves the node. @param {{ preview: Api["DrainPreview"] | { problem: Error } }} props */
+function Preview({ preview }) {
+  if ("problem" in preview) return html`<p class="dim">What would move is unknown: ${preview.problem.message}</p>`;
+  const { apps, moreApps = 0, jobs, frameworkTasks = 0 } = preview;
+  const moving = apps.reduce((sum, { instances, immovable }) => sum + instances - immovable, 0);
   return html`<ul>
-    ${apps.filter((/** @type {any} */ { immovable }) => immovable > 0).map((/** @type {any} */ { app, instances, immovable, because, remaining, minimum }) => html`
+    ${apps.filter(({ immovable }) => immovable > 0).map(({ app, instances, immovable, because, remaining, minimum }) => html`
       <li><${State} mark=${remaining < minimum ? "bad" : "warn"}>${app}<//>: ${immovable} of ${count(instances, "instance")} cannot be moved${because && ` (${because})`}. After the drain ${remaining} ${remaining === 1 ? "is" : "are"} up${remaining < minimum && `, and at least ${minimum} should be`}.</li>`)}
-    ${apps.filter((/** @type {any} */ { data, instances, immovable }) => data && instances > immovable).map((/** @type {any} */ { app, data }) => html`
+    ${apps.filter(({ data, instances, immovable }) => data && instances > immovable).map(({ app, data }) => html`
       <li><${State} mark="bad">${app}<//>: its data in ${data} stays here, and is missing where it moves.</li>`)}
     ${moving > 0 && html`<li>${count(moving, "instance")}${moreApps > 0 && ` and those of ${count(moreApps, "more app")}`} can be moved.</li>`}
     ${jobs.length > 0 && html`<li>Runs of ${list(jobs.slice(0, 5))}${jobs.length > 5 && ` and ${jobs.length - 5} more`} may finish until the deadline.</li>`}
@@ -60,14 +61,14 @@ function Preview({ preview: { problem, apps, moreApps, jobs, frameworkTasks } })
   </ul>`;
 }
 
-/** @param {{ node: any, done: () => void, leave: () => void }} props */
+/** @param {{ node: Api["Node"], done: () => void, leave: () => void }} props */
 export function Remove({ node, done, leave }) {
   const { id, name, tasks } = node;
   const [dataOf, setDataOf] = useState(/** @type {string[]} */ ([]));
-  useEffect(() => void request("GET", `/drover/v1/nodes/${encodeURIComponent(id)}/drain`).then((preview) => setDataOf(preview.dataOf ?? []), () => {}), []);
+  useEffect(() => void request("GET", pathTo("/drover/v1/nodes/{id}/drain", { id })).then((preview) => setDataOf(preview.dataOf ?? []), () => {}), []);
   const answer = async (/** @type {boolean} */ isYes) => {
     if (!isYes) return leave();
-    await change(node, "remove", {});
+    await request("POST", pathTo("/drover/v1/nodes/{id}/remove", { id }), { body: {} });
     done();
   };
   return html`<${ConfirmDialog} title=${`Remove ${name} permanently?`} confirm="Remove" danger name=${name} command=${`drover nodes remove ${shell(id)}`} onAnswer=${answer}>

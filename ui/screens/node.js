@@ -5,7 +5,7 @@ import { html, useEffect, useState } from "../lib/html.js";
 import { Ago, Button, Head, Loaded, Reasons, Section, Allocated } from "../lib/parts.js";
 import { bytes, bytesOf, count, cpus, moment, number, shell, span } from "../lib/format.js";
 import { markOfNode, placeOf, pressureOf, stateOf } from "../lib/nodes.js";
-import { events, status, useLive, who } from "../lib/live.js";
+import { events, myRole, status, useLive } from "../lib/live.js";
 import { Search, States } from "../lib/lists.js";
 import { go, href } from "../lib/router.js";
 import { SLOW, Usage } from "../lib/chart.js";
@@ -16,24 +16,24 @@ import { worst } from "../lib/marks.js";
 /** @param {{ name: string }} props */
 export default function NodeScreen({ name }) {
   // Search by name first. A reinstalled machine may have the name of an old node that is still listed. Then follow the node by its unique id.
-  const [known, setKnown] = useState(/** @type {any[] | null} */ (null));
+  const [known, setKnown] = useState(/** @type {Api["Node"][] | null} */ (null));
   const first = useLive(known ? null : "/drover/v1/nodes", { search: name, order: "name", limit: 1000 });
   useEffect(() => {
-    const same = first.data?.nodes.filter((/** @type {any} */ node) => node.name === name);
-    if (same) setKnown(same.sort((/** @type {any} */ a, /** @type {any} */ b) => Number(b.state === "up") - Number(a.state === "up")));
+    const same = first.data?.nodes.filter((node) => node.name === name);
+    if (same) setKnown(same.sort((a, b) => Number(b.state === "up") - Number(a.state === "up")));
   }, [first.data]);
   const id = known?.[0]?.id;
   const live = useLive(id ? "/drover/v1/nodes" : null, { search: id, limit: 1 }, { every: 5000, concerns: (event) => event.node === name });
   if (known && (!id || live.data?.nodes.length === 0)) {
     return html`<${Head} mark="off" title=${`There is no node ${name}`} crumbs=${[["Nodes", href("nodes")]]}>It was removed, or it never joined.<//>`;
   }
-  return html`<${Loaded} of=${known ? live : first}>${(/** @type {any} */ data) => known && html`<${View} node=${data.nodes[0]} others=${known.slice(1)} />`}<//>`;
+  return html`<${Loaded} of=${known ? live : first}>${(/** @type {Api["Nodes"]} */ data) => known && html`<${View} node=${data.nodes[0]} others=${known.slice(1)} />`}<//>`;
 }
 
 /** Descriptions of states. @type {Record<string, string>} */
 const STATE_TEXTS = { up: "is up", unreachable: "is unreachable", absent: "has no running agent", down: "is shut down", cordoned: "is cordoned", draining: "is being drained", drained: "is drained" };
 
-/** The problems of a node, if the master has no warnings about it. @param {any} node @returns {any[]} */
+/** The problems of a node, if the master has no warnings about it. @param {Api["Node"]} node @returns {any[]} */
 function reasonsOf(node) {
   const { name, state, unreachableSince: since, tasks, cordon } = node;
   const its = tasks ? `its ${tasks === 1 ? "task" : `${number(tasks)} tasks`}` : "";
@@ -50,21 +50,21 @@ function reasonsOf(node) {
   return [];
 }
 
-/** @param {{ node: any, others: any[] }} props  others: other nodes with the same name */
+/** @param {{ node: Api["Node"], others: Api["Node"][] }} props  others: other nodes with the same name */
 function View({ node, others }) {
   const { name, state, used, resources, tasks, unreachableSince } = node;
-  const [removed, remove] = useState(/** @type {any} */ (null));
+  const [removed, remove] = useState(/** @type {Api["Node"] | null} */ (null));
   const [isDraining, setDraining] = useState(false);
   const [left, setLeft] = useState(others);
-  const isAdmin = who.value?.role === "admin";
-  const said = (status.value?.warnings ?? []).filter((/** @type {any} */ { subject }) => subject?.kind === "node" && subject.name === name);
+  const isAdmin = myRole() === "admin";
+  const said = (status.value?.warnings ?? []).filter(({ subject }) => subject?.kind === "node" && subject.name === name);
   const again = left.map((other) => ({ state: "warn", message: `An old node ${name} is still listed`, because: `The machine was reinstalled and has a new id. The old node is ${other.state}.`, next: "Remove the old node.", other }));
   const reasons = [...(said.length ? said : reasonsOf(node)), ...again];
   const happened = events.value.filter((event) => ["node-changed", "cordon-changed"].includes(event.type) && event.node === name).reverse().map((event) => ({ at: event.at, text: event.state }));
   const marks = happened.length || !unreachableSince ? happened : [{ at: unreachableSince, text: state }];
   const done = () => {
-    if (removed.id === node.id) return go(href("nodes"));
-    setLeft(left.filter((other) => other.id !== removed.id));
+    if (removed?.id === node.id) return go(href("nodes"));
+    setLeft(left.filter((other) => other.id !== removed?.id));
     remove(null);
   };
   return html`
@@ -83,21 +83,24 @@ function View({ node, others }) {
     ${isDraining && html`<${Drain} node=${node} close=${() => setDraining(false)} />`}`;
 }
 
-/** A table of resources: total, allocated to tasks, and in use. @param {{ node: any }} props */
-function ResourcesTable({ node: { resources, used, use, reserved } }) {
-  const amounts = /** @type {[string, string, (amount: number) => string][]} */ ([["CPUs", "cpus", cpus], ["Memory", "memBytes", bytes], ["Disk", "diskBytes", bytes], ["GPUs", "gpus", String]]).filter(([, key]) => resources[key] > 0);
+/** @typedef {import("../lib/frameworks.js").Scalar} Scalar */
+
+/** A table of resources: total, allocated to tasks, and in use. @param {{ node: Api["Node"] }} props */
+function ResourcesTable({ node: { resources, used, use: measured, reserved } }) {
+  const amounts = /** @type {[string, Scalar, (amount: number) => string][]} */ ([["CPUs", "cpus", cpus], ["Memory", "memBytes", bytes], ["Disk", "diskBytes", bytes], ["GPUs", "gpus", String]]).filter(([, key]) => resources[key]);
+  /** @type {Partial<Record<Scalar, number>> | undefined} */ const use = measured;
   const roles = Object.entries(reserved ?? {});
   return html`<table class="mid">
     <thead><tr><th scope="col">Resource</th><th scope="col" class="n">Total</th><th scope="col" class="n">Allocated</th><th scope="col" class="n m">In use</th><th scope="col" class="scope m"><span class="vh">Share</span></th></tr></thead>
-    <tbody>${amounts.map(([name, key, text]) => html`<tr><th scope="row">${name}</th><td class="n">${text(resources[key])}</td><td class="n">${text(used[key])}</td><td class="n m">${use?.[key] === undefined ? "–" : text(use[key])}</td>
-      <td class="m"><${Allocated} total=${resources[key]} taken=${used[key]} used=${use?.[key]} label=${`${text(used[key])} of ${text(resources[key])} allocated`} /></td></tr>`)}
+    <tbody>${amounts.map(([name, key, text]) => html`<tr><th scope="row">${name}</th><td class="n">${text(resources[key] ?? 0)}</td><td class="n">${text(used[key] ?? 0)}</td><td class="n m">${use?.[key] === undefined ? "–" : text(use[key])}</td>
+      <td class="m"><${Allocated} total=${resources[key]} taken=${used[key]} used=${use?.[key]} label=${`${text(used[key] ?? 0)} of ${text(resources[key] ?? 0)} allocated`} /></td></tr>`)}
       ${Object.entries(resources.custom ?? {}).map(([name, all]) => html`<tr><th scope="row">${name}</th><td class="n">${[all].flat().join(", ")}</td><td class="n">${[used.custom?.[name] ?? 0].flat().join(", ")}</td><td class="n m">–</td><td class="m"></td></tr>`)}
-      ${roles.map(([role, kept]) => html`<tr><th scope="row">Reserved for ${role}</th><td colspan="4">${amounts.filter(([, key]) => kept[key] > 0).map(([name, key, text]) => `${text(kept[key])} ${name === "Memory" || name === "Disk" ? `of ${name.toLowerCase()}` : name}`).join(", ")}</td></tr>`)}</tbody>
+      ${roles.map(([role, kept]) => html`<tr><th scope="row">Reserved for ${role}</th><td colspan="4">${amounts.filter(([, key]) => kept[key]).map(([name, key, text]) => `${text(kept[key] ?? 0)} ${name === "Memory" || name === "Disk" ? `of ${name.toLowerCase()}` : name}`).join(", ")}</td></tr>`)}</tbody>
   </table>
-  ${resources.ports?.length > 0 && html`<p class="more dim">Ports for tasks: ${resources.ports.join(", ")}. In use: ${used.ports?.length ? used.ports.join(", ") : "none"}.</p>`}`;
+  ${resources.ports && resources.ports.length > 0 && html`<p class="more dim">Ports for tasks: ${resources.ports.join(", ")}. In use: ${used.ports?.length ? used.ports.join(", ") : "none"}.</p>`}`;
 }
 
-/** @param {{ node: any }} props */
+/** @param {{ node: Api["Node"] }} props */
 function Properties({ node }) {
   const { id, address, attributes, version, systemd, bootId, enforces, seenAgoMs, unreachableSince } = node;
   const place = placeOf(node);
@@ -116,8 +119,8 @@ function Properties({ node }) {
 
 /** @param {{ name: string }} props */
 function Tasks({ name }) {
-  const [counts, setCounts] = useState(/** @type {any} */ (null));
-  return html`<${Section} title="Tasks" between=${counts?.total > 0 && html`<${States} kind="task" states=${counts.states} total=${counts.total} /><${Search} label="Find tasks" />`} command=${`drover tasks list --node ${shell(name)}`}>
+  const [counts, setCounts] = useState(/** @type {Api["Tasks"] | null} */ (null));
+  return html`<${Section} title="Tasks" between=${counts && Boolean(counts.total) && html`<${States} kind="task" states=${counts.states} total=${counts.total} /><${Search} label="Find tasks" />`} command=${`drover tasks list --node ${shell(name)}`}>
     <${TaskTable} filter=${{ node: name }} onAnswer=${setCounts} onNode />
   <//>`;
 }

@@ -5,9 +5,9 @@ import { html, useEffect, useMemo, useState } from "../lib/html.js";
 import { Cells, Command, Empty, Head, Icon, Loaded, Loading, More, Reasons, Section, Allocated } from "../lib/parts.js";
 import { bytes, bytesOf, count, cpus, list, millis, number, percent } from "../lib/format.js";
 import { markOfNode, NodeState, placeOf, places, pressureOf } from "../lib/nodes.js";
-import { SortableHeading, readAll, Rows } from "../lib/rows.js";
+import { SortableHeading, Rows } from "../lib/rows.js";
 import { Search, States } from "../lib/lists.js";
-import { events, status, useLive, who } from "../lib/live.js";
+import { events, myRole, read, status, useLive } from "../lib/live.js";
 import { markOf, worst } from "../lib/marks.js";
 import { go, href, withQuery } from "../lib/router.js";
 import { SLOW } from "../lib/chart.js";
@@ -28,36 +28,36 @@ export default function Nodes({ path, query }) {
   return html`<${All} query=${query} />`;
 }
 
-const ofNodes = (/** @type {any} */ { type }) => type === "node-changed";
-const isOfList = (/** @type {any} */ { type }) => type === "node-changed" || type === "cordon-changed";
+const ofNodes = (/** @type {Api["Event"]} */ { type }) => type === "node-changed";
+const isOfList = (/** @type {Api["Event"]} */ { type }) => type === "node-changed" || type === "cordon-changed";
 
 /** @param {{ query: URLSearchParams }} props */
 function All({ query }) {
   const few = useLive("/drover/v1/nodes", { order: "name", limit: FEW }, { every: 5000, concerns: (event) => isOfList(event) || event.type === "task-changed" });
   const search = query.get("search"), state = query.getAll("state");
   const noMatch = html`<${Empty} title=${search ? `No node matches “${search}”` : "No node is in this state"}><a class="btn" href=${withQuery({ search: null, state: null })}>Show all</a><//>`;
-  return html`<${Loaded} of=${few}>${(/** @type {any} */ { nodes, total, states }) => {
+  return html`<${Loaded} of=${few}>${(/** @type {Data<typeof few>} */ { nodes, total, states }) => {
     if (!total) return html`<${NoNodes} />`;
-    const warnings = (status.value?.warnings ?? []).filter((/** @type {any} */ { subject }) => subject?.kind === "node");
+    const warnings = (status.value?.warnings ?? []).filter(({ subject }) => subject?.kind === "node");
     return html`
       <${Headline} warnings=${warnings} total=${total} states=${states} />
       <${Reasons} warnings=${warnings.slice(0, REASONS_MAX)} />
       <${More} shown=${REASONS_MAX} total=${warnings.length} noun="nodes with problems" />
       ${total <= FEW ? html`<${Blocks} nodes=${nodes} />` : html`<${ManyNodes} total=${total} />`}
       <${Section} title="All nodes" between=${html`<${States} kind="node" states=${states} total=${total} /><${Search} label="Find nodes" />`}
-        end=${who.value?.role === "admin" && html`<a class="btn" href=${`${href("settings")}#join`}>Add a node</a>`}>
+        end=${myRole() === "admin" && html`<a class="btn" href=${`${href("settings")}#join`}>Add a node</a>`}>
         <table class="long">
           <thead><tr><${SortableHeading} order="name">Node<//><${SortableHeading} order="trouble" class="state">State<//><th scope="col" class="m">Location</th><${SortableHeading} order="-tasks" class="n few m">Tasks<//>
             <${SortableHeading} order="-cpus" class="n w">CPUs allocated<//><th scope="col" class="n few w">in use</th><${SortableHeading} order="-memory" class="n m">Memory allocated<//><th scope="col" class="n few w">in use</th>
             <th scope="col" class="n few m">Pressure</th><th scope="col" class="n few w">systemd</th></tr></thead>
-          <${Rows} path="/drover/v1/nodes" query=${{ search, state, order: query.get("order") }} items="nodes" columns=${10} concerns=${isOfList} row=${row} empty=${noMatch} />
+          <${Rows} query=${{ search, state, order: query.get("order") }} items="nodes" columns=${10} concerns=${isOfList} row=${row} empty=${noMatch} />
         </table>
         <p class="more dim">Pressure: the share of the last minute in which tasks waited for memory, CPU or disk, whichever is highest.</p>
       <//>`;
   }}<//>`;
 }
 
-/** @param {any} node */
+/** @param {Api["Node"]} node */
 function row(node) {
   const { name, used, use, resources, tasks, systemd } = node;
   const slow = pressureOf(node);
@@ -73,7 +73,7 @@ function row(node) {
 const STATE_TEXTS = [["unreachable", "is unreachable", "are unreachable"], ["down", "is shut down", "are shut down"], ["absent", "has no running agent", "have no running agent"],
   ["draining", "is being drained", "are being drained"], ["cordoned", "is cordoned", "are cordoned"], ["drained", "is drained", "are drained"]];
 
-/** @param {{ warnings: any[], total: number, states: Record<string, number> }} props */
+/** @param {{ warnings: Api["Warning"][], total: number, states: Record<string, number> }} props */
 function Headline({ warnings, total, states }) {
   const { room } = status.value ?? {};
   const up = ["up", "draining", "cordoned", "drained"].reduce((sum, state) => sum + (states[state] ?? 0), 0);
@@ -97,10 +97,10 @@ const NoNodes = () => html`
   <${Empty} title="Add a node"><p class="dim">You need two commands:</p>
     <ol><li>on a master <${Command} command="drover token create --role agent" /></li><li>on the new machine <${Command} command=${`drover nodes join --token … --master ${status.value?.leader?.address ?? "MASTER:7071"}`} /></li></ol><//>`;
 
-/** A block for each task, as wide as its memory. @param {{ nodes: any[] }} props */
+/** A block for each task, as wide as its memory. @param {{ nodes: Api["Node"][] }} props */
 function Blocks({ nodes }) {
   const tasks = useLive("/drover/v1/tasks", { order: "-memory", limit: BLOCKS_MAX }, { every: 5000, concerns: ({ type }) => type === "task-changed" });
-  /** @type {Map<string, any[]>} */ const on = new Map();
+  /** @type {Map<string, Api["Task"][]>} */ const on = new Map();
   for (const task of tasks.data?.tasks ?? []) on.set(task.node, [...(on.get(task.node) ?? []), task]);
   const key = html`<ul class="key">
     <li><svg aria-hidden="true" class="bar mem"><rect class="taken" width="100%" height="100%" /></svg>one block for each task, with the width of its memory</li>
@@ -115,7 +115,7 @@ function Blocks({ nodes }) {
 /** The gap between two blocks, in per cent. */
 const GAP = 0.4;
 
-/** @param {{ node: any, tasks: any[] }} props */
+/** @param {{ node: Api["Node"], tasks: Api["Task"][] }} props */
 function NodeBlocks({ node, tasks }) {
   const { name, resources, used, use, state } = node;
   const mark = markOfNode(node), total = resources.memBytes || 1;
@@ -146,15 +146,15 @@ const PAUSE = 60_000;
 
 /** Many nodes: a cell for each, and the allocated resources of each location. @param {{ total: number }} props */
 function ManyNodes({ total }) {
-  const [read, setRead] = useState(/** @type {{ at: number, nodes: any[] } | null} */ (null));
+  const [known, setKnown] = useState(/** @type {{ at: number, nodes: Api["Node"][] } | null} */ (null));
   useEffect(() => {
     let isWanted = true;
     /** @type {any} */ let timer;
     const load = async () => {
       const at = Date.now();
-      const nodes = document.hidden ? null : await readAll("/drover/v1/nodes", "nodes", { order: "name" }).catch(() => null);
+      const nodes = document.hidden ? null : await readAll().catch(() => null);
       if (!isWanted) return;
-      if (nodes) setRead({ at, nodes });
+      if (nodes) setKnown({ at, nodes });
       timer = setTimeout(load, nodes ? PAUSE : 5000);
     };
     load();
@@ -163,20 +163,20 @@ function ManyNodes({ total }) {
       clearTimeout(timer);
     };
   }, []);
-  const changed = read ? events.value.filter((event) => ofNodes(event) && millis(event.at) > read.at).map(({ node, state }) => `${node} ${state}`).reverse().join("\n") : "";
+  const changed = known ? events.value.filter((event) => ofNodes(event) && millis(event.at) > known.at).map(({ node, state }) => `${node} ${state}`).reverse().join("\n") : "";
   const drawn = useMemo(() => {
-    if (!read) return html`<${Loading} />`;
+    if (!known) return html`<${Loading} />`;
     const states = new Map(changed.split("\n").filter(Boolean).map((line) => /** @type {[string, string]} */ (line.split(" "))));
-    const now = read.nodes.map((node) => ({ ...node, state: states.get(node.name) ?? node.state })).filter(({ state }) => state !== "gone");
+    const now = known.nodes.map((node) => ({ ...node, state: /** @type {Api["NodeState"]} */ (states.get(node.name) ?? node.state) })).filter(({ state }) => state !== "gone");
     return html`<div class="zones">${places(now).map(([place, here]) => html`<${Location} key=${place} name=${place || "No location"} nodes=${here} />`)}</div>`;
-  }, [read, changed]);
+  }, [known, changed]);
   return html`<${Section} title="Nodes by location" note=${`${number(total)} nodes, those with problems first`} end=${html`<ul class="key"><li>one cell for each node</li><li>below: memory and CPUs, in use is dark</li></ul>`}>${drawn}<//>`;
 }
 
-/** @param {{ name: string, nodes: any[] }} props */
+/** @param {{ name: string, nodes: Api["Node"][] }} props */
 function Location({ name, nodes }) {
   /** @type {Record<string, number>} */ const marks = {};
-  const sum = (/** @type {(node: any) => number | undefined} */ of) => nodes.reduce((all, node) => all + (of(node) ?? 0), 0);
+  const sum = (/** @type {(node: Api["Node"]) => number | undefined} */ of) => nodes.reduce((all, node) => all + (of(node) ?? 0), 0);
   for (const node of nodes) marks[markOfNode(node)] = (marks[markOfNode(node)] ?? 0) + 1;
   const up = nodes.filter(({ state }) => state === "up").length;
   const memory = { total: sum(({ resources }) => resources.memBytes), taken: sum(({ used }) => used.memBytes), used: sum(({ use }) => use?.memBytes) };
@@ -186,4 +186,14 @@ function Location({ name, nodes }) {
     <${Cells} marks=${marks} small label=${`${number(up)} of ${count(nodes.length, "node")} up`} />
     <${Allocated} ...${memory} label=${`${bytesOf(memory.taken, memory.total)} of memory allocated`} /><${Allocated} ...${cpu} label=${`${cpus(cpu.taken)} of ${cpus(cpu.total)} CPUs allocated`} />
   </li></ul></section>`;
+}
+
+/** Loads all nodes, page by page. */
+async function readAll() {
+  /** @type {Api["Node"][]} */ const all = [];
+  for (;;) {
+    const { nodes, matched } = await read("/drover/v1/nodes", { order: "name", offset: all.length, limit: 1000 });
+    all.push(...nodes);
+    if (!nodes.length || all.length >= (matched ?? all.length)) return all;
+  }
 }

@@ -23,18 +23,19 @@ export default function Overview() {
   if (!cluster) return html`<${Loading} />`;
   const { warnings, apps, jobs, agents, masters, leader, capacity, use } = cluster;
   const nodes = Object.values(agents.states ?? {}).reduce((sum, n) => sum + n, 0);
+  const waiting = jobs.states?.waiting ?? 0;
   const well = [
     apps.total > 0 && `${number(apps.states?.healthy ?? 0)} of ${count(apps.total, "app")} are healthy`,
     jobs.total > 0 && `${jobs.failing ? number(jobs.failing) : "none"} of ${count(jobs.total, "job")} failed`,
-    jobs.states?.waiting > 0 && `${count(jobs.states.waiting, "job is", "jobs are")} waiting`,
+    waiting > 0 && `${count(waiting, "job is", "jobs are")} waiting`,
     `${number(agents.up)} of ${count(nodes, "node")} are up`,
   ].filter((part) => part !== false);
-  const voters = masters.filter((/** @type {any} */ master) => master.role !== "learner");
-  const answering = voters.filter((/** @type {any} */ master) => master.role === "leader" || (master.seenAgoMs === undefined ? !master.reason : master.seenAgoMs < 5000)).length;
+  const voters = masters.filter((master) => master.role !== "learner");
+  const answering = voters.filter((master) => master.role === "leader" || (master.seenAgoMs === undefined ? !master.reason : master.seenAgoMs < 5000)).length;
   const mayFail = Math.max(0, answering - Math.floor(voters.length / 2) - 1);
   const app = summary("app", apps.states), job = summary("job", jobs.states), node = summary("node", agents.states);
   const happened = events.value.filter(isResult).slice(0, 8);
-  const mark = worst(warnings.map((/** @type {any} */ warning) => warning.state ?? "warn"));
+  const mark = worst(warnings.map((warning) => warning.state ?? "warn"));
   return html`
     <${Head} mark=${mark} command="drover status" title=${warnings.length ? `${count(warnings.length + (cluster.moreWarnings ?? 0), "problem")}` : "No problems"}>
       ${list(well).replace(/^n/, "N")}.
@@ -64,7 +65,7 @@ export default function Overview() {
     </div>`;
 }
 
-/** @param {{ runs: any[], total: number }} props */
+/** @param {{ runs: Api["NextRun"][], total: number }} props */
 function Upcoming({ runs, total }) {
   if (!runs.length) {
     if (total) return html`<p class="dim">No run is scheduled.</p>`;

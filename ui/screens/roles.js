@@ -11,7 +11,7 @@ import { useLive } from "../lib/live.js";
 /** The number of rows in the table, and the number of levels with an indent of their own. */
 const ROWS_MAX = 100, LEVELS_MAX = 3;
 
-/** Resources: the name in `shareOf`, the key of their amount, their name for users, and an amount as text. @type {[string, string, string, (n: number) => string][]} */
+/** Resources: the name in `shareOf`, the key of their amount, their name for users, and an amount as text. @type {[string, import("../lib/frameworks.js").Scalar, string, (n: number) => string][]} */
 const RESOURCES = [
   ["cpus", "cpus", "CPUs", (n) => `${cpus(n)} ${n === 1 ? "CPU" : "CPUs"}`], ["mem", "memBytes", "memory", (n) => `${bytes(n)} of memory`],
   ["disk", "diskBytes", "disk", (n) => `${bytes(n)} of disk`], ["gpus", "gpus", "GPUs", (n) => `${number(n)} ${n === 1 ? "GPU" : "GPUs"}`],
@@ -23,15 +23,15 @@ const textOf = (amounts, isLimit) => list([
   ...Object.entries(amounts?.custom ?? {}).map(([name, amount]) => `${amount} ${name}`),
 ]);
 
-/** Whether a role has reached the limit of a resource. It gets no more of it. @param {any} role */
-const isAtLimit = ({ consumed, limit }) => RESOURCES.some(([, key]) => limit?.[key] > 0 && consumed?.[key] >= limit[key])
-  || Object.entries(limit?.custom ?? {}).some(([name, most]) => consumed?.custom?.[name] >= most);
+/** Whether a role has reached the limit of a resource. It gets no more of it. @param {Api["Role"]} role */
+const isAtLimit = ({ consumed, limit }) => RESOURCES.some(([, key]) => limit?.[key] && Number(consumed?.[key]) >= limit[key])
+  || Object.entries(limit?.custom ?? {}).some(([name, most]) => Number(consumed?.custom?.[name]) >= most);
 
-/** The roles in the order of the table: subroles follow their parent. @param {any[]} roles @param {(siblings: any[]) => any[]} sort */
+/** The roles in the order of the table: subroles follow their parent. @param {Api["Role"][]} roles @param {(siblings: Api["Role"][]) => Api["Role"][]} sort */
 function treeOf(roles, sort) {
-  /** @type {Map<string | undefined, any[]>} */ const below = new Map();
+  /** @type {Map<string | undefined, Api["Role"][]>} */ const below = new Map();
   for (const role of roles) below.set(role.parent, [...(below.get(role.parent) ?? []), role]);
-  /** @type {(parent: string | undefined, level: number) => { role: any, level: number }[]} */
+  /** @type {(parent: string | undefined, level: number) => { role: Api["Role"], level: number }[]} */
   const rows = (parent, level) => sort(below.get(parent) ?? []).flatMap((role) => [{ role, level }, ...rows(role.name, level + 1)]);
   return rows(undefined, 0);
 }
@@ -39,12 +39,12 @@ function treeOf(roles, sort) {
 export function Roles() {
   const answer = useLive("/drover/v1/roles", {}, { concerns: isOfFrameworks });
   const { table, sort } = useStableRows();
-  const byWeight = (/** @type {any} */ { share, weight }) => share / Math.max(weight, 0.001);
-  const sorted = (/** @type {any[]} */ some) => sort(some, ({ name }) => name, (a, b) => byWeight(a) - byWeight(b) || a.name.localeCompare(b.name));
+  const byWeight = (/** @type {Api["Role"]} */ { share, weight }) => share / Math.max(weight, 0.001);
+  const sorted = (/** @type {Api["Role"][]} */ some) => sort(some, ({ name }) => name, (a, b) => byWeight(a) - byWeight(b) || a.name.localeCompare(b.name));
   const key = html`<ul class="key"><li><svg aria-hidden="true" class="bar"><rect class="used" width="100%" height="100%" /></svg>largest share of a resource</li>
     <li><svg aria-hidden="true" class="bar"><line class="mark" x1="50%" x2="50%" y2="100%" /></svg>guarantee and limit</li></ul>`;
   return html`<${Section} id="roles" title="Roles" note="free resources go to the smallest share, relative to the weight" between=${key} command="drover roles">
-    <${Loaded} of=${answer}>${(/** @type {{ roles: any[], total: any }} */ { roles, total }) => {
+    <${Loaded} of=${answer}>${(/** @type {Data<typeof answer>} */ { roles, total }) => {
       const rows = treeOf(roles, sorted);
       return html`<table class="long roles" ...${table}>
         <thead><tr><th scope="col" class="name">Role</th><th scope="col" class="n few">Weight</th><th scope="col" class="n amounts">Share</th><th scope="col" class="m">Uses</th>
@@ -55,7 +55,7 @@ export function Roles() {
   <//>`;
 }
 
-/** @param {{ role: any, level: number, total: any }} props */
+/** @param {{ role: Api["Role"], level: number, total: Api["Resources"] }} props */
 function Row({ role, level, total }) {
   const { name, parent, weight, weightConfigured, used, guarantee, limit, tasks } = role;
   const least = textOf(guarantee), most = textOf(limit, true), uses = textOf(used);
@@ -67,11 +67,11 @@ function Row({ role, level, total }) {
     <td class="n w">${number(tasks)}</td></tr>`;
 }
 
-/** The largest share of a role, with marks at its guarantee and limit of the same resource. @param {{ role: any, total: any }} props */
+/** The largest share of a role, with marks at its guarantee and limit of the same resource. @param {{ role: Api["Role"], total: Api["Resources"] }} props */
 function Share({ role, total }) {
   const { share, shareOf, guarantee, limit } = role;
-  const [, key, of] = RESOURCES.find(([name]) => name === (shareOf ?? "cpus")) ?? [shareOf, "", shareOf];
-  const marks = [guarantee?.[key], limit?.[key]].filter((amount) => amount > 0 && amount <= total[key]).map((amount) => amount / total[key]);
+  const [, key, of] = RESOURCES.find(([name]) => name === (shareOf ?? "cpus")) ?? [shareOf, undefined, shareOf];
+  const marks = key ? [guarantee, limit].map((amounts) => Number(amounts?.[key]) / Number(total[key])).filter((mark) => mark > 0 && mark <= 1) : [];
   const text = `${percent(share)} of all ${of}`;
   return html`<span class="amount" title=${text}>${percent(share)}<svg class="bar" role="img" aria-label=${text}>
     <rect class="used" x="0%" width=${`${100 * Math.min(1, share)}%`} height="100%" />

@@ -6,14 +6,14 @@ import { Button, Cells, Command, Empty, Head, Icon, Linked, Loaded, ConfirmDialo
 import { count, list, moment, number, shell, span } from "../lib/format.js";
 import { announce, useAnnounced } from "../lib/announce.js";
 import { areOn, KEYS, switchKeys } from "../lib/keys.js";
-import { signOut, status, useLive, who } from "../lib/live.js";
-import { request } from "../lib/api.js";
+import { myRole, signOut, status, useLive, who } from "../lib/live.js";
+import { pathTo, request } from "../lib/api.js";
 
 /** After this time without a response, a master counts as unresponsive, in milliseconds. */
 const SILENT = 5000;
 
-const isVoter = (/** @type {any} */ { role }) => role !== "learner";
-const answers = (/** @type {any} */ { role, seenAgoMs, reason }) => role === "leader" || (seenAgoMs === undefined ? !reason : seenAgoMs <= SILENT);
+const isVoter = (/** @type {Api["Master"]} */ { role }) => role !== "learner";
+const answers = (/** @type {Api["Master"]} */ { role, seenAgoMs, reason }) => role === "leader" || (seenAgoMs === undefined ? !reason : seenAgoMs <= SILENT);
 const NUMBERS = ["None", "One", "Two", "Three", "Four", "Five", "Six"];
 const word = (/** @type {number} */ n) => NUMBERS[n] ?? number(n);
 
@@ -21,12 +21,12 @@ const never = { concerns: () => false };
 
 export default function Settings() {
   const masters = useLive("/drover/v1/masters", {}, { every: 3000, concerns: ({ type }) => type === "master-removed" || type === "version-raised" });
-  const isAdmin = who.value?.role === "admin";
-  return html`<${Loaded} of=${masters}>${(/** @type {any} */ data) => html`
+  const isAdmin = myRole() === "admin";
+  return html`<${Loaded} of=${masters}>${(/** @type {Data<typeof masters>} */ data) => html`
     <${Headline} masters=${data.masters} />
     <${Masters} term=${data.term} masters=${data.masters} isAdmin=${isAdmin} reload=${masters.reload} />
     <${Access} isAdmin=${isAdmin} />
-    <${Join} isAdmin=${isAdmin} leader=${data.masters.find((/** @type {any} */ { role }) => role === "leader")} />
+    <${Join} isAdmin=${isAdmin} leader=${data.masters.find(({ role }) => role === "leader")} />
     <div class="cols">
       <${Versions} masters=${data.masters} version=${data.version} isAdmin=${isAdmin} reload=${masters.reload} />
       <${Keys} />
@@ -34,7 +34,7 @@ export default function Settings() {
     <${Edges} />`}<//>`;
 }
 
-/** @param {{ masters: any[] }} props */
+/** @param {{ masters: Api["Master"][] }} props */
 function Headline({ masters }) {
   const voters = masters.filter(isVoter), silent = voters.filter((master) => !answers(master)).map(({ name }) => name);
   const majority = Math.floor(voters.length / 2) + 1, mayFail = voters.length - silent.length - majority;
@@ -44,16 +44,16 @@ function Headline({ masters }) {
     : voters.length === 1 ? ["warn", "There is only one master, and the cluster cannot lose it"]
     : mayFail > 0 ? ["ok", `All masters respond; the cluster can lose ${word(mayFail).toLowerCase()}`] : ["warn", "All masters respond, but the cluster cannot lose any"];
   const user = who.value;
-  return html`<${Head} mark=${mark} title=${title} command="drover masters list" end=${user?.via === "token" && html`<button type="button" class="btn" onClick=${signOut}>Sign out</button>`}>
-    ${status.value?.name && `Cluster ${status.value.name}. `}${user?.via === "anonymous" ? `Signing in is not necessary: everybody who can open this page has the role ${user.role}.` : user && `You are ${user.name}, ${user.role}${user.path ? ` of ${user.path}` : ""}.`}
+  return html`<${Head} mark=${mark} title=${title} command="drover masters list" end=${user && user.via === "token" && html`<button type="button" class="btn" onClick=${signOut}>Sign out</button>`}>
+    ${status.value?.name && `Cluster ${status.value.name}. `}${user && user.via === "anonymous" ? `Signing in is not necessary: everybody who can open this page has the role ${user.role}.` : user && `You are ${user.name}, ${user.role}${user.path ? ` of ${user.path}` : ""}.`}
   <//>`;
 }
 
-/** @param {{ term: number, masters: any[], isAdmin: boolean, reload: () => void }} props */
+/** @param {{ term: number, masters: Api["Master"][], isAdmin: boolean, reload: () => void }} props */
 function Masters({ term, masters, isAdmin, reload }) {
   const [removed, remove] = useState(/** @type {string | null} */ (null));
   const voters = masters.filter(isVoter).length, mayFail = Math.ceil(voters / 2) - 1;
-  const row = (/** @type {any} */ master) => {
+  const row = (/** @type {Api["Master"]} */ master) => {
     const { name, address, role, lag, seenAgoMs, release, reason } = master;
     const isThere = answers(master);
     const does = !isThere ? "does not respond" : { leader: "leader", follower: "follower", learner: "joining" }[/** @type {string} */ (role)];
@@ -73,7 +73,7 @@ function Masters({ term, masters, isAdmin, reload }) {
       </ul>
     </div>
     ${removed && html`<${ConfirmDialog} title=${`Remove the master ${removed} permanently?`} confirm="Remove" danger command=${`drover masters remove ${shell(removed)}`} onAnswer=${async (/** @type {boolean} */ isYes) => {
-      if (isYes) await request("POST", `/drover/v1/masters/${encodeURIComponent(removed)}/remove`);
+      if (isYes) await request("POST", pathTo("/drover/v1/masters/{name}/remove", { name: removed }));
       remove(null);
       reload();
     }}><p>The other masters continue without it. If the machine returns, it has to join again.</p><//>`}
@@ -96,11 +96,11 @@ function NewSecret({ title, secret, done, children }) {
 }
 
 /** A placeholder for parts that only an admin can see. @param {{ what: string }} props */
-const AdminOnly = ({ what }) => html`<${Empty} title=${html`<${Icon} mark="off" /> Only an admin can see ${what}`}><p class="dim">Your role is <em>${who.value?.role}</em>.</p><//>`;
+const AdminOnly = ({ what }) => html`<${Empty} title=${html`<${Icon} mark="off" /> Only an admin can see ${what}`}><p class="dim">Your role is <em>${myRole()}</em>.</p><//>`;
 
 /**
  * A field of a form, with its error.
- * @param {{ id: string, label: string, faults: any[], path: string, note?: string, children: any }} props  path: the path in errors
+ * @param {{ id: string, label: string, faults: import("../lib/api.js").Fault[], path: string, note?: string, children: any }} props  path: the path in errors
  */
 function Field({ id, label, faults, path, note, children }) {
   const fault = faults.find((one) => one.path === path);
@@ -112,36 +112,36 @@ const ROLES = [["viewer", "can see everything"], ["deployer", "can also change a
 /** @param {{ isAdmin: boolean }} props */
 function Access({ isAdmin }) {
   const access = useLive(isAdmin ? "/drover/v1/access" : null, {}, never);
-  const [made, setMade] = useState(/** @type {any} */ (null));
+  const [made, setMade] = useState(/** @type {Api["AccessGrant"] | null} */ (null));
   const [revoked, revoke] = useState(/** @type {string | null} */ (null));
-  const note = access.data?.principals.length > 0 && count(access.data.principals.length, "token");
-  const row = (/** @type {any} */ { name, role, path, createdAt, expiresAt }) => html`<tr key=${name}><th scope="row">${name}</th><td>${role}</td><td>${path ? html`<code>${path}</code>` : html`<span class="dim">everything</span>`}</td>
+  const note = access.data && access.data.principals.length > 0 && count(access.data.principals.length, "token");
+  const row = (/** @type {Api["AccessPrincipal"]} */ { name, role, path, createdAt, expiresAt }) => html`<tr key=${name}><th scope="row">${name}</th><td>${role}</td><td>${path ? html`<code>${path}</code>` : html`<span class="dim">everything</span>`}</td>
     <td class="dim m">${moment(createdAt)}</td><td class="dim w">${moment(expiresAt)}</td>
-    <td class="n">${who.value?.via === "token" && who.value.name === name ? html`<span class="dim">you</span>` : html`<${Button} kind="quiet" onClick=${() => revoke(name)}>Revoke<span class="vh"> ${name}</span><//>`}</td></tr>`;
+    <td class="n">${who.value && who.value.via === "token" && who.value.name === name ? html`<span class="dim">you</span>` : html`<${Button} kind="quiet" onClick=${() => revoke(name)}>Revoke<span class="vh"> ${name}</span><//>`}</td></tr>`;
   return html`<${Section} id="access" title="Access tokens" note=${note} command="drover access list">
     ${!isAdmin ? html`<${AdminOnly} what="the access tokens" />` : html`
       ${made && html`<${NewSecret} title=${`The token for ${made.name}:`} secret=${made.token} done=${() => setMade(null)} />`}
       <div class="cols">
-        <div class="twothirds"><${Loaded} of=${access}>${(/** @type {any} */ { principals }) => (principals.length ? html`<table class="mid">
+        <div class="twothirds"><${Loaded} of=${access}>${(/** @type {Data<typeof access>} */ { principals }) => (principals.length ? html`<table class="mid">
           <thead><tr><th scope="col">Name</th><th scope="col">Role</th><th scope="col">Path</th><th scope="col" class="m">Created</th><th scope="col" class="w">Expires</th><th scope="col"><span class="vh">Revoke</span></th></tr></thead>
           <tbody>${principals.map(row)}</tbody></table>` : html`<${Empty} title="There are no access tokens"><p class="dim">People and programs on other machines need a token to use drover.</p><//>`)}<//></div>
-        <div class="third"><${NewAccess} take=${(/** @type {any} */ grant) => {
+        <div class="third"><${NewAccess} take=${(/** @type {Api["AccessGrant"]} */ grant) => {
           setMade(grant);
           access.reload();
         }} />
           <dl class="facts">${ROLES.map(([role, means]) => html`<dt>${role}</dt><dd>${means}</dd>`)}</dl></div>
       </div>`}
     ${revoked && html`<${ConfirmDialog} title=${`Revoke the token of ${revoked}?`} confirm="Revoke" danger command=${`drover access revoke ${shell(revoked)}`} onAnswer=${async (/** @type {boolean} */ isYes) => {
-      if (isYes) await request("DELETE", `/drover/v1/access/${encodeURIComponent(revoked)}`);
+      if (isYes) await request("DELETE", pathTo("/drover/v1/access/{name}", { name: revoked }));
       revoke(null);
       access.reload();
     }}><p>Every master rejects the token from then on. This cannot be undone.</p><//>`}
   <//>`;
 }
 
-/** @param {{ take: (grant: any) => void }} props */
+/** @param {{ take: (grant: Api["AccessGrant"]) => void }} props */
 function NewAccess({ take }) {
-  const [draft, setDraft] = useState({ name: "", role: "viewer", path: "/", expiresIn: "90 days" });
+  const [draft, setDraft] = useState({ name: "", role: /** @type {Api["AccessRole"]} */ ("viewer"), path: "/", expiresIn: "90 days" });
   const [problem, setProblem] = useState(/** @type {any} */ (null));
   const { name, role, path, expiresIn } = draft;
   const isDeployer = role === "deployer", faults = problem?.faults ?? [];
@@ -174,12 +174,12 @@ const LIVES = [[600, "10 minutes", "10min"], [3600, "1 hour", "1h"], [86_400, "1
 
 const NODE_ROLES = /** @type {Record<string, string>} */ ({ agent: "agent", master: "master" });
 
-/** @param {{ isAdmin: boolean, leader?: any }} props */
+/** @param {{ isAdmin: boolean, leader?: Api["Master"] }} props */
 function Join({ isAdmin, leader }) {
   const tokens = useLive(isAdmin ? "/drover/v1/tokens" : null, {}, never);
-  const [made, setMade] = useState(/** @type {any} */ (null));
+  const [made, setMade] = useState(/** @type {Api["Token"] & { role: Api["NodeRole"] } | null} */ (null));
   const [revoked, revoke] = useState(/** @type {string | null} */ (null));
-  const [role, setRole] = useState("agent");
+  const [role, setRole] = useState(/** @type {Api["NodeRole"]} */ ("agent"));
   const [life, setLife] = useState(3600);
   const [uses, setUses] = useState("1");
   const [problem, setProblem] = useState(/** @type {any} */ (null));
@@ -194,16 +194,16 @@ function Join({ isAdmin, leader }) {
     }
   };
   // The tokens of `drover cluster secrets`.
-  const isPermanent = (/** @type {any} */ token) => token.expiresAt.startsWith("9999-");
+  const isPermanent = (/** @type {Api["UnusedToken"]} */ token) => token.expiresAt.startsWith("9999-");
   const ttl = LIVES.find(([seconds]) => seconds === life)?.[2];
   return html`<${Section} id="join" title="Join tokens" note="to add machines" command="drover token list">
     ${!isAdmin ? html`<${AdminOnly} what="the join tokens" />` : html`
       ${made && html`<${NewSecret} title=${`The join token for ${made.role === "master" ? "a master" : "an agent"}:`} secret=${made.token} done=${() => setMade(null)}>
         <p>Install drover on the new machine, then run there:</p><${Command} command=${`drover nodes join --role ${made.role} --token ${made.token} --master ${leader?.address ?? "MASTER:7071"}`} /><//>`}
       <div class="cols">
-        <div class="twothirds"><${Loaded} of=${tokens}>${(/** @type {any} */ data) => (data.tokens.length ? html`<table class="mid">
+        <div class="twothirds"><${Loaded} of=${tokens}>${(/** @type {Data<typeof tokens>} */ data) => (data.tokens.length ? html`<table class="mid">
           <thead><tr><th scope="col">Token</th><th scope="col">Role</th><th scope="col" class="n">Uses left</th><th scope="col" class="m">Expires</th><th scope="col"><span class="vh">Revoke</span></th></tr></thead>
-          <tbody>${data.tokens.map((/** @type {any} */ token) => html`<tr key=${token.id}><th scope="row"><code>${token.id}</code></th><td>${NODE_ROLES[token.role] ?? token.role}</td><td class="n">${isPermanent(token) ? "any" : number(token.usesLeft)}</td><td class="dim m">${isPermanent(token) ? "never" : moment(token.expiresAt)}</td>
+          <tbody>${data.tokens.map((token) => html`<tr key=${token.id}><th scope="row"><code>${token.id}</code></th><td>${NODE_ROLES[token.role] ?? token.role}</td><td class="n">${isPermanent(token) ? "any" : number(token.usesLeft)}</td><td class="dim m">${isPermanent(token) ? "never" : moment(token.expiresAt)}</td>
             <td class="n"><${Button} kind="quiet" onClick=${() => revoke(token.id)}>Revoke<span class="vh"> ${token.id}</span><//></td></tr>`)}</tbody></table>`
           : html`<${Empty} title="There are no join tokens"><p class="dim">To add a machine, create a token and use it there.</p><//>`)}<//></div>
         <form class="third new" onSubmit=${(/** @type {Event} */ event) => event.preventDefault()}>
@@ -218,19 +218,19 @@ function Join({ isAdmin, leader }) {
         </form>
       </div>`}
     ${revoked && html`<${ConfirmDialog} title=${`Revoke the join token ${revoked}?`} confirm="Revoke" danger command=${`drover token revoke ${shell(revoked)}`} onAnswer=${async (/** @type {boolean} */ isYes) => {
-      if (isYes) await request("DELETE", `/drover/v1/tokens/${encodeURIComponent(revoked)}`);
+      if (isYes) await request("DELETE", pathTo("/drover/v1/tokens/{id}", { id: revoked }));
       revoke(null);
       tokens.reload();
     }}><p>No more machines can join with it. Machines that have joined stay.</p><//>`}
   <//>`;
 }
 
-/** @param {{ masters: any[], version: number, isAdmin: boolean, reload: () => void }} props */
+/** @param {{ masters: Api["Master"][], version: number, isAdmin: boolean, reload: () => void }} props */
 function Versions({ masters, version, isAdmin, reload }) {
   const [isAsking, ask] = useState(false);
   const releases = [...new Set(masters.map(({ release }) => release).filter(Boolean))].sort();
   const newest = Math.min(...masters.map(({ knows }) => knows ?? version)), canRaise = newest > version;
-  const running = (/** @type {string} */ release) => list(masters.filter((master) => master.release === release).map(({ name }) => name));
+  const running = (/** @type {string | undefined} */ release) => list(masters.filter((master) => master.release === release).map(({ name }) => name));
   return html`<${Section} class="half" title="Versions">
     <table class="mid"><thead><tr><th scope="col">Component</th><th scope="col">Version</th><th scope="col">Details</th></tr></thead>
       <tbody>${releases.map((release) => html`<tr key=${release}><th scope="row">drover</th><td>${release}</td><td class="dim">${running(release)}</td></tr>`)}
@@ -253,14 +253,14 @@ const Keys = () => html`<${Section} class="half" id="keys-of-page" title="Keyboa
 /** Nodes whose HAProxy serves apps. */
 function Edges() {
   const edges = useLive("/drover/v1/edges", {}, { concerns: ({ type }) => type === "node-changed" || type === "app-changed" });
-  const row = (/** @type {any} */ { id, host, address, isCurrent, isDown, error, faults = {} }) => {
+  const row = (/** @type {Api["Edge"]} */ { id, host, address, isCurrent, isDown, error, faults = {} }) => {
     const [mark, does] = isDown ? ["bad", "HAProxy is not running"] : error ? ["bad", "cannot apply changes"] : isCurrent ? ["ok", "up to date"] : ["busy", "applying changes"];
     const refused = Object.entries(faults);
     return html`<tr key=${id}><th scope="row"><${Linked} text=${host} subject=${{ kind: "node", name: host }} /></th><td><${State} mark=${mark}>${does}<//></td><td class="m">${address ?? "–"}</td>
-      <td>${refused.length ? html`<ul>${refused.map(([app, all]) => html`<li><${Linked} text=${app} subject=${{ kind: "app", name: app }} /> <span class="dim">${all.map((/** @type {any} */ { path, why, remedy }) => `${path}: ${why}: ${remedy}`).join("; ")}</span></li>`)}</ul>` : html`<span class="dim">none</span>`}</td></tr>`;
+      <td>${refused.length ? html`<ul>${refused.map(([app, all]) => html`<li><${Linked} text=${app} subject=${{ kind: "app", name: app }} /> <span class="dim">${all.map(({ path, why, remedy }) => `${path}: ${why}: ${remedy}`).join("; ")}</span></li>`)}</ul>` : html`<span class="dim">none</span>`}</td></tr>`;
   };
   return html`<${Section} id="edges" title="Edges" note="nodes whose HAProxy serves apps" command="drover proxy show">
-    <${Loaded} of=${edges}>${(/** @type {any} */ data) => (data.edges.length ? html`<table>
+    <${Loaded} of=${edges}>${(/** @type {Data<typeof edges>} */ data) => (data.edges.length ? html`<table>
       <thead><tr><th scope="col">Node</th><th scope="col">State</th><th scope="col" class="m">Address</th><th scope="col">Apps not served as requested</th></tr></thead><tbody>${data.edges.map(row)}</tbody></table>`
       : html`<${Empty} title="No node is an edge"><p class="dim">Clients can only connect to the ports of instances. To make a node an edge, install HAProxy there and add the table <code>[edge]</code> to <code>/etc/drover/drover.toml</code>.</p><//>`)}<//>
   <//>`;

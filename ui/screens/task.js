@@ -10,11 +10,12 @@ import { markOf, taskState, worst } from "../lib/marks.js";
 import { href } from "../lib/router.js";
 import { Log } from "../lib/log.js";
 import { StopTask, Ports } from "../lib/tasks.js";
+import { pathTo } from "../lib/api.js";
 
 /** @param {{ id: string }} props */
 export default function TaskScreen({ id }) {
   const [isOver, setOver] = useState(false);
-  const detail = useLive(isOver ? null : `/drover/v1/tasks/${encodeURIComponent(id)}`, {}, { every: 5000, concerns: (event) => event.task === id });
+  const detail = useLive(isOver ? null : pathTo("/drover/v1/tasks/{id}", { id }), {}, { every: 5000, concerns: (event) => event.task === id });
   // The master deletes a terminated task, but the page keeps its last data.
   const last = useRef(/** @type {any} */ (null));
   if (detail.data) last.current = detail.data.task;
@@ -22,7 +23,7 @@ export default function TaskScreen({ id }) {
     if (detail.problem?.status === 404) setOver(true);
   }, [detail.problem]);
   if (isOver) return html`<${TerminatedTask} id=${id} last=${last.current} />`;
-  return html`<${Loaded} of=${detail}>${(/** @type {any} */ data) => html`<${ActiveTask} ...${data} />`}<//>`;
+  return html`<${Loaded} of=${detail}>${(/** @type {Data<typeof detail>} */ data) => html`<${ActiveTask} ...${data} />`}<//>`;
 }
 
 /** The beginning of a sentence about a task. @param {{ app?: string, job?: string, frameworkName?: string }} task */
@@ -49,10 +50,10 @@ const TERMINAL_TEXTS = {
   gone: "was lost with its node", "gone-by-operator": "was lost with its node",
 };
 
-/** @param {any} task @param {any} use */
-function reasonsOf(task, use) {
+/** @param {Api["Task"]} task @param {Api["Use"]} [use] */
+function reasonsOf(task, { memBytes = 0, memPressure = 0 } = {}) {
   const { node, unreachableSince, healthCause, health, app } = task;
-  const reasons = [];
+  /** @type {(Omit<Api["Warning"], "because" | "next"> & { because?: unknown, next?: unknown })[]} */ const reasons = [];
   const logs = `drover logs -f ${taskWord(task.id)}`;
   if (unreachableSince) {
     reasons.push({ state: "lost", message: `${node} is unreachable`, subject: { kind: "node", name: node }, since: unreachableSince, try: `drover nodes show ${node}`,
@@ -63,23 +64,23 @@ function reasonsOf(task, use) {
       next: health === "failed" ? "It is replaced when enough other instances are healthy." : "If more checks in a row fail than the app allows, it is replaced." });
   }
   const limit = task.limits?.memBytes;
-  if (use?.memPressure >= SLOW || (limit && use?.memBytes >= FULL * limit)) {
-    const isSlow = use.memPressure >= SLOW;
+  if (memPressure >= SLOW || (limit && memBytes >= FULL * limit)) {
+    const isSlow = memPressure >= SLOW;
     reasons.push({ state: "warn", message: "It is short of memory", try: logs,
-      because: `It uses ${bytes(use.memBytes)}${limit ? ` of its limit of ${bytes(limit)}` : ""}${isSlow ? `, and waits for memory ${percent(use.memPressure)} of the time` : ""}.`,
+      because: `It uses ${bytes(memBytes)}${limit ? ` of its limit of ${bytes(limit)}` : ""}${isSlow ? `, and waits for memory ${percent(memPressure)} of the time` : ""}.`,
       next: `The kernel may kill it. To prevent this, ${task.framework ? "its framework must request more mem" : `increase mem of the ${app ? "app" : "job"}`}.` });
   }
   return reasons;
 }
 
-/** @param {{ task: any, unit?: any, processes?: any[], missing?: string }} props */
+/** @param {{ task: Api["Task"], unit?: Api["TaskUnit"], processes?: Api["TaskProcess"][], missing?: string }} props */
 function ActiveTask({ task, unit, processes, missing }) {
   const [isAsking, ask] = useState(false);
   const { id, app, job, node, startedAt, stagedAt, statusText, ending, version } = task;
   const { mark, word } = taskState(task);
-  const known = (status.value?.warnings ?? []).filter((/** @type {any} */ { subject }) => subject?.kind === "task" && subject.name === id);
+  const known = (status.value?.warnings ?? []).filter(({ subject }) => subject?.kind === "task" && subject.name === id);
   const reasons = known.length ? known : reasonsOf(task, task.use);
-  const isSlow = mark === "ok" && task.use?.memPressure >= SLOW;
+  const isSlow = mark === "ok" && (task.use?.memPressure ?? 0) >= SLOW;
   const does = isSlow ? "is waiting for memory" : STATE_TEXTS[word] ?? TERMINAL_TEXTS[word] ?? `is ${word}`;
   const edit = () => (mayWrite(app) && (app || job) ? html`<a class="btn" href=${app ? href("edit", app) : href("job", job)}>Edit</a>` : null);
   // systemctl accepts patterns, so the short id is enough.
@@ -88,7 +89,7 @@ function ActiveTask({ task, unit, processes, missing }) {
   const happened = events.value.filter((event) => event.task === id && event.type === "health-changed").reverse().map((event) => ({ at: event.at, text: event.state }));
   const marks = startedAt ? [{ at: startedAt, text: "started" }, ...happened] : happened;
   return html`
-    <${Head} mark=${worst([mark, ...reasons.map((/** @type {any} */ reason) => reason.state ?? "warn")])} title=${`${what(task)} ${does}`} crumbs=${crumbs(id, task)} command=${`drover status ${taskWord(id)}`}
+    <${Head} mark=${worst([mark, ...reasons.map((reason) => reason.state ?? "warn")])} title=${`${what(task)} ${does}`} crumbs=${crumbs(id, task)} command=${`drover status ${taskWord(id)}`}
       end=${html`<${Button} allowed=${mayWrite(app)} disabled=${ending && "It is stopping already"} onClick=${() => ask(true)}>${app ? "Replace" : "Stop"}<//>`}>
       On <a href=${href("node", node)}>${node}</a> for <${Ago} at=${startedAt ?? stagedAt} plain />${version && `, from the version of ${moment(version)}`}.
       ${statusText && ` Its status: ${statusText}.`}${ending && ` Reason for stopping: ${ending}.`}
@@ -106,7 +107,7 @@ function ActiveTask({ task, unit, processes, missing }) {
 /** @param {{ id: string, follows?: boolean }} props */
 const Journal = ({ id, follows = false }) => html`<${Log} title="Journal" command=${`drover logs ${follows ? "-f " : ""}${taskWord(id)}`} query=${{ task: id }} follows=${follows} one />`;
 
-/** @param {{ task: any, unit?: any, missing?: string, node: string }} props */
+/** @param {{ task: Api["Task"], unit?: Api["TaskUnit"], missing?: string, node: string }} props */
 function Unit({ task, unit, missing, node }) {
   const { startedAt, ports, limits } = task;
   const may = [limits?.memBytes && `memory ${bytes(limits.memBytes)}`, limits && `${cpus(limits.cpus)} CPUs`].filter(Boolean).join(", ");
@@ -117,7 +118,7 @@ function Unit({ task, unit, missing, node }) {
     ${task.executor && html`<dt>Executor</dt><dd><a href=${href("task", task.executor)}>${shortTask(task.executor)}</a></dd>`}
     ${task.frameworkTask && html`<dt>${task.isExecutor ? "Executor id" : "Task id"}</dt><dd><code>${task.frameworkTask}</code> <span class="dim">in its framework</span></dd>`}
     ${unit && html`<dt>State</dt><dd><${State} mark=${isUp ? "ok" : unit.activeState === "failed" ? "bad" : "busy"}>${unit.activeState}, ${unit.subState}<//>${startedAt && html` <span class="dim">since ${moment(startedAt)}</span>`}</dd>`}
-    ${unit?.mainPid && html`<dt>Process</dt><dd>${unit.mainPid}${unit.user && `, as ${unit.user}`}${unit.tasksCurrent > 1 && html` <span class="dim">with ${unit.tasksCurrent} threads and processes</span>`}</dd>`}
+    ${unit?.mainPid && html`<dt>Process</dt><dd>${unit.mainPid}${unit.user && `, as ${unit.user}`}${(unit.tasksCurrent ?? 0) > 1 && html` <span class="dim">with ${unit.tasksCurrent} threads and processes</span>`}</dd>`}
     ${directory && html`<dt>Directory</dt><dd><${Command} command=${`sudo ls -la ${directory}`} /></dd>`}
     ${ports.length > 0 && html`<dt>${ports.length === 1 ? "Port" : "Ports"}</dt><dd><${Ports} task=${task} /></dd>`}
     ${may && html`<dt>Limits</dt><dd>${may}</dd>`}
@@ -125,10 +126,10 @@ function Unit({ task, unit, missing, node }) {
   </dl>`;
 }
 
-/** Control groups as a tree, with the processes in each. @param {{ unit?: any, processes?: any[], missing?: string, node: string }} props */
+/** Control groups as a tree, with the processes in each. @param {{ unit?: Api["TaskUnit"], processes?: Api["TaskProcess"][], missing?: string, node: string }} props */
 function Groups({ unit, processes = [], missing, node }) {
   if (!processes.length) return html`<p class="dim">${missing ? `${node} did not report them: ${missing}` : "There are no processes."}</p>`;
-  /** @typedef {{ groups: Map<string, Group>, processes: any[] }} Group */
+  /** @typedef {{ groups: Map<string, Group>, processes: Api["TaskProcess"][] }} Group */
   const root = /** @type {Group} */ ({ groups: new Map(), processes: [] });
   for (const process of processes) {
     let group = root;
@@ -146,17 +147,17 @@ function Groups({ unit, processes = [], missing, node }) {
   return html`<ul class="cgroup">${draw(root)}</ul>`;
 }
 
-/** A terminated task. Its app or job contains the result, and its node has the journal. @param {{ id: string, last?: any }} props */
+/** A terminated task. Its app or job contains the result, and its node has the journal. @param {{ id: string, last?: Api["Task"] }} props */
 function TerminatedTask({ id, last }) {
   const [, slot, attempt, ofRun] = /^ct:(\d+):(\d+):([^:]+):/.exec(id) ?? [];
-  const event = events.value.find(({ type, task, state }) => type === "task-changed" && task === id && state in TERMINAL_TEXTS);
+  const event = events.value.find(({ type, task, state = "" }) => type === "task-changed" && task === id && state in TERMINAL_TEXTS);
   const framework = last?.framework ?? event?.framework;
   // Task ids contain `_` for each `/` in the path of the app. Paths themselves contain no `_`.
   const ofApp = !ofRun && !framework && /\.[0-9a-f-]{36}$/.test(id) ? `/${id.slice(0, -37).replaceAll("_", "/")}` : undefined;
   const app = last?.app ?? ofApp, job = last?.job ?? ofRun;
-  const owner = useLive(app ? `/v2/apps${app}` : job ? `/drover/v1/jobs/${encodeURIComponent(job)}` : null);
-  const failure = owner.data?.app?.lastTaskFailure;
-  const run = owner.data?.runs?.find((/** @type {any} */ one) => one.id === `${job}@${slot}`);
+  const ownApp = useLive(app ? pathTo("/v2/apps/{id}", { id: app }) : null), ownJob = useLive(!app && job ? pathTo("/drover/v1/jobs/{name}", { name: job }) : null);
+  const owner = app ? ownApp : ownJob, failure = ownApp.data?.app.lastTaskFailure;
+  const run = ownJob.data?.runs.find((one) => one.id === `${job}@${slot}`);
   const end = event ? { state: event.state, message: event.message, at: event.at, node: event.node }
     : failure?.taskId === id ? { state: failure.state.replace("TASK_", "").toLowerCase(), message: failure.message, at: failure.timestamp, node: failure.host }
     : run?.state === "done" && run.attempt === Number(attempt) ? { state: run.result, message: run.message, at: run.endedAt, node: run.node } : null;
@@ -166,7 +167,7 @@ function TerminatedTask({ id, last }) {
   const node = end?.node ?? last?.node;
   const took = last?.startedAt && end && `, after ${span(millis(end.at) - millis(last.startedAt))}`;
   return html`
-    <${Head} mark=${mark} title=${`${what({ app, job, frameworkName: last?.frameworkName ?? framework })} ${hasExited ? "exited" : end ? TERMINAL_TEXTS[end.state] ?? "has terminated" : "has terminated"}`} crumbs=${crumbs(id, { app, job, framework, frameworkName: last?.frameworkName })}>
+    <${Head} mark=${mark} title=${`${what({ app, job, frameworkName: last?.frameworkName ?? framework })} ${hasExited ? "exited" : end ? TERMINAL_TEXTS[end.state ?? ""] ?? "has terminated" : "has terminated"}`} crumbs=${crumbs(id, { app, job, framework, frameworkName: last?.frameworkName })}>
       ${end ? html`${moment(end.at)} on <a href=${href("node", node)}>${node}</a>${took}${end.message && `: ${end.message}`}.` : "Its log shows the result."}
       ${run && run.attempt > Number(attempt) && " It was retried."}${" "}
       ${app && html`<a href=${href("app", app)}>Current instances of ${app}</a>`}${job && html`<a href=${href("job", job)}>All runs of ${job}</a>`}

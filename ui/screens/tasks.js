@@ -21,7 +21,7 @@ const SCOPES = [["app", (app) => `of ${app}`], ["job", (job) => `of ${job}`], ["
 
 /** @param {{ query: URLSearchParams }} props */
 function List({ query }) {
-  const [counts, setCounts] = useState(/** @type {any} */ (null));
+  const [counts, setCounts] = useState(/** @type {Api["Tasks"] | null} */ (null));
   const scopes = SCOPES.filter(([word]) => query.get(word)).map(([word, say]) => ({ word, name: query.get(word) ?? "", text: say(query.get(word) ?? "") }));
   const filter = Object.fromEntries(scopes.map(({ word, name }) => [word, name]));
   const command = ["drover tasks list", ...scopes.map(({ word, name }) => `--${word} ${shell(name)}`)].join(" ");
@@ -50,7 +50,7 @@ function Headline({ counts: { total, states }, where, command }) {
 
 /**
  * A table of tasks. The address contains its filters and order.
- * @param {{ filter: import("../lib/api.js").Query, onAnswer?: (answer: any) => void, onNode?: boolean }} props  onNode: all tasks are on one node
+ * @param {{ filter: import("../routes.js").Query<"GET", "/drover/v1/tasks">, onAnswer?: (answer: Api["Tasks"]) => void, onNode?: boolean }} props  onNode: all tasks are on one node
  */
 export function TaskTable({ filter, onAnswer, onNode }) {
   const { query } = route.value;
@@ -63,13 +63,13 @@ export function TaskTable({ filter, onAnswer, onNode }) {
   return html`<table class="long">
     <thead><tr><${SortableHeading} order="name" class="name">Task<//><${SortableHeading} order="trouble">State<//>${!onNode && html`<${SortableHeading} order="node" class="few m">Node<//>`}
       <${SortableHeading} order="-cpus" class="n few w">CPUs<//><${SortableHeading} order="-memory" class="n amounts w">Memory<//><${SortableHeading} order="-started" class="n few m">Since<//></tr></thead>
-    <${Rows} path="/drover/v1/tasks" query=${asked} items="tasks" columns=${onNode ? 5 : 6} concerns=${isOfTask} row=${onNode ? rowOnNode : rowAnywhere} empty=${empty} onAnswer=${onAnswer} />
+    <${Rows} query=${asked} items="tasks" columns=${onNode ? 5 : 6} concerns=${isOfTask} row=${onNode ? rowOnNode : rowAnywhere} empty=${empty} onAnswer=${onAnswer} />
   </table>`;
 }
 
-const isOfTask = (/** @type {any} */ { type }) => type === "task-changed" || type === "health-changed" || type === "node-changed";
+const isOfTask = (/** @type {Api["Event"]} */ { type }) => type === "task-changed" || type === "health-changed" || type === "node-changed";
 
-/** @param {any} task @param {boolean} onNode */
+/** @param {Api["Task"] & { hasLeft?: boolean }} task @param {boolean} onNode */
 function row(task, onNode) {
   const { mark, word } = task.hasLeft ? { mark: "off", word: "changed or terminated" } : taskState(task);
   const why = !task.hasLeft && (task.ending || task.healthCause || task.message || task.statusText);
@@ -84,5 +84,5 @@ function row(task, onNode) {
 }
 
 // These functions must be the same at each call, so that existing rows are reused.
-const rowAnywhere = (/** @type {any} */ task) => row(task, false);
-const rowOnNode = (/** @type {any} */ task) => row(task, true);
+const rowAnywhere = (/** @type {Api["Task"]} */ task) => row(task, false);
+const rowOnNode = (/** @type {Api["Task"]} */ task) => row(task, true);
