@@ -79,7 +79,7 @@ class Check(unittest.TestCase):
         program(self.root / "bin/micromamba", "exit 1")
         status, lines = self.run_check("quick")
         self.assertEqual(status, 1)
-        for part in ("lints of Python", "logic of the page", "licences"):
+        for part in ("lints of Python", "types of the page", "logic of the page", "licences"):
             self.assertTrue(any(line.startswith(f"failed: {part}") for line in lines), (part, lines))
 
     def test_failures_of_parallel_parts_are_counted(self):
