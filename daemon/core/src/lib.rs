@@ -35,8 +35,8 @@ pub mod task;
 pub mod task_options;
 pub mod variables;
 
-pub mod exec;
 pub mod graph_layout;
+pub mod kernel_limits;
 pub mod sandbox;
 pub mod template;
 pub mod unit;

@@ -6,9 +6,9 @@ use crate::members::Search;
 use crate::read::{Dialect, JsonField, Reading};
 use crate::template::{SECONDS_MAX, Template};
 use crate::units;
-use drover_core::exec::{self, TooLarge};
 use drover_core::ids::JobName;
 use drover_core::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger};
+use drover_core::kernel_limits::{self, TooLarge};
 use drover_core::resources::Scalars;
 use drover_core::run_spec::largest_spec;
 use drover_core::schedule::{self, Part};
@@ -187,7 +187,7 @@ impl<'a> Reader<'a, '_> {
         if program_bytes(job) < PROGRAM_BYTES_CHECKED {
             return;
         }
-        for too_large in exec::check(&largest_spec(job)) {
+        for too_large in kernel_limits::check(&largest_spec(job)) {
             match too_large {
                 // Already reported by `Template::read`.
                 TooLarge::Argument => {}
@@ -353,7 +353,7 @@ mod tests {
             let job = read_job(&document, Kind::Scheduled, Timestamp(0)).unwrap();
             assert!((PROGRAM_BYTES_CHECKED * 9 / 10..PROGRAM_BYTES_CHECKED).contains(&program_bytes(&job)), "{member}");
             let job = Job { properties: [("LimitSTACK".to_owned(), "1K".to_owned())].into(), ..job };
-            assert_eq!(exec::check(&largest_spec(&job)), [], "{member}");
+            assert_eq!(kernel_limits::check(&largest_spec(&job)), [], "{member}");
         }
     }
 }

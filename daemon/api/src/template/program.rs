@@ -2,12 +2,12 @@
 
 use crate::read::JsonField;
 use crate::validation::{NO_PROGRAM, ValidationErrors};
-use drover_core::exec;
+use drover_core::kernel_limits;
 use drover_core::run_spec::with_arguments;
 use drover_core::task::Program;
 
 /// Longest argument, in bytes: the kernel accepts 128 KiB (`MAX_ARG_STRLEN`), including the final zero byte.
-const ARGUMENT_BYTES_MAX: usize = exec::STRING_BYTES_MAX - 1;
+const ARGUMENT_BYTES_MAX: usize = kernel_limits::STRING_BYTES_MAX - 1;
 
 /// Reads `cmd` or `args`. Having both is an error, except for the empty list that old clients send together with `cmd`.
 pub(super) fn of_app(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Program> {

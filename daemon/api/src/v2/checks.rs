@@ -5,11 +5,11 @@ use super::{Decimal, Time};
 use crate::read::JsonField;
 use drover_core::app::{App, PortDefinition};
 use drover_core::container::Network;
-use drover_core::exec;
 use drover_core::health::{
     AddressKind, CheckResult, Endpoint, HealthCheck, HttpRequest, PortRef, Probe, ReadinessCheck, Response, Verdict,
 };
 use drover_core::ids::{AppId, TaskId};
+use drover_core::kernel_limits;
 use drover_core::state::ClusterState;
 use drover_core::task;
 use drover_core::time::Millis;
@@ -232,8 +232,8 @@ fn read_command(at: &JsonField<'_>, errors: &mut ValidationErrors) -> String {
     if text.contains('\0') {
         value.error(errors, "must not contain a zero byte");
     }
-    if text.len() >= exec::STRING_BYTES_MAX {
-        value.error(errors, format!("must have less than {} bytes: the limit of the kernel", exec::STRING_BYTES_MAX));
+    if text.len() >= kernel_limits::STRING_BYTES_MAX {
+        value.error(errors, format!("must have less than {} bytes: the limit of the kernel", kernel_limits::STRING_BYTES_MAX));
     }
     text.to_owned()
 }

@@ -11,14 +11,14 @@ use crate::template::{Template, is_configurable, read_seconds};
 use crate::validation::NO_PROGRAM;
 use drover_core::app::{App, Backoff, KillSelection, UnreachableStrategy, UpgradeStrategy};
 use drover_core::container::Network;
-use drover_core::exec::TooLarge;
 use drover_core::health::{HealthCheck, ReadinessCheck};
 use drover_core::ids::{AppId, GroupId, Role};
+use drover_core::kernel_limits::TooLarge;
 use drover_core::services::ServiceDefinition;
 use drover_core::services::labels::{self, Labels};
 use drover_core::task::Program;
 use drover_core::time::{Millis, Timestamp};
-use drover_core::{app_spec, exec, sandbox, store_paths};
+use drover_core::{app_spec, kernel_limits, sandbox, store_paths};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -424,7 +424,7 @@ fn check_combinations(app: &App, path: &str, errors: &mut ValidationErrors) {
     if let Some(why) = store_paths::check(&store_paths::of_app(app)) {
         errors.push(path, why);
     }
-    for too_large in exec::check(&app_spec::largest_spec(app)) {
+    for too_large in kernel_limits::check(&app_spec::largest_spec(app)) {
         let bytes =
             |strings: &BTreeMap<String, String>| strings.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
         let environment = if bytes(&app.labels) > bytes(&app.env) { "labels" } else { "env" };

@@ -9,12 +9,12 @@ use super::changes::{Changes, ProposedLaunch, WorkloadId};
 use super::offers::Offer;
 use super::{COMMANDS_MAX, LAUNCHES_MAX, Scheduler};
 use crate::agent::Agent;
-use crate::exec;
 use crate::framework::{ExecutorInfo, Launch, Operation, ReservationRequest, TaskInfo};
 use crate::framework_spec;
 use crate::health::Verdict;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
 use crate::json::json_bytes;
+use crate::kernel_limits;
 use crate::reservation::{RESERVATIONS_MAX, ReservationChange, Transfer, VOLUMES_MAX};
 use crate::resources::Scalars;
 use crate::state::{ClusterState, Command};
@@ -564,7 +564,7 @@ fn launch(
 ) -> Result<Launch, LaunchError> {
     let (allocation, volumes) = accepted.allocate(info).map_err(LaunchError::Invalid)?;
     let spec = TaskSpec { volumes, ..spec };
-    if !exec::check(&spec).is_empty() {
+    if !kernel_limits::check(&spec).is_empty() {
         let why = "its arguments and its environment are larger than the kernel accepts";
         return Err(LaunchError::Invalid(why.to_owned()));
     }

@@ -27,7 +27,7 @@ const RESERVED_SIGNALS: [i32; 2] = [32, 33];
 /// A definition with a lower limit of processes or files has counted those of its program.
 const LIMIT_MIN: u64 = 16;
 
-/// With longer arguments, the script might not fit into the unit's file ([`crate::exec::LIST_BYTES_MAX`]).
+/// With longer arguments, the script might not fit into the unit's file ([`crate::kernel_limits::LIST_BYTES_MAX`]).
 const ARGUMENTS_BYTES_MAX: usize = 200 << 10;
 
 /// Where the shell, cat and their libraries are.
