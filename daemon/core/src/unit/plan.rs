@@ -13,6 +13,7 @@ use crate::reservation::check_container_paths;
 use crate::resources::Scalars;
 use crate::sandbox::{self, Manager, PropertyError, PropertyValue};
 use crate::task::{Program, TaskSpec, VolumeMount, Workload};
+use crate::task_options::TaskOptions;
 use crate::time::Millis;
 use std::collections::BTreeMap;
 
@@ -187,6 +188,8 @@ pub fn limits(resources: Scalars) -> Vec<(String, PropertyValue)> {
 }
 
 fn requested_properties(spec: &TaskSpec) -> Vec<(String, PropertyValue)> {
+    // The group only decides what the node grants.
+    let TaskOptions { group: _ } = &spec.options;
     let mut asked = limits(spec.resources.clone());
     if let Some(user) = &spec.user {
         asked.push(("User".to_owned(), PropertyValue::Text(user.clone())));

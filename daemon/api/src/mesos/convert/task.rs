@@ -12,6 +12,7 @@ use drover_core::reservation::{NamedResources, check_container_paths};
 use drover_core::resources::{Ports, Scalars};
 use drover_core::sandbox;
 use drover_core::task::Program;
+use drover_core::task_options::TaskOptions;
 use drover_core::time::Millis;
 use drover_core::variables::Variables;
 use prost::Message;
@@ -114,7 +115,7 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
         checks: Checks { health: health.into_iter().collect(), readiness: None },
         executor: executor.map(Box::new),
         image: image.map(Box::new),
-        options: Default::default(),
+        options: TaskOptions { group: None },
     })
 }
 
