@@ -50,7 +50,7 @@ async fn respond(
         Drover::ShowStatus => ok::<r::ShowStatus>(&run_blocking(api, views::status).await),
         Drover::ListApps => ok::<r::ListApps>(&run_blocking(api, move |api| views::apps(api, &parameters)).await?),
         Drover::ShowApp => {
-            let mut app = views::app(api, &format!("/{id}"))?;
+            let mut app = views::app(api, &app_id(id))?;
             images::add_progress_to_rollout(api, app.rollout.as_mut()).await;
             ok::<r::ShowApp>(&app)
         }
@@ -104,7 +104,7 @@ async fn respond(
         Drover::ShowImageOperation => ok::<r::ShowImageOperation>(&images::operation(api, id, second_id).await?),
         Drover::RemoveMaster => remove_master(api, caller, id).await,
         Drover::RaiseVersion => raise_version(api, caller, &body).await,
-        Drover::WhyApp => ok::<r::WhyApp>(&why::app(api, &format!("/{id}")).await?),
+        Drover::WhyApp => ok::<r::WhyApp>(&why::app(api, &app_id(id)).await?),
         Drover::WhyJob => ok::<r::WhyJob>(&why::job(api, id).await?),
         Drover::WhyTask => ok::<r::WhyTask>(&why::task(api, id).await?),
         Drover::WhyFramework => {
@@ -122,6 +122,11 @@ async fn respond(
         Drover::GrantAccess => principals::create(api, caller, &body).await,
         Drover::RevokeAccess => principals::revoke(api, caller, id).await,
     }
+}
+
+/// Generated clients also send the first slash, percent-encoded.
+fn app_id(parameter: &str) -> String {
+    format!("/{}", parameter.trim_start_matches('/'))
 }
 
 /// The response with the type and the status of a row.
