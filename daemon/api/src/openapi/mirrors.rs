@@ -1,5 +1,5 @@
 //! Schemas of what has no derived one: types of `drover_core`, types that serialise themselves, and JSON that is built or read by hand.
-//! `tests/clients/openapi.py` compares them with the golden examples and with the responses of a master.
+//! `tests/clients/openapi_client.py` compares them with the golden examples and with the responses of a master.
 
 #![allow(dead_code, reason = "only the schemas of these types are used")]
 
