@@ -137,7 +137,9 @@ fn successes(name: &str, route: &Route, schema: Option<Value>, schemas: &mut Sch
     let mut content = match route.content_type {
         JSON if schema == Some(json!(true)) => json!({ JSON: { "schema": { "type": "object" } } }),
         JSON => json!({ JSON: { "schema": schema } }),
-        kind @ (NDJSON | "text/event-stream") => json!({ kind: stream(schema.clone()) }),
+        NDJSON => json!({ NDJSON: stream(schema.clone()) }),
+        // Tools disagree on whether `schema` describes this stream or one of its events.
+        kind @ "text/event-stream" => json!({ kind: { "x-itemSchema": schema } }),
         kind => json!({ kind: { "schema": { "type": "string", "format": "binary" } } }),
     };
     match name {
