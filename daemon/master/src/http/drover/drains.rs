@@ -6,9 +6,8 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
-use crate::http::response::json;
 use bytes::Bytes;
-use drover_api::drover::{ApiVersion, DrainPreview, DrainRequest, DrainedApp, ValidationError};
+use drover_api::drover::{ApiVersion, DrainPreview, DrainRequest, DrainedApp, Nodes, ValidationError};
 use drover_api::routes::Drover;
 use drover_core::agent::{Agent, Cordon, Drain};
 use drover_core::data_nodes::with_data;
@@ -23,8 +22,6 @@ use drover_core::state::{ClusterState, Command};
 use drover_core::task::{Task, Workload};
 use drover_core::time::{Millis, Timestamp};
 use drover_core::written_paths::WrittenPaths;
-use drover_pki::client::Body;
-use hyper::{Response, StatusCode};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,10 +45,10 @@ pub(super) async fn change(
     id: &str,
     action: Drover,
     body: &Bytes,
-) -> Result<Response<Body>, ProblemResponse> {
+) -> Result<Nodes, ProblemResponse> {
     let command = api.read(|state| plan(state, id, action, body, clock::now()))?;
     api.propose(caller, command).await?;
-    Ok(json(StatusCode::OK, &views::nodes(api, &[("search".to_owned(), id.to_owned())])?))
+    views::nodes(api, &[("search".to_owned(), id.to_owned())])
 }
 
 /// The command for a request. `action`: the route that cordons, drains or resumes.

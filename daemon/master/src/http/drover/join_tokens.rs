@@ -5,15 +5,13 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
-use crate::http::response::json;
 use crate::metrics;
 use drover_api::drover::{self as api, ApiVersion, Token, TokenRequest, Tokens, UnusedToken, ValidationError};
 use drover_core::join_token::{JoinToken, NodeRole};
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Millis;
-use drover_pki::client::Body;
 use drover_pki::token::ID_LENGTH;
-use hyper::{Response, StatusCode};
+use hyper::StatusCode;
 use std::sync::Arc;
 
 /// Maximum lifetime of a join token, in seconds.
@@ -36,7 +34,7 @@ pub(super) fn list(state: &ClusterState) -> Tokens {
     Tokens { api_version: ApiVersion, tokens }
 }
 
-pub(super) async fn create(api: &Arc<Api>, caller: &Caller, body: &[u8]) -> Result<Response<Body>, ProblemResponse> {
+pub(super) async fn create(api: &Arc<Api>, caller: &Caller, body: &[u8]) -> Result<Token, ProblemResponse> {
     let request = read_request(body)?;
     let at = clock::now();
     let expires_at = at + Millis::from_secs(request.ttl_seconds);
@@ -54,12 +52,11 @@ pub(super) async fn create(api: &Arc<Api>, caller: &Caller, body: &[u8]) -> Resu
     let token = drover_pki::JoinToken::generate(&api.authority);
     let record = JoinToken { role, expires_at, uses_left: request.uses };
     api.propose(caller, Command::PutJoinToken { hash: token.hash(), token: record, at }).await?;
-    let response = Token { api_version: ApiVersion, token: token.to_string(), expires_at: expires_at.into() };
-    Ok(json(StatusCode::CREATED, &response))
+    Ok(Token { api_version: ApiVersion, token: token.to_string(), expires_at: expires_at.into() })
 }
 
 /// Revokes a token: lets it expire.
-pub(super) async fn revoke(api: &Arc<Api>, caller: &Caller, id: &str) -> Result<Response<Body>, ProblemResponse> {
+pub(super) async fn revoke(api: &Arc<Api>, caller: &Caller, id: &str) -> Result<Tokens, ProblemResponse> {
     let at = clock::now();
     let find = |state: &ClusterState| {
         let mut unused = state.tokens.iter().filter(|(hash, token)| hash.starts_with(id) && token.expires_at > at);
@@ -70,7 +67,7 @@ pub(super) async fn revoke(api: &Arc<Api>, caller: &Caller, id: &str) -> Result<
     })?;
     let token = JoinToken { expires_at: JoinToken::REVOKED, ..token };
     api.propose(caller, Command::PutJoinToken { hash, token, at }).await?;
-    Ok(json(StatusCode::OK, &api.read(list)))
+    Ok(api.read(list))
 }
 
 /// Decodes and checks the request for a new token.

@@ -6,7 +6,6 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
-use crate::http::response::json;
 use bytes::Bytes;
 use drover_api::drover::{self as api, ApiVersion, Stopped, ValidationError, code};
 use drover_consensus::{ProposeError, RaiseError};
@@ -14,11 +13,10 @@ use drover_core::feature::Feature;
 use drover_core::ids::{AgentId, FrameworkId, JobName, TaskId};
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::Timestamp;
-use drover_pki::client::Body;
-use hyper::{Response, StatusCode};
+use hyper::StatusCode;
 use std::sync::Arc;
 
-pub(super) async fn stop_task(api: &Arc<Api>, caller: &Caller, id: &str) -> Result<Response<Body>, ProblemResponse> {
+pub(super) async fn stop_task(api: &Arc<Api>, caller: &Caller, id: &str) -> Result<Stopped, ProblemResponse> {
     let task = TaskId::new(id);
     if !api.read(|state| state.tasks.contains_key(&task)) {
         return Err(ProblemResponse::not_found(format!("task {id}")).remedy("drover tasks list"));
@@ -29,7 +27,7 @@ pub(super) async fn stop_task(api: &Arc<Api>, caller: &Caller, id: &str) -> Resu
         Ok(_) | Err(ProposeError::Rejected(Rejection::Stale(_))) => {}
         Err(error) => return Err(error.into()),
     }
-    Ok(json(StatusCode::ACCEPTED, &Stopped { api_version: ApiVersion, task: task.to_string() }))
+    Ok(Stopped { api_version: ApiVersion, task: task.to_string() })
 }
 
 pub(super) async fn run_job(
@@ -37,14 +35,14 @@ pub(super) async fn run_job(
     caller: &Caller,
     name: &str,
     body: &Bytes,
-) -> Result<Response<Body>, ProblemResponse> {
+) -> Result<api::RunStarted, ProblemResponse> {
     let command = api.read(|state| start_run(state, name, body, clock::now()))?;
     let Command::StartRun { run, .. } = &command else {
         return Err(ProblemResponse::internal("a manual run begins with StartRun"));
     };
     let run = api::Run::from(run.as_ref());
     api.propose(caller, command).await?;
-    Ok(json(StatusCode::CREATED, &api::RunStarted { api_version: ApiVersion, run }))
+    Ok(api::RunStarted { api_version: ApiVersion, run })
 }
 
 /// The command that starts a run on request.
@@ -60,7 +58,7 @@ pub(super) async fn remove_node(
     caller: &Caller,
     id: &str,
     body: &Bytes,
-) -> Result<Response<Body>, ProblemResponse> {
+) -> Result<api::Nodes, ProblemResponse> {
     let request: api::NodeRemoval = if body.is_empty() { api::NodeRemoval::default() } else { parse(body)? };
     let agent = AgentId::new(id);
     let find = |state: &ClusterState| {
@@ -78,20 +76,20 @@ pub(super) async fn remove_node(
             .remedy("stop droverd-agent there first, or remove it with --force"));
     }
     api.propose(caller, Command::RemoveAgent { agent, at: clock::now() }).await?;
-    Ok(json(StatusCode::OK, &views::nodes(api, &[])?))
+    views::nodes(api, &[])
 }
 
 /// Removes a framework, connected or not, and kills its tasks.
-pub(super) async fn remove_framework(api: &Arc<Api>, caller: &Caller, id: &str) -> Result<Response<Body>, ProblemResponse> {
+pub(super) async fn remove_framework(api: &Arc<Api>, caller: &Caller, id: &str) -> Result<api::Frameworks, ProblemResponse> {
     let framework = FrameworkId::new(id);
     if !api.read(|state| state.frameworks.contains_key(&framework)) {
         return Err(ProblemResponse::not_found(format!("framework {id}")).remedy("drover frameworks list"));
     }
     api.propose(caller, Command::RemoveFramework { id: framework, disconnected_since: None, at: clock::now() }).await?;
-    Ok(json(StatusCode::OK, &views::frameworks(api)))
+    Ok(views::frameworks(api))
 }
 
-pub(super) async fn remove_master(api: &Arc<Api>, caller: &Caller, name: &str) -> Result<Response<Body>, ProblemResponse> {
+pub(super) async fn remove_master(api: &Arc<Api>, caller: &Caller, name: &str) -> Result<api::Masters, ProblemResponse> {
     let members = api.consensus.members();
     if !members.iter().any(|member| member.name == name) {
         return Err(ProblemResponse::not_found(format!("master {name}")).remedy("drover masters list"));
@@ -100,13 +98,13 @@ pub(super) async fn remove_master(api: &Arc<Api>, caller: &Caller, name: &str) -
         ProblemResponse::new(StatusCode::CONFLICT, code::MAJORITY, format!("master {name} cannot be removed: {error}"))
     })?;
     tracing::info!(master = name, "a master is removed");
-    Ok(json(StatusCode::OK, &views::masters(api)))
+    Ok(views::masters(api))
 }
 
-pub(super) async fn raise_version(api: &Arc<Api>, caller: &Caller, body: &Bytes) -> Result<Response<Body>, ProblemResponse> {
+pub(super) async fn raise_version(api: &Arc<Api>, caller: &Caller, body: &Bytes) -> Result<api::Masters, ProblemResponse> {
     let request: api::RaiseRequest = if body.is_empty() { api::RaiseRequest::default() } else { parse(body)? };
     match api.consensus.raise_version(request.to, Some(&caller.name), clock::now()).await {
-        Ok(_) => Ok(json(StatusCode::OK, &views::masters(api))),
+        Ok(_) => Ok(views::masters(api)),
         Err(RaiseError::Propose(error)) => Err(error.into()),
         Err(error @ RaiseError::NotLeader { .. }) => {
             Err(ProblemResponse::no_leader(error.to_string()).remedy("try again in a moment"))

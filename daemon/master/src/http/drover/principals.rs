@@ -6,7 +6,6 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::{Caller, grant_for, role_of};
 use crate::http::problem::{ProblemResponse, parse};
-use crate::http::response::json;
 use crate::metrics;
 use drover_api::drover::{AccessGrant, AccessList, AccessPrincipal, AccessRequest, AccessRole, ApiVersion, ValidationError};
 use drover_consensus::ProposeError;
@@ -14,8 +13,7 @@ use drover_core::ids::{GroupId, PrincipalName, Role};
 use drover_core::principal::{Grant, Principal};
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::Millis;
-use drover_pki::client::Body;
-use hyper::{Response, StatusCode};
+use hyper::StatusCode;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -47,7 +45,7 @@ fn to_api(name: &PrincipalName, principal: &Principal) -> AccessPrincipal {
     }
 }
 
-pub(super) async fn create(api: &Arc<Api>, caller: &Caller, body: &[u8]) -> Result<Response<Body>, ProblemResponse> {
+pub(super) async fn create(api: &Arc<Api>, caller: &Caller, body: &[u8]) -> Result<AccessGrant, ProblemResponse> {
     let (name, grant, lifetime) = read_request(body)?;
     let at = clock::now();
     let existing = api.read(|state| state.unexpired_principals(at));
@@ -68,17 +66,17 @@ pub(super) async fn create(api: &Arc<Api>, caller: &Caller, body: &[u8]) -> Resu
         error @ ProposeError::Rejected(Rejection::Exists(_)) => ProblemResponse::from(error).remedy(replace),
         error => error.into(),
     })?;
-    Ok(json(StatusCode::CREATED, &response))
+    Ok(response)
 }
 
-pub(super) async fn revoke(api: &Arc<Api>, caller: &Caller, name: &str) -> Result<Response<Body>, ProblemResponse> {
+pub(super) async fn revoke(api: &Arc<Api>, caller: &Caller, name: &str) -> Result<AccessList, ProblemResponse> {
     let unknown = || ProblemResponse::not_found(format!("principal {name}")).remedy("drover access list");
     let name = PrincipalName::parse(name).map_err(|_| unknown())?;
     if !api.read(|state| state.principals.contains_key(&name)) {
         return Err(unknown());
     }
     api.propose(caller, Command::RemovePrincipal { name, at: clock::now() }).await?;
-    Ok(json(StatusCode::OK, &api.read(list)))
+    Ok(api.read(list))
 }
 
 /// Decodes and checks the request for a new principal: its name, its grant and the lifetime of its token.

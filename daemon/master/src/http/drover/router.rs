@@ -58,7 +58,7 @@ async fn respond(
         Drover::ListTasks => ok::<r::ListTasks>(&run_blocking(api, move |api| views::tasks(api, &parameters)).await?),
         Drover::ShowTask => ok::<r::ShowTask>(&agent_details::task_detail(api, caller, id).await?),
         Drover::ShowUsage => ok::<r::ShowUsage>(&agent_details::usage_history(api, &parameters).await?),
-        Drover::StopTask => stop_task(api, caller, id).await,
+        Drover::StopTask => ok::<r::StopTask>(&stop_task(api, caller, id).await?),
         Drover::Apply => {
             let applied = apply::apply(api, caller, &Preconditions::from_headers(&head.headers), &body).await?;
             ok::<r::Apply>(&if prefers(&head.headers, "return=minimal") { apply::without_unchanged(applied) } else { applied })
@@ -66,7 +66,7 @@ async fn respond(
         Drover::Plan => ok::<r::Plan>(&plan::plan(api, caller, &body)?),
         Drover::ListJobs => ok::<r::ListJobs>(&run_blocking(api, move |api| views::jobs(api, &parameters)).await?),
         Drover::ShowJob => ok::<r::ShowJob>(&views::job(api, id)?),
-        Drover::RunJob => run_job(api, caller, id, &body).await,
+        Drover::RunJob => ok::<r::RunJob>(&run_job(api, caller, id, &body).await?),
         Drover::ShowSchedule => ok::<r::ShowSchedule>(&api.read(|state| schedule::upcoming(state, &parameters, clock::now()))?),
         Drover::ListRuns => {
             let timeline = runs::TimelineQuery::new(&parameters, clock::now())?;
@@ -78,7 +78,7 @@ async fn respond(
             ok::<r::ShowGraph>(&query_jobs(api, move |api| graph(api).map(graph::Graph::lay_out)).await?)
         }
         Drover::ListFrameworks => ok::<r::ListFrameworks>(&run_blocking(api, views::frameworks).await),
-        Drover::RemoveFramework => remove_framework(api, caller, id).await,
+        Drover::RemoveFramework => ok::<r::RemoveFramework>(&remove_framework(api, caller, id).await?),
         Drover::ListOffers => ok::<r::ListOffers>(&run_blocking(api, views::offers).await),
         Drover::ListRoles => ok::<r::ListRoles>(&run_blocking(api, views::roles).await),
         Drover::ChangeRoles => {
@@ -87,12 +87,14 @@ async fn respond(
         }
         Drover::ListServices => services::services(api, &parameters),
         Drover::ListEdges => ok::<r::ListEdges>(&services::edges(api)),
-        Drover::ListTargets => services::prometheus(api, &parameters),
+        Drover::ListTargets => ok::<r::ListTargets>(&services::prometheus(api, &parameters)?),
         Drover::ListMasters => ok::<r::ListMasters>(&views::masters(api)),
         Drover::ShowState => ok::<r::ShowState>(&state::digest(api).await),
         Drover::Snapshot => state::snapshot(api).await,
-        Drover::RemoveNode => remove_node(api, caller, id, &body).await,
-        Drover::CordonNode | Drover::DrainNode | Drover::ResumeNode => drains::change(api, caller, id, route, &body).await,
+        Drover::RemoveNode => ok::<r::RemoveNode>(&remove_node(api, caller, id, &body).await?),
+        Drover::CordonNode => ok::<r::CordonNode>(&drains::change(api, caller, id, route, &body).await?),
+        Drover::DrainNode => ok::<r::DrainNode>(&drains::change(api, caller, id, route, &body).await?),
+        Drover::ResumeNode => ok::<r::ResumeNode>(&drains::change(api, caller, id, route, &body).await?),
         Drover::PreviewDrain => {
             let id = id.clone();
             let preview = move |api: &Api| api.read(|state| drains::preview(state, &id, &parameters, clock::now()));
@@ -102,8 +104,8 @@ async fn respond(
         Drover::PullImage => ok::<r::PullImage>(&images::pull(api, id, &body).await?),
         Drover::PruneImages => ok::<r::PruneImages>(&images::prune(api, id).await?),
         Drover::ShowImageOperation => ok::<r::ShowImageOperation>(&images::operation(api, id, second_id).await?),
-        Drover::RemoveMaster => remove_master(api, caller, id).await,
-        Drover::RaiseVersion => raise_version(api, caller, &body).await,
+        Drover::RemoveMaster => ok::<r::RemoveMaster>(&remove_master(api, caller, id).await?),
+        Drover::RaiseVersion => ok::<r::RaiseVersion>(&raise_version(api, caller, &body).await?),
         Drover::WhyApp => ok::<r::WhyApp>(&why::app(api, &app_id(id)).await?),
         Drover::WhyJob => ok::<r::WhyJob>(&why::job(api, id).await?),
         Drover::WhyTask => ok::<r::WhyTask>(&why::task(api, id).await?),
@@ -112,15 +114,15 @@ async fn respond(
             ok::<r::WhyFramework>(&run_blocking(api, move |api| why_framework::explain(api, &id)).await?)
         }
         Drover::ListTokens => ok::<r::ListTokens>(&api.read(join_tokens::list)),
-        Drover::CreateToken => join_tokens::create(api, caller, &body).await,
-        Drover::RevokeToken => join_tokens::revoke(api, caller, id).await,
+        Drover::CreateToken => ok::<r::CreateToken>(&join_tokens::create(api, caller, &body).await?),
+        Drover::RevokeToken => ok::<r::RevokeToken>(&join_tokens::revoke(api, caller, id).await?),
         Drover::Logs | Drover::ResumeLogs => logs::stream(api, &parameters, &body),
         Drover::WhoAmI => ok::<r::WhoAmI>(&caller.who_am_i()),
         Drover::CreateLink => ok::<r::CreateLink>(&session::create_link(api, caller, parse(&body)?)?),
         Drover::RedeemLink => ok::<r::RedeemLink>(&session::redeem_link(api, &parse(&body)?)?),
         Drover::ListAccess => ok::<r::ListAccess>(&api.read(principals::list)),
-        Drover::GrantAccess => principals::create(api, caller, &body).await,
-        Drover::RevokeAccess => principals::revoke(api, caller, id).await,
+        Drover::GrantAccess => ok::<r::GrantAccess>(&principals::create(api, caller, &body).await?),
+        Drover::RevokeAccess => ok::<r::RevokeAccess>(&principals::revoke(api, caller, id).await?),
     }
 }
 
@@ -162,6 +164,7 @@ pub(in crate::http) fn decide_on(
     body: &[u8],
     now: Timestamp,
 ) -> (StatusCode, Vec<u8>, Vec<Command>) {
+    #[rustfmt::skip]
     let result = match route {
         Drover::CreateToken => join_tokens::read_request(body).map(|_| Vec::new()),
         Drover::GrantAccess => principals::read_request(body).map(|_| Vec::new()),
@@ -181,7 +184,14 @@ pub(in crate::http) fn decide_on(
         }
         Drover::ShowGraph => graph::find(state, &query(head), now).map(graph::Graph::lay_out).map(|_| Vec::new()),
         Drover::Logs | Drover::ResumeLogs => logs::parse(&query(head), body).map(|_| Vec::new()),
-        _ => Err(ProblemResponse::not_found(head.uri.path())),
+        // Their handlers need a running master.
+        Drover::ShowStatus | Drover::ListApps | Drover::ShowApp | Drover::ListNodes | Drover::ListTasks | Drover::ShowTask
+        | Drover::ShowUsage | Drover::StopTask | Drover::ListJobs | Drover::ShowJob | Drover::ListFrameworks
+        | Drover::RemoveFramework | Drover::ListOffers | Drover::ListRoles | Drover::ListServices | Drover::ListEdges
+        | Drover::ListTargets | Drover::ListMasters | Drover::ShowState | Drover::Snapshot | Drover::RemoveNode
+        | Drover::ListImages | Drover::PruneImages | Drover::ShowImageOperation | Drover::RemoveMaster | Drover::RaiseVersion
+        | Drover::WhyApp | Drover::WhyJob | Drover::WhyTask | Drover::WhyFramework | Drover::ListTokens | Drover::RevokeToken
+        | Drover::WhoAmI | Drover::CreateLink | Drover::RedeemLink | Drover::ListAccess | Drover::RevokeAccess => Err(ProblemResponse::not_found(head.uri.path())),
     };
     match result {
         Ok(commands) => (StatusCode::OK, Vec::new(), commands),

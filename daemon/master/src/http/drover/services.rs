@@ -6,7 +6,9 @@ use crate::http::dialect::Dialect;
 use crate::http::problem::ProblemResponse;
 use crate::http::response::json;
 use crate::services::{ServiceWatcher, Update};
-use drover_api::drover::{ApiVersion, Edge, EdgeList, NDJSON, ServiceLine, ServiceList, ServiceMark, TargetFilter, targets};
+use drover_api::drover::{
+    ApiVersion, Edge, EdgeList, NDJSON, ServiceLine, ServiceList, ServiceMark, TargetFilter, TargetGroup, targets,
+};
 use drover_core::ids::AgentId;
 use drover_core::services::{EdgeReport, ServiceChange, Tracker};
 use drover_pki::batch::{batched, write_line};
@@ -100,7 +102,7 @@ pub(super) fn edges(api: &Api) -> EdgeList {
 }
 
 /// `GET /discovery/prometheus`: targets for Prometheus' `http_sd_configs`.
-pub(super) fn prometheus(api: &Api, parameters: &[(String, String)]) -> Result<Response<Body>, ProblemResponse> {
+pub(super) fn prometheus(api: &Api, parameters: &[(String, String)]) -> Result<Vec<TargetGroup>, ProblemResponse> {
     let mut filter = TargetFilter::default();
     for (key, value) in parameters {
         match (key.as_str(), value.as_str()) {
@@ -116,6 +118,5 @@ pub(super) fn prometheus(api: &Api, parameters: &[(String, String)]) -> Result<R
             _ => {}
         }
     }
-    let targets = api.read(|state| targets(Tracker::new(state, clock::now()).services(), &filter));
-    Ok(json(StatusCode::OK, &targets))
+    Ok(api.read(|state| targets(Tracker::new(state, clock::now()).services(), &filter)))
 }
