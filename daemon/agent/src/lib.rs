@@ -190,7 +190,7 @@ pub async fn run(
         runs_images: images.is_some(),
         supports_container_options: images.is_some(),
         has_bridge: facts.images.as_ref().is_some_and(|images| images.has_bridge),
-        abilities: Ability::OF_THIS_RELEASE.map(|ability| ability.as_str().to_owned()).into(),
+        abilities: Ability::names_of_this_release(),
     };
     // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
     let span = info_span!("agent", agent_id = %info.id);

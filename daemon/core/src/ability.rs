@@ -2,6 +2,7 @@
 //! what their [`Template`](crate::template::Template) needs.
 
 use crate::agent::AgentInfo;
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// Something that not every agent can do.
@@ -9,9 +10,7 @@ use std::fmt;
 pub enum Ability {
     /// It runs health checks, and units that may notify systemd.
     HealthChecks,
-    /// It gives a job the grants of its group.
-    JobGroups,
-    /// It runs images. This and all that follow concern containers.
+    /// It runs images.
     Images,
     /// It supports the [options of containers](crate::container).
     ContainerOptions,
@@ -19,26 +18,36 @@ pub enum Ability {
     Bridge,
     /// It supports the parameter `init`.
     Init,
+    /// It gives a job the grants of its group.
+    JobGroups,
 }
 
-impl Ability {
-    /// Those that every agent of this release lists in [`AgentInfo::abilities`]. The others are older than that list, and have fields.
-    pub const OF_THIS_RELEASE: [Self; 2] = [Self::JobGroups, Self::Init];
+/// Lists the abilities that agents announce by name, in [`AgentInfo::abilities`]. Every agent of this release has them.
+macro_rules! named {
+    ($($ability:ident $name:literal),*) => {
+        impl Ability {
+            /// What an agent of this release announces.
+            pub fn names_of_this_release() -> BTreeSet<String> {
+                [$($name.to_owned()),*].into()
+            }
 
-    /// Its name between agents and masters, and as the kind of a reason in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::HealthChecks => "health-checks",
-            Self::JobGroups => "job-groups",
-            Self::Images | Self::ContainerOptions => "images",
-            Self::Bridge => "bridge",
-            Self::Init => "init",
+            /// Its name between agents and masters, and as the kind of a reason in the API.
+            pub fn as_str(self) -> &'static str {
+                match self {
+                    Self::HealthChecks => "health-checks",
+                    Self::Images | Self::ContainerOptions => "images",
+                    Self::Bridge => "bridge",
+                    $(Self::$ability => $name),*
+                }
+            }
         }
-    }
+    };
 }
+
+named!(Init "init", JobGroups "job-groups");
 
 impl AgentInfo {
-    /// Whether the agent has an ability.
+    /// Whether the agent has an ability. The oldest ones have fields of their own.
     pub fn can(&self, ability: Ability) -> bool {
         match ability {
             Ability::HealthChecks => self.runs_checks,
@@ -49,11 +58,14 @@ impl AgentInfo {
         }
     }
 
-    /// Those of `needed`, which is sorted, that the agent lacks. Of those for containers only the first, because the others build on it.
+    /// Those of `needed` that the agent lacks, without those that build on another one that it lacks.
     pub fn lacks(&self, needed: &[Ability]) -> impl Iterator<Item = Ability> {
-        let (general, containers) = needed.split_at(needed.partition_point(|ability| *ability < Ability::Images));
-        let is_missing = |ability: &&Ability| !self.can(**ability);
-        general.iter().filter(is_missing).chain(containers.iter().filter(is_missing).take(1)).copied()
+        let has_base = |ability: &Ability| match ability {
+            Ability::ContainerOptions => self.runs_images,
+            Ability::Bridge | Ability::Init => self.runs_images && self.supports_container_options,
+            _ => true,
+        };
+        needed.iter().copied().filter(move |ability| !self.can(*ability) && has_base(ability))
     }
 }
 

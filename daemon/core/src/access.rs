@@ -17,6 +17,7 @@
 use crate::deployment::Deployment;
 use crate::ids::{AppId, DeploymentId, GroupId, JobName, Role};
 use crate::job::Job;
+use crate::job_change::parents_of;
 use crate::permissions::is_within;
 use crate::principal::Grant;
 use crate::state::{ClusterState, Command};
@@ -193,11 +194,14 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
             Some((Workload::Framework { role, .. }, _)) => vec![Object::Frameworks, Object::Role(role)],
             None => Vec::new(),
         },
-        // A job leaves the group that it had. A new one starts the jobs that have been waiting for a parent of its name.
-        Command::PutJob { job, .. } => match existing(&job.name) {
-            Some(before) => vec![before, defined(job)],
-            None => state.children_of(&job.name).map(named).chain([defined(job)]).collect(),
-        },
+        // A job leaves the group that it had, and keeps its new parents from being removed. A new one starts the jobs that have been waiting
+        // for a parent of its name.
+        Command::PutJob { job, .. } => {
+            let before = state.jobs.get(&job.name).map(|entry| &entry.job);
+            let parents = &parents_of(job) - &before.map(parents_of).unwrap_or_default();
+            let waiting = state.children_of(&job.name).filter(|_| before.is_none());
+            parents.into_iter().chain(waiting).filter_map(existing).chain(before.map(defined)).chain([defined(job)]).collect()
+        }
         Command::RemoveJob { name, children, .. } => {
             std::iter::once(name).chain(children.iter().map(|child| &child.job.name)).map(named).collect()
         }

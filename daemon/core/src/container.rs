@@ -18,7 +18,7 @@ pub const ITEMS_MAX: usize = 64;
 /// Maximum number of port mappings of a container. Each takes several rules of the node's firewall.
 pub const PORT_MAPPINGS_MAX: usize = 128;
 
-/// The options of a container. Any but the default need cluster version 11.
+/// The options of a container. Any but the default need [`Feature::ContainerOptions`](crate::feature::Feature::ContainerOptions).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ContainerOptions {
@@ -141,7 +141,7 @@ impl HostVolume {
 }
 
 impl ContainerOptions {
-    /// Whether the definition has no options, so that cluster version 10 suffices.
+    /// Whether the definition has no options.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }

@@ -88,6 +88,8 @@ pub enum Feature {
     JobGroups,
     /// Jobs have their own time between SIGTERM and SIGKILL.
     JobKillGrace,
+    /// The constraints of a job count its runs: `UNIQUE`, `MAX_PER`, `CLUSTER` and `GROUP_BY`.
+    CountedRuns,
     /// A list of commands is applied wholly or not at all.
     AtomicChanges,
 }
@@ -109,7 +111,7 @@ impl Feature {
             TaskGroups | ResourceRoles => 9,
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
-            DataNodes | Init | Abilities | JobGroups | JobKillGrace | AtomicChanges => 12,
+            DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges => 12,
         }
     }
 }

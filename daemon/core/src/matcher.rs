@@ -56,7 +56,7 @@ pub struct Requirements {
     pub systemd_min: u32,
     /// Privileges that its node must grant.
     pub privileges: Vec<Privilege>,
-    /// What its agent must support, sorted.
+    /// What its agent must support.
     pub abilities: Vec<Ability>,
     /// Paths of the Nix store in its definition.
     pub store_paths: BTreeSet<StorePath>,

@@ -41,6 +41,8 @@ pub struct Template<'a> {
     pub properties: &'a BTreeMap<String, String>,
     /// Health and readiness checks.
     pub checks: &'a Checks,
+    /// Whether the `STATUS=` text that its program may send to systemd counts as health. Only the definition of an app needs support for that.
+    pub reports_status: bool,
     /// Rules about its node.
     pub constraints: &'a [Constraint],
     /// Time between SIGTERM and SIGKILL.
@@ -80,6 +82,7 @@ impl App {
             resources: &self.resources,
             properties: &self.properties,
             checks: &self.checks,
+            reports_status: sandbox::may_notify(&self.properties),
             constraints: &self.constraints,
             kill_grace: self.kill_grace.unwrap_or(KILL_GRACE_DEFAULT),
             run_time_max: None,
@@ -99,6 +102,7 @@ impl Job {
             resources: &self.resources,
             properties: &self.properties,
             checks: &NO_CHECKS,
+            reports_status: false,
             constraints: &self.constraints,
             kill_grace: self.kill_grace.unwrap_or(KILL_GRACE_DEFAULT),
             run_time_max: self.run_time_max,
@@ -118,6 +122,7 @@ impl TaskInfo {
             resources: &self.resources,
             properties: &NO_PROPERTIES,
             checks: &self.checks,
+            reports_status: false,
             constraints: &[],
             kill_grace: self.kill_grace,
             run_time_max: self.run_time_max,
@@ -137,6 +142,7 @@ impl TaskSpec {
             resources: &self.resources,
             properties: &self.properties,
             checks: &self.checks,
+            reports_status: false,
             constraints: &[],
             kill_grace: self.kill_grace,
             run_time_max: self.run_time_max,
@@ -172,11 +178,9 @@ impl<'a> Template<'a> {
         }
     }
 
-    /// What its agent must support, sorted.
+    /// What its agent must support.
     pub fn abilities(&self) -> Vec<Ability> {
-        let mut abilities: Vec<Ability> = self.needs().map(|(_, ability)| ability).collect();
-        abilities.sort_unstable();
-        abilities
+        self.needs().map(|(_, ability)| ability).collect()
     }
 
     /// The newest feature that the cluster must have.
@@ -190,10 +194,8 @@ impl<'a> Template<'a> {
 
     fn needs(&self) -> impl Iterator<Item = (Feature, Ability)> {
         let container = |has: fn(&ContainerOptions) -> bool| self.container_options().is_some_and(has);
-        // A program that may notify systemd can send a `STATUS=` text, which is part of the health of its task.
-        let has_health = !self.checks.is_empty() || sandbox::may_notify(self.properties);
         let parts = [
-            (has_health, Feature::HealthChecks, Ability::HealthChecks),
+            (!self.checks.is_empty() || self.reports_status, Feature::HealthChecks, Ability::HealthChecks),
             (self.image.is_some(), Feature::Images, Ability::Images),
             (container(|options| !options.is_default()), Feature::ContainerOptions, Ability::ContainerOptions),
             (container(|options| matches!(options.network, Network::Bridge(_))), Feature::ContainerOptions, Ability::Bridge),

@@ -39,10 +39,10 @@ pub fn check_versions<T: Serialize + DeserializeOwned>(file: &str, members: &str
     }
     for value in &values {
         for (member, version, example) in newer.iter().filter(|(.., example)| contains(value, example)) {
-            // A variant cannot be left out, and a field around the example must stay.
+            // A variant cannot be left out. The fields around the example stay, and those in it that are not newer.
             let is_other = |field: &Value| {
-                !contains(field, example)
-                    && newer.iter().any(|(name, _, other)| ptr::eq(*other, field) && !is_variant(name, other))
+                let found = newer.iter().find(|(name, _, other)| ptr::eq(*other, field) && !is_variant(name, other));
+                found.is_some_and(|(_, since, _)| !contains(field, example) && (since > version || !contains(example, field)))
             };
             let alone = without(value, &is_other);
             let decoded = T::deserialize(&alone).unwrap_or_else(|error| panic!("a newer field is required: {error}: {alone}"));

@@ -215,6 +215,7 @@ fn a_deployer_takes_no_job_of_another_group_and_starts_none() {
         (put("pay", Some("/mail"), "a"), "job pay"),
         (put("plain", Some("/shop"), "a"), "job plain"),
         (put("audit", Some("/shop"), "a"), "job pay"),
+        (put("new", Some("/shop"), "pay"), "job pay"),
         (remove("pay"), "job pay"),
         (Command::MarkJobSuccess { job: name("pay"), at }, "job pay"),
     ] {

@@ -375,12 +375,15 @@ fn the_host_name_is_also_the_address() {
 
 #[test]
 fn a_task_with_an_image_only_fits_a_node_that_runs_images() {
-    let (needs, mut node) =
-        (Requirements { abilities: vec![Ability::Images, Ability::Bridge], ..needs(vec![]) }, agent("a", None));
+    let (needs, mut node) = (
+        Requirements { abilities: vec![Ability::Images, Ability::ContainerOptions, Ability::Bridge], ..needs(vec![]) },
+        agent("a", None),
+    );
     for (runs_images, expect) in
         [(false, [NoMatchReason::Lacks(Ability::Images)]), (true, [NoMatchReason::Lacks(Ability::Bridge)])]
     {
-        Arc::make_mut(&mut node.info).runs_images = runs_images;
+        let info = Arc::make_mut(&mut node.info);
+        (info.runs_images, info.supports_container_options) = (runs_images, runs_images);
         assert_eq!(no_match_reasons(&needs, &TaskCounts::default(), &node, &node.info.resources, 1), expect);
     }
     Arc::make_mut(&mut node.info).has_bridge = true;

@@ -50,10 +50,10 @@ impl Command {
                 used.add_if(changes.iter().any(|change| change.has_custom_resources()), Feature::CustomResources);
             }
             Self::SetBounds { bounds, .. } => used.add_if(bounds.state_bytes.is_some(), Feature::StateSizeLimit),
-            Self::ChangeApps { changes, deployment, .. } => {
+            Self::ChangeApps { changes, .. } => {
                 used.add_if(changes.iter().any(|change| change.ownership.is_some()), Feature::Owners);
-                for app in changes.iter().filter_map(|change| change.to.as_ref()).chain(deployment.originals.values().flatten())
-                {
+                // The originals in its deployment are part of the state already.
+                for app in changes.iter().filter_map(|change| change.to.as_ref()) {
                     used.add(app.template().feature());
                     used.add_if(app.settling.is_some(), Feature::SettlingTimes);
                 }
@@ -121,6 +121,7 @@ impl Command {
 fn add_job(job: &Job, used: &mut Newest) {
     used.add(job.template().feature());
     used.add_if(matches!(&job.trigger, Trigger::Schedule(schedule) if schedule.start().is_none()), Feature::Calendars);
+    used.add_if(job.constraints.iter().any(|constraint| constraint.operator.counts_tasks()), Feature::CountedRuns);
     used.add_if(job.lease.is_some(), Feature::Leases);
     used.add_if(job.kill_grace.is_some(), Feature::JobKillGrace);
 }

@@ -26,7 +26,7 @@ impl ClusterState {
         self.change_role(role, |record| record.weight_milli = weight_milli);
     }
 
-    /// Since cluster version 8, a role for which nothing is set has no record.
+    /// With [`Feature::Quotas`], a role for which nothing is set has no record.
     fn change_role(&mut self, role: &Role, change: impl FnOnce(&mut RoleRecord)) {
         let mut record = self.roles.get(role).cloned().unwrap_or(UNSET);
         change(&mut record);
@@ -37,7 +37,7 @@ impl ClusterState {
         }
     }
 
-    /// Removes the records that were only kept before cluster version 8.
+    /// Removes the records that were only kept without [`Feature::Quotas`].
     pub(super) fn remove_unset_roles(&mut self) {
         let unset = self.roles.iter().filter(|(_, record)| **record == UNSET);
         for role in unset.map(|(role, _)| role.clone()).collect::<Vec<Role>>() {
@@ -70,12 +70,12 @@ impl ClusterState {
         quota.limit_reason(role, &used, &wanted).map_or(Ok(()), |reason| Err(Rejection::LimitReached(reason.to_string())))
     }
 
-    /// The role of an app for its new tasks, if it has a role of its own. Must only be recorded since cluster version 8.
+    /// The role of an app for its new tasks, if it has a role of its own. Must only be recorded with [`Feature::Quotas`].
     pub(super) fn role_of_its_own(&self, app: &AppId) -> Option<Role> {
         self.apps.get(app).map(|record| &record.app.role).filter(|role| !role.is_any()).cloned()
     }
 
-    /// Records the roles of apps in the tasks that were launched before cluster version 8.
+    /// Records the roles of apps in the tasks that were launched without [`Feature::Quotas`].
     pub(super) fn record_roles_of_tasks(&mut self) {
         let apps = self.apps.keys().filter_map(|app| Some((app, self.role_of_its_own(app)?)));
         let tasks = apps.flat_map(|(app, role)| self.tasks_of_app(app).map(move |task| (task.id.clone(), role.clone())));

@@ -1,11 +1,13 @@
 use super::*;
 use crate::agent::AgentInfo;
+use crate::app::Operator;
 use crate::container::{HostVolume, Parameter};
-use crate::ids::{AgentId, AppId, GroupId, JobName};
+use crate::deployment::Deployment;
+use crate::ids::{AgentId, AppId, DeploymentId, GroupId, JobName};
 use crate::image::{ContainerKind, ImageSource};
 use crate::job::Trigger;
 use crate::permissions::Permissions;
-use crate::state::{ClusterState, ClusterVersion, Command};
+use crate::state::{AppChange, ClusterState, ClusterVersion, Command};
 use crate::time::Timestamp;
 use crate::{app_spec, run_spec};
 
@@ -15,6 +17,10 @@ fn job(group: Option<&str>) -> Job {
     Job { options: TaskOptions { group: group.map(|group| GroupId::parse(group).unwrap()) }, ..job }
 }
 
+fn put(job: Job) -> Command {
+    Command::PutJob { job: Box::new(job), next: None, remaining: None, based_on: None, ownership: None, at: Timestamp(0) }
+}
+
 fn container(options: ContainerOptions) -> Option<Box<Container>> {
     let source = ImageSource { reference: "postgres".into(), force_pull: false };
     Some(Box::new(Container { source, kind: ContainerKind::Docker, options }))
@@ -22,34 +28,24 @@ fn container(options: ContainerOptions) -> Option<Box<Container>> {
 
 #[test]
 fn apps_jobs_and_their_tasks_need_the_same() {
-    use Ability::{Bridge, ContainerOptions as Options, HealthChecks, Images, Init};
+    use Ability::{Bridge, ContainerOptions as Options, Images, Init};
     let none = ContainerOptions::default;
     let init = ContainerOptions { parameters: vec![Parameter { key: "init".into(), value: "true".into() }], ..none() };
     let bridge = ContainerOptions { network: Network::Bridge(Vec::new()), ..none() };
-    for (container, property, version, abilities) in [
-        (None, None, 1, vec![]),
-        (None, Some(("Type", "notify")), 4, vec![HealthChecks]),
-        (container(none()), None, 10, vec![Images]),
-        (container(bridge), None, 11, vec![Images, Options, Bridge]),
-        (container(init), None, 12, vec![Images, Options, Init]),
+    for (container, version, abilities) in [
+        (None, 1, vec![]),
+        (container(none()), 10, vec![Images]),
+        (container(bridge), 11, vec![Images, Options, Bridge]),
+        (container(init), 12, vec![Images, Options, Init]),
     ] {
-        let properties: BTreeMap<String, String> =
-            property.map(|(key, value)| (key.into(), value.into())).into_iter().collect();
         let app = App::new(AppId::parse("/db").unwrap(), Program::Shell("true".into()));
-        let app = App { container: container.clone(), properties: properties.clone(), ..app };
-        let job = Job { container, properties, ..job(None) };
+        let app = App { container: container.clone(), ..app };
+        let job = Job { container, ..job(None) };
         let (instance, run) = (app_spec::largest_spec(&app), run_spec::largest_spec(&job));
         for template in [app.template(), job.template(), instance.template(), run.template()] {
             assert_eq!((template.feature().version(), template.abilities()), (version, abilities.clone()), "{template:?}");
         }
-        let put = Command::PutJob {
-            job: Box::new(job),
-            next: None,
-            remaining: None,
-            based_on: None,
-            ownership: None,
-            at: Timestamp(0),
-        };
+        let put = put(job);
         let state_at = |version| {
             let mut state = ClusterState::default();
             state.version = ClusterVersion(version);
@@ -90,7 +86,7 @@ fn a_job_with_a_group_needs_an_agent_that_knows_groups() {
     let needed = job(Some("/shop")).template().abilities();
     let earlier = AgentInfo::new(AgentId::new("a"), "a".into());
     assert_eq!(earlier.lacks(&needed).collect::<Vec<_>>(), [Ability::JobGroups]);
-    let current = AgentInfo { abilities: Ability::OF_THIS_RELEASE.map(|one| one.as_str().to_owned()).into(), ..earlier };
+    let current = AgentInfo { abilities: Ability::names_of_this_release(), ..earlier };
     assert_eq!(current.lacks(&needed).count(), 0);
 }
 
@@ -98,4 +94,35 @@ fn a_job_with_a_group_needs_an_agent_that_knows_groups() {
 fn a_run_has_the_kill_grace_of_its_job() {
     assert_eq!(run_spec::largest_spec(&job(None)).kill_grace, KILL_GRACE_DEFAULT);
     assert_eq!(run_spec::largest_spec(&Job { kill_grace: Some(Millis(90_000)), ..job(None) }).kill_grace, Millis(90_000));
+}
+
+#[test]
+fn what_the_first_release_stored_with_a_watchdog_still_runs_and_can_be_removed() {
+    let properties = BTreeMap::from([("WatchdogSec".to_owned(), "30".to_owned())]);
+    let job = Job { properties: properties.clone(), ..job(None) };
+    for template in [job.template(), run_spec::largest_spec(&job).template()] {
+        assert_eq!((template.feature(), template.abilities()), (Feature::Base, Vec::new()));
+    }
+    let app = App { properties, ..App::new(AppId::parse("/db").unwrap(), Program::Shell("true".into())) };
+    assert_eq!(app.template().abilities(), [Ability::HealthChecks]);
+    let (id, at) = (app.id.clone(), Timestamp(0));
+    let deployment = Box::new(Deployment {
+        id: DeploymentId::new("d"),
+        version: at,
+        started_at: at,
+        steps: Vec::new(),
+        current: 0,
+        originals: [(id.clone(), Some(app))].into(),
+        kill_first: Default::default(),
+    });
+    let changes = vec![AppChange { id, based_on: Some(at), to: None, ownership: None }];
+    assert_eq!(Command::ChangeApps { changes, deployment, force: false, at }.since(), 1);
+}
+
+#[test]
+fn earlier_releases_would_not_count_the_runs_of_a_job() {
+    for (operator, version) in [(Operator::Like, 1), (Operator::Unique, 12), (Operator::MaxPer, 12)] {
+        let constraints = vec![Constraint { field: "hostname".into(), operator, value: Some("2".into()) }];
+        assert_eq!(put(Job { constraints, ..job(None) }).since(), version, "{operator:?}");
+    }
 }

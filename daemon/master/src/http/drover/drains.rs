@@ -189,8 +189,11 @@ fn why_immovable(drained: &ClusterState, app: &str) -> String {
     let Some(record) = drained.apps.get(app) else { return String::new() };
     if record.app.is_exclusive() {
         let then = match drained.has(Feature::DataNodes) {
-            true => "so it waits for the node",
-            false => "but before cluster version 12 it then starts on another node, without the data",
+            true => "so it waits for the node".to_owned(),
+            false => format!(
+                "but before cluster version {} it then starts on another node, without the data",
+                Feature::DataNodes.version()
+            ),
         };
         return format!("its data is in {}, {then}", WrittenPaths::of_app(&record.app));
     }
