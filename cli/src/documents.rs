@@ -218,6 +218,12 @@ impl Reader {
         if map.remove("$schema").is_some() && map.contains_key("$defs") {
             return Ok(());
         }
+        // The output of `drover jobs show -o json`.
+        if map.contains_key("apiVersion")
+            && let Some(Value::Object(definition)) = map.remove("definition")
+        {
+            return self.object(source, definition, list);
+        }
         let text = |key: &str| match map.get(key) {
             None | Some(Value::Null) => Ok(None),
             Some(Value::String(text)) => Ok(Some(text.clone())),

@@ -226,6 +226,13 @@ fn a_file_may_name_its_schema_and_stand_beside_it() {
 }
 
 #[test]
+fn a_shown_job_is_read() {
+    let definition = json!({"name": "etl", "schedule": "@daily", "group": "/shop"});
+    let shown = json!({"apiVersion": "drover/v1", "job": {"name": "etl"}, "definition": definition, "runs": []});
+    assert_eq!(read_one("etl.json", shown.to_string()).0.jobs, [("etl".to_owned(), definition)]);
+}
+
+#[test]
 fn the_errors_are_limited() {
     let (_, errors) = read_files(&[("a.json", &json!(vec![1; 10 * ERRORS_MAX]).to_string())], false);
     assert_eq!(errors[ERRORS_MAX..], ["there are more than 500 errors"]);

@@ -2,7 +2,8 @@
 //! statistics, the graph, and errors. drover is stricter than Chronos: it reports all errors of a job together, and rejects
 //! settings that it does not support instead of ignoring them.
 //!
-//! drover adds members to a job: `group`; `taskKillGracePeriodSeconds`; `unit`, properties of the systemd units that run it; `retryDelay`, the time before a
+//! drover shows `group` and `taskKillGracePeriodSeconds`, which only its own API changes.
+//! It adds four members to a job: `unit`, properties of the systemd units that run it; `retryDelay`, the time before a
 //! retry; `lease`, how long a run continues while its node has no contact with the masters; and `epsilon`, the lateness
 //! allowed, which version 2 had. They are left out if they have their default value, so that a job looks as it does in Chronos.
 
@@ -22,4 +23,4 @@ pub use definition::{Kind, SCHEDULE_WHEN_MISSING, parse, read_job, read_job_with
 pub use error::{Error, ValidationErrors};
 pub use report::{Leader, Percentile, Stat, graph_csv, graph_dot, percentile, stat, summary};
 pub use shown::{JobView, Version, command, job, jobs, search};
-pub use update::{check_kill_grace, keep_own_members};
+pub use update::keep_own_members;

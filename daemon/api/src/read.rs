@@ -38,8 +38,14 @@ pub(crate) struct Reading {
 }
 
 impl Reading {
-    pub(crate) fn new(dialect: Dialect, is_own: bool) -> Self {
-        Self { dialect, is_own, asked: Asked::default() }
+    /// For the API of Marathon or Chronos.
+    pub(crate) fn original(dialect: Dialect) -> Self {
+        Self { dialect, is_own: false, asked: Asked::default() }
+    }
+
+    /// For drover's own API.
+    pub(crate) fn own(dialect: Dialect) -> Self {
+        Self { is_own: true, ..Self::original(dialect) }
     }
 
     /// The definition, at a given path.

@@ -330,11 +330,14 @@ mod tests {
 
     #[test]
     fn the_schemas_have_the_members_of_the_reader_at_every_depth() {
-        let (document, reading) = (example(&app()), Reading::new(Dialect::Marathon, true));
+        let (mut document, reading) = (example(&app()), Reading::own(Dialect::Marathon));
+        // The reader looks into only one of two spellings.
+        document["container"]["docker"]["portMappings"].take();
         let at = reading.root(&document, String::new());
         v2::definition::read(&at, None, v2::definition::Mode::Apply, |_| None, &mut ValidationErrors::default());
-        assert!(compare(&app(), &document, &reading, "app") >= 14);
-        let (document, reading) = (example(&job()), Reading::new(Dialect::Chronos, true));
+        assert!(compare(&app(), &document, &reading, "app") >= 13);
+        let (mut document, reading) = (example(&job()), Reading::own(Dialect::Chronos));
+        document["env"].take();
         chronos::definition::read_in(&reading, &document, chronos::Kind::Scheduled, Timestamp(0), &mut Search::default())
             .unwrap_err();
         assert!(compare(&job(), &document, &reading, "job") >= 5);

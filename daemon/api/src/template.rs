@@ -27,7 +27,7 @@ const CPUS_MAX: f64 = 1_000_000.0;
 const MEBIBYTES_MAX: f64 = 1_073_741_824.0;
 
 /// The shared members of a definition. `None`: the member is missing or invalid, or asks for the default.
-pub(crate) struct Template {
+pub(crate) struct SharedMembers {
     /// That of a job contains `arguments`.
     pub(crate) program: Option<Program>,
     /// The arguments of a job.
@@ -42,13 +42,14 @@ pub(crate) struct Template {
     pub(crate) constraints: Option<Vec<Constraint>>,
     pub(crate) kill_grace: Option<Millis>,
     pub(crate) properties: Option<BTreeMap<String, String>>,
-    pub(crate) options: TaskOptions,
+    /// Only drover's own API has them.
+    pub(crate) options: Option<TaskOptions>,
 }
 
 /// Reads `container` in the form of Marathon or Chronos, with the `image` beside it.
 type ReadContainer = for<'a> fn(&JsonField<'a>, Option<JsonField<'a>>, &mut ValidationErrors) -> Option<Container>;
 
-impl Template {
+impl SharedMembers {
     /// `at` is the app or job.
     pub(crate) fn read(at: &JsonField<'_>, read_container: ReadContainer, errors: &mut ValidationErrors) -> Self {
         let container = match (at.get("container").filter(|container| !container.is_blank()), at.get_own("image")) {
@@ -62,6 +63,8 @@ impl Template {
         };
         let mebibytes =
             |name, errors: &mut ValidationErrors| read_amount(&at.get(name)?, f64::from(1 << 20), MEBIBYTES_MAX, errors);
+        let kill_grace =
+            if at.is_job() { at.get_own("taskKillGracePeriodSeconds") } else { at.get("taskKillGracePeriodSeconds") };
         Self {
             program,
             arguments,
@@ -79,12 +82,11 @@ impl Template {
                 _ => read_variables(&env, errors),
             }),
             constraints: at.get("constraints").and_then(|list| constraints::read(&list, errors)),
-            kill_grace: at
-                .get("taskKillGracePeriodSeconds")
+            kill_grace: kill_grace
                 .filter(|value| is_configurable(value, SECONDS_MAX, "kill_grace", errors))
                 .and_then(|value| read_seconds(&value, errors)),
             properties: at.get("unit").and_then(|unit| unit.texts(errors)),
-            options: options::read(at, errors),
+            options: at.is_own().then(|| options::read(at, errors)),
         }
     }
 }

@@ -38,7 +38,7 @@ pub fn read_applied(documents: &[Value], now: Timestamp) -> (Vec<AppliedJob>, Va
             Some(parents) if !parents.is_empty() || !has_schedule => Kind::Dependent,
             _ => Kind::Scheduled,
         };
-        let read = read_in(&Reading::new(Dialect::Chronos, true), document, kind, now, &mut search);
+        let read = read_in(&Reading::own(Dialect::Chronos), document, kind, now, &mut search);
         for unknown in search.ignored.drain(..) {
             errors.push(&format!("{path}{}", unknown.path), unknown.why());
         }

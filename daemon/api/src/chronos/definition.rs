@@ -4,7 +4,7 @@ use super::container;
 use super::error::{Error, ValidationErrors};
 use crate::members::Search;
 use crate::read::{Dialect, JsonField, Reading};
-use crate::template::{SECONDS_MAX, Template};
+use crate::template::{SECONDS_MAX, SharedMembers};
 use crate::units;
 use drover_core::ids::JobName;
 use drover_core::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger};
@@ -72,7 +72,7 @@ pub fn read_job(document: &Value, kind: Kind, now: Timestamp) -> Result<Job, Err
 /// # Errors
 /// As [`read_job`].
 pub fn read_job_with_search(document: &Value, kind: Kind, now: Timestamp, search: &mut Search) -> Result<Job, Error> {
-    read_in(&Reading::new(Dialect::Chronos, false), document, kind, now, search)
+    read_in(&Reading::original(Dialect::Chronos), document, kind, now, search)
 }
 
 /// As [`read_job_with_search`], also for drover's own API.
@@ -114,7 +114,7 @@ impl<'a> Reader<'a, '_> {
             Kind::Scheduled => self.schedule(now),
             Kind::Dependent => self.parents(name.as_ref()),
         };
-        let Template {
+        let SharedMembers {
             program,
             arguments,
             user,
@@ -127,7 +127,7 @@ impl<'a> Reader<'a, '_> {
             kill_grace,
             properties,
             options,
-        } = Template::read(&self.document, container::read, self.errors);
+        } = SharedMembers::read(&self.document, container::read, self.errors);
         let (container, properties) = (container.flatten().map(Box::new), properties.unwrap_or_default());
         self.check_sandbox(&properties, user.as_deref(), container.is_some());
         let retries = self.member("retries").and_then(|at| at.whole(self.errors, 0..=RETRIES_MAX)).unwrap_or(RETRIES_DEFAULT);
@@ -171,7 +171,7 @@ impl<'a> Reader<'a, '_> {
             description,
             lease,
             kill_grace,
-            options,
+            options: options.unwrap_or_default(),
             changed_at: Timestamp(0),
         };
         self.check_size(&job);
@@ -189,7 +189,7 @@ impl<'a> Reader<'a, '_> {
         }
         for too_large in kernel_limits::check(&largest_spec(job)) {
             match too_large {
-                // Already reported by `Template::read`.
+                // Already reported by `SharedMembers::read`.
                 TooLarge::Argument => {}
                 TooLarge::Variable(name) if job.env.contains_key(&name) => {}
                 TooLarge::Variable(name) => {
@@ -276,15 +276,11 @@ impl<'a> Reader<'a, '_> {
     fn duration(&mut self, name: &'static str) -> Option<Millis> {
         let at = self.member(name)?;
         let text = at.text(self.errors).filter(|text| !text.is_empty())?;
-        let span = if at.is_own() && !text.trim_start().starts_with(['P', 'p']) {
-            let period = units::convert(name, text);
-            let period = period.as_ref().and_then(Value::as_str);
-            period.map_or_else(
-                || Err("must be a duration such as \"90s\", \"5min\" or \"PT5M\"".to_owned()),
-                schedule::parse_duration,
-            )
-        } else {
-            schedule::parse_duration(text)
+        let span = match units::duration(text) {
+            _ if !at.is_own() || text.trim_start().starts_with('P') => schedule::parse_duration(text),
+            // The limits of a period apply, because the job is shown with one.
+            Some(span) => schedule::parse_duration(&format!("PT{}S", span.as_secs_f64())),
+            None => Err("must be a duration such as \"90s\", \"5min\" or \"PT5M\"".to_owned()),
         };
         span.map_err(|why| at.error(self.errors, why)).ok()
     }

@@ -18,9 +18,6 @@ pub enum Error {
     /// The request is invalid.
     #[error("{0}")]
     BadRequest(String),
-    /// There is no such path.
-    #[error("{0}")]
-    NoSuchPath(String),
     /// The request conflicts with the current state of the job.
     #[error("{0}")]
     Conflict(String),
@@ -45,7 +42,6 @@ impl Error {
         match self {
             Self::NotJson(_) | Self::Invalid(_) | Self::BadRequest(_) => 400,
             Self::LimitReached(_) => 403,
-            Self::NoSuchPath(_) => 404,
             Self::Conflict(_) => 409,
             Self::Changed(_) => 412,
             Self::Unavailable(_) => 503,
@@ -82,8 +78,7 @@ impl From<JobChangeError> for Error {
 }
 
 impl Error {
-    /// One validation error.
-    pub fn at(path: &str, why: String) -> Self {
+    fn at(path: &str, why: String) -> Self {
         let mut errors = ValidationErrors::default();
         errors.push(path, why);
         Self::Invalid(errors)

@@ -36,9 +36,7 @@ pub(super) fn of_job(at: &JsonField<'_>, has_image: bool, errors: &mut Validatio
     }
     let arguments = arguments.and_then(|arguments| arguments.words(errors)).unwrap_or_default();
     let program = match command {
-        _ if has_image && command.as_ref().is_none_or(|command| command.name() == "command" && command.is_empty_text()) => {
-            Some(Program::Argv(arguments.clone()))
-        }
+        _ if has_image && command.as_ref().is_none_or(JsonField::is_empty_text) => Some(Program::Argv(arguments.clone())),
         Some(command) => of_command(&command, shell.unwrap_or(true), &arguments, errors),
         None if at.is_own() => {
             at.error(errors, "must have 'cmd', 'args' or 'image'");

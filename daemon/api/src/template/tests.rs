@@ -55,8 +55,8 @@ fn a_job_is_the_same_in_both_spellings() {
             json!({"command": "x", "constraints": [["rack", "EQUALS", "a"], ["", "LIKE", "1"]]}),
         ),
         (
-            json!({"cmd": "x", "mem": "1G", "disk": "0M", "cpus": "250m", "maxCompletionTime": "1h", "lease": "10min", "epsilon": "250ms"}),
-            json!({"command": "x", "mem": 1024, "cpus": 0.25, "maxCompletionTime": 3600, "lease": "PT10M", "epsilon": "PT0.25S"}),
+            json!({"cmd": "x", "mem": "1G", "disk": "0M", "cpus": "250m", "maxCompletionTime": "1h", "lease": "10min", "epsilon": "90s"}),
+            json!({"command": "x", "mem": 1024, "cpus": 0.25, "maxCompletionTime": 3600, "lease": "PT10M", "epsilon": "PT90S"}),
         ),
     ] {
         let expect = chronos::read_job(&a_job(&in_chronos), Kind::Scheduled, NOW).unwrap();

@@ -6,8 +6,7 @@ use super::network::NetworkMembers;
 use super::{checks, container, fields};
 use crate::members::Search;
 use crate::read::{Dialect, JsonField, Reading};
-use crate::template::options::updated;
-use crate::template::{Template, is_configurable, read_seconds};
+use crate::template::{SharedMembers, is_configurable, read_seconds};
 use crate::validation::NO_PROGRAM;
 use drover_core::app::{App, Backoff, KillSelection, UnreachableStrategy, UpgradeStrategy};
 use drover_core::container::Network;
@@ -127,7 +126,7 @@ fn read_all<'a, 'd>(
         if errors.is_full() {
             break;
         }
-        let reading = Reading::new(Dialect::Marathon, mode == Mode::Apply);
+        let reading = if mode == Mode::Apply { Reading::own(Dialect::Marathon) } else { Reading::original(Dialect::Marathon) };
         let at = reading.root(document, path);
         if !at.is_object(errors) {
             continue;
@@ -229,7 +228,7 @@ fn read_version(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Tim
 struct AppMembers {
     defines_app: bool,
     has_program: bool,
-    template: Template,
+    shared: SharedMembers,
     instances: Option<u32>,
     labels: Option<BTreeMap<String, String>>,
     network: NetworkMembers,
@@ -278,7 +277,7 @@ impl AppMembers {
         let seconds = |key: &'static str, errors: &mut ValidationErrors| read_seconds(&at.get(key)?, errors);
         Self {
             has_program: at.get("cmd").or(at.get("args")).is_some(),
-            template: Template::read(at, container::read, errors),
+            shared: SharedMembers::read(at, container::read, errors),
             instances: at
                 .get("instances")
                 .filter(|value| is_configurable(value, INSTANCES_MAX.into(), "instances", errors))
@@ -313,7 +312,7 @@ impl AppMembers {
         path: &str,
         errors: &mut ValidationErrors,
     ) -> Option<App> {
-        let Template {
+        let SharedMembers {
             program,
             arguments: _,
             user,
@@ -326,7 +325,7 @@ impl AppMembers {
             kill_grace,
             properties,
             options,
-        } = self.template;
+        } = self.shared;
         let container = container.map_or_else(|| current.and_then(|app| app.container.clone()), |new| new.map(Box::new));
         let none = Program::Argv(Vec::new());
         if container.is_none() && program.as_ref() == Some(&none) {
@@ -380,7 +379,7 @@ impl AppMembers {
         set(&mut app.role, self.role);
         set(&mut app.dependencies, self.dependencies);
         set(&mut app.properties, properties);
-        app.options = updated(options, &app.options, None);
+        set(&mut app.options, options);
         let mappings_path = self.network.mappings_path(path);
         self.network.apply(&mut app, current.map_or(&Network::Host, App::network), path, errors);
         if let Some(container) = &app.container {
@@ -430,7 +429,7 @@ fn check_combinations(app: &App, path: &str, errors: &mut ValidationErrors) {
         let environment = if bytes(&app.labels) > bytes(&app.env) { "labels" } else { "env" };
         let arguments = if matches!(app.program, Program::Shell(_)) { "cmd" } else { "args" };
         match too_large {
-            // Already reported by `Template::read`.
+            // Already reported by `SharedMembers::read`.
             TooLarge::Argument => {}
             TooLarge::Variable(name) if app.env.contains_key(&name) => {}
             TooLarge::Variable(name) => {

@@ -39,7 +39,7 @@ use drover_core::job::{Job, Trigger};
 use drover_core::job_change::{self, Children, DefinitionRules, JobChangeError};
 use drover_core::runs::{self, PastStart};
 use drover_core::state::{ClusterState, Command, JobEntry};
-use drover_core::time::{Millis, Timestamp};
+use drover_core::time::Timestamp;
 use drover_pki::client::Body;
 use hyper::header::ETAG;
 use hyper::http::request::Parts;
@@ -58,11 +58,7 @@ pub(super) async fn handle(
     body: Bytes,
 ) -> Response<Body> {
     let request = ParsedRequest::new(route, found, head, &body, clock::now());
-    let server = ServerInfo {
-        leader: api.leader_address(),
-        jobs_max: api.config.limits.jobs,
-        kill_grace_max: api.config.limits.kill_grace,
-    };
+    let server = ServerInfo { leader: api.leader_address(), jobs_max: api.config.limits.jobs };
     let decide = |state: &ClusterState| decide(&request, state, &server, clock::now());
     match api.decide_and_propose(caller, &head.method, decide).await {
         Ok((response, warning)) => response.with_warnings(warning).into(),
@@ -85,7 +81,7 @@ pub(super) fn decide_on(
     jobs_max: usize,
     now: Timestamp,
 ) -> (StatusCode, Vec<u8>, Vec<Command>) {
-    let server = ServerInfo { leader: Some("localhost:7070".into()), jobs_max, kill_grace_max: Millis::from_secs(3600) };
+    let server = ServerInfo { leader: Some("localhost:7070".into()), jobs_max };
     let (ApiResponse { status, body, .. }, commands) =
         match decide(&ParsedRequest::new(route, found, head, body, now), state, &server, now) {
             Err(error) => (error_response(&error), Vec::new()),
@@ -184,7 +180,6 @@ struct ServerInfo {
     /// `host:port` of the leader's API.
     leader: Option<String>,
     jobs_max: usize,
-    kill_grace_max: Millis,
 }
 
 /// Most unknown parents that get a `Warning` header each. Python accepts 100 headers in a response.
@@ -279,9 +274,6 @@ fn put(
         None => job.clone()?,
     };
     request.check_version(job.name.as_str(), before)?;
-    if let Some((path, why)) = api::check_kill_grace(&job, before, server.kill_grace_max) {
-        return Err(Error::at(path, why));
-    }
     // The client cannot see that arguments are part of the command line, so a change of other members must not change that.
     let has_same_command = |before: &&Job| api::command(before) == api::command(&job) && before.arguments == job.arguments;
     if let Some(before) = before.map(|entry| &entry.job).filter(has_same_command) {

@@ -45,7 +45,7 @@ impl Cluster {
         let body = body.map(|body| body.to_string()).unwrap_or_default();
         let (route, found) = route_of(&head);
         let request = ParsedRequest::new(route, &found, &head, body.as_bytes(), self.now);
-        let server = ServerInfo { leader: Some("n1:7070".into()), jobs_max: 5, kill_grace_max: Millis::from_secs(3600) };
+        let server = ServerInfo { leader: Some("n1:7070".into()), jobs_max: 5 };
         let response = match decide(&request, &self.state, &server, self.now) {
             Err(error) => error_response(&error),
             Ok(Decision::Respond(response)) => response,
@@ -90,20 +90,16 @@ fn an_update_keeps_what_a_client_of_chronos_does_not_know() {
     let shown = cluster.get("/v1/scheduler/job/a");
     let again = api::read_applied(std::slice::from_ref(&shown), NOW).0.remove(0).job;
     assert_eq!((again.options, again.kill_grace, again.constraints), (job.options, job.kill_grace, job.constraints));
-    let (kept, removed) = (json!(["/shop", 60.0]), json!([null, null]));
-    for (members, status, expect) in [
-        (json!({"retries": 7}), 204, &kept),
-        (json!({"group": "Team A"}), 204, &kept),
-        (json!({"taskKillGracePeriodSeconds": 3601}), 400, &kept),
-        (json!({"constraints": [["rack", "UNIQUE", ""]]}), 400, &kept),
-        (json!({"group": null, "taskKillGracePeriodSeconds": null}), 204, &removed),
-        (json!({"group": "/shop", "taskKillGracePeriodSeconds": 60}), 204, &kept),
+    for (members, status) in [
+        (json!({"retries": 7}), 204),
+        (json!({"group": "/Team A", "taskKillGracePeriodSeconds": 3601}), 204),
+        (json!({"constraints": [["rack", "UNIQUE", ""]]}), 400),
     ] {
         let mut update = json!({"name": "a", "command": "true", "schedule": "@daily", "constraints": shown["constraints"]});
         update.as_object_mut().unwrap().extend(members.as_object().unwrap().clone());
         assert_eq!(cluster.send("POST", "/v1/scheduler/iso8601", Some(&update)).0, status, "{members}");
         let after = cluster.get("/v1/scheduler/job/a");
-        assert_eq!(&json!([after["group"], after["taskKillGracePeriodSeconds"]]), expect, "{members}");
+        assert_eq!(json!([after["group"], after["taskKillGracePeriodSeconds"]]), json!(["/shop", 60.0]), "{members}");
         assert_eq!(after["constraints"], json!([["hostname", "UNIQUE", ""]]));
     }
 }
@@ -257,7 +253,7 @@ fn a_job_changes_only_if_the_client_has_read_its_current_version() {
     let mut cluster = Cluster::with(&[tick("a"), tick("b")]);
     let etag = |cluster: &Cluster, job: &str| {
         let head = hyper::Request::get(format!("/v1/scheduler/job/{job}")).body(()).unwrap().into_parts().0;
-        let server = ServerInfo { leader: None, jobs_max: 5, kill_grace_max: Millis::from_secs(3600) };
+        let server = ServerInfo { leader: None, jobs_max: 5 };
         let (route, found) = route_of(&head);
         let request = ParsedRequest::new(route, &found, &head, b"", cluster.now);
         let Ok(Decision::Respond(response)) = decide(&request, &cluster.state, &server, cluster.now) else { panic!() };

@@ -48,9 +48,11 @@ impl Definitions {
         let errors = app_errors.iter().chain(job_errors.iter());
         let mut errors: Vec<ValidationError> = errors.map(|(path, message)| validation_error(path, message)).collect();
         for job in jobs.iter().map(|read| &read.job) {
-            if let Some((member, why)) = chronos::check_kill_grace(job, state.jobs.get(&job.name), limits.kill_grace) {
+            let before = state.jobs.get(&job.name).and_then(|entry| entry.job.kill_grace);
+            if job.kill_grace > Some(limits.kill_grace) && job.kill_grace != before {
+                let why = format!("must be at most {}: [master.limits] kill_grace", limits.kill_grace.0 / 1000);
                 let index = request.jobs.iter().position(|document| name_of(document).as_ref() == Some(&job.name));
-                errors.push(validation_error(&format!("/jobs/{}{member}", index.unwrap_or_default()), &why));
+                errors.push(validation_error(&format!("/jobs/{}/taskKillGracePeriodSeconds", index.unwrap_or_default()), &why));
             }
         }
         let app_ids = updates.iter().map(|update| update.app().clone()).collect();
