@@ -71,7 +71,8 @@ def check_reads(document: Any, task: Any) -> None:
         path = pattern
         for kind, name in ids.items():
             path = path.replace(f"/{kind}/{{id}}", f"/{kind}/{name}")
-        if "get" not in methods or "{" in path:
+        # A node without crun has no list of images.
+        if "get" not in methods or "{" in path or path.endswith("/images"):
             continue
         operation = methods["get"]
         try:
