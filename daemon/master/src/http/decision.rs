@@ -104,7 +104,8 @@ impl Api {
                 Prediction::Insufficient => break,
             }
         }
-        self.decide_exclusively(caller, decide).await
+        let _guard = self.planning.exclusive().await;
+        self.decide_on_committed(caller, false, decide).await
     }
 
     /// As [`Api::decide_and_propose`], but without a prediction and without a warning. For decisions that take long.
@@ -113,8 +114,10 @@ impl Api {
         caller: &Caller,
         decide: impl FnMut(&ClusterState) -> Result<Decision<R>, E>,
     ) -> Result<R, DecisionError<E>> {
+        // First, so that a decision without commands need not be made twice.
+        self.consensus.read_index().await.map_err(|_| DecisionError::NoLeader)?;
         let _guard = self.planning.exclusive().await;
-        self.decide_on_committed(caller, false, decide).await
+        self.decide_on_committed(caller, true, decide).await
     }
 
     /// `is_confirmed`: whether this master has confirmed its leadership since the request arrived.
@@ -124,17 +127,13 @@ impl Api {
         mut is_confirmed: bool,
         mut decide: impl FnMut(&ClusterState) -> Result<Decision<R>, E>,
     ) -> Result<R, DecisionError<E>> {
-        let applied = || *self.consensus.applied().borrow();
         for _ in 0..ATTEMPTS {
-            let decided_at = (!is_confirmed).then(applied);
             let mut decision = self.read(&mut decide);
             if !is_confirmed && !matches!(decision, Ok(Decision::Propose { .. })) {
                 // Nothing is proposed, so the response must be as fresh as that to a read.
                 self.consensus.read_index().await.map_err(|_| DecisionError::NoLeader)?;
                 is_confirmed = true;
-                if decided_at != Some(applied()) {
-                    decision = self.read(&mut decide);
-                }
+                decision = self.read(&mut decide);
             }
             let (commands, response) = match decision.map_err(DecisionError::Request)? {
                 Decision::Respond(response) => return Ok(response),

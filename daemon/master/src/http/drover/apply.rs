@@ -65,18 +65,15 @@ pub(super) async fn apply(
         Ok::<_, ProblemResponse>((definitions, Instant::now()))
     })?);
     let decide = |state: &ClusterState| {
-        let (definitions, read_at) = match read.take() {
-            Some((definitions, at)) if at.elapsed() < DEFINITIONS_AGE_MAX && definitions.are_current(state) => {
-                (definitions, at)
-            }
-            _ => (Definitions::read(&request, state, limits, clock::now())?, Instant::now()),
+        let definitions = match read.take() {
+            Some((definitions, at)) if at.elapsed() < DEFINITIONS_AGE_MAX && definitions.are_current(state) => definitions,
+            _ => Definitions::read(&request, state, limits, clock::now())?,
         };
         check_preconditions(&request, state, preconditions, &earlier)?;
         let ApplyPlan { commands, response, owner_scope, .. } = plan(&request, &definitions, state, limits, new_id())?;
         api.check_access(caller, owner_scope.as_slice())?;
         let response = earlier.complete(response);
         if commands.is_empty() {
-            read = Some((definitions, read_at));
             return Ok(Decision::Respond(response));
         }
         if commands.len() > 1 {
