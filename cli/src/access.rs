@@ -70,7 +70,7 @@ Examples:
 pub(crate) enum RoleChoice {
     /// Everything, including tokens and machines
     Admin,
-    /// Reads everything, and writes apps below a path
+    /// Reads everything, and writes apps and groups of jobs below a path
     Deployer,
     /// Reads everything but the values of environment variables
     Viewer,
@@ -182,7 +182,7 @@ fn allows(principal: &AccessPrincipal) -> String {
             format!("reads everything, and writes frameworks, and apps below {path}, with the roles {roles}")
         }
         (AccessRole::Deployer, "/") => "reads everything, and writes apps and jobs".to_owned(),
-        (AccessRole::Deployer, path) => format!("reads everything, and writes apps below {path}"),
+        (AccessRole::Deployer, path) => format!("reads everything, and writes apps and groups of jobs below {path}"),
         (AccessRole::Viewer, _) => "reads".to_owned(),
     }
 }

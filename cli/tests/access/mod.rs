@@ -146,7 +146,8 @@ fn a_token_is_made_shown_once_and_revoked() {
     grant["token"] = json!(SECRET);
     server.on("POST /drover/v1/access", [Answer::json(201, grant)]);
     let outcome = run(&server, &["access", "create", "ci", "--role", "deployer", "--path", "/shop", "--expires", "3 months"]);
-    outcome.expect(0, &["ci reads everything, and writes apps below /shop, until Fri 2126-11-22 10:00:00 UTC"]);
+    outcome
+        .expect(0, &["ci reads everything, and writes apps and groups of jobs below /shop, until Fri 2126-11-22 10:00:00 UTC"]);
     assert_eq!(outcome.out, format!("{SECRET}\n"));
     assert!(!outcome.err.contains(SECRET));
     let sent = &server.asked_of("POST /drover/v1/access")[0].body;

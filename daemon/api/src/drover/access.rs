@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub enum AccessRole {
     /// All requests, including those for principals, join tokens and machines.
     Admin,
-    /// Reads, and writes apps below a path. A deployer of `/` also writes jobs.
+    /// Reads, and writes apps and groups of jobs below a path. A deployer of `/` writes all jobs.
     Deployer,
     /// Only reads.
     Viewer,
