@@ -107,7 +107,7 @@ function Field({ id, label, faults, path, note, children }) {
   return html`<div class=${fault ? "field wrong" : "field"}><label for=${id}>${label}</label>${children}${(fault || note) && html`<p id=${`${id}-note`}>${fault?.message ?? note}</p>`}</div>`;
 }
 
-const ROLES = [["viewer", "can see everything"], ["deployer", "can also change apps below its path; with the path /, jobs too"], ["admin", "can also change nodes, masters and tokens"]];
+const ROLES = [["viewer", "can see everything"], ["deployer", "can also change apps and groups of jobs below its path; with the path /, all jobs"], ["admin", "can also change nodes, masters and tokens"]];
 
 /** @param {{ isAdmin: boolean }} props */
 function Access({ isAdmin }) {
