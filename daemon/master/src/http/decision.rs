@@ -108,14 +108,13 @@ impl Api {
         self.decide_on_committed(caller, false, decide).await
     }
 
-    /// As [`Api::decide_and_propose`], but without a prediction and without a warning. For decisions that take long.
+    /// As [`Api::decide_and_propose`], but without a prediction and without a warning. For decisions that take long, on drover's
+    /// own routes: for those the router has confirmed the leadership.
     pub(super) async fn decide_exclusively<R, E>(
         &self,
         caller: &Caller,
         decide: impl FnMut(&ClusterState) -> Result<Decision<R>, E>,
     ) -> Result<R, DecisionError<E>> {
-        // First, so that a decision without commands need not be made twice.
-        self.consensus.read_index().await.map_err(|_| DecisionError::NoLeader)?;
         let _guard = self.planning.exclusive().await;
         self.decide_on_committed(caller, true, decide).await
     }
