@@ -130,7 +130,7 @@ impl PortMapping {
 
 impl HostVolume {
     /// The permission that it needs from the node; `None`: it is in the sandbox. `workload` is the
-    /// [scope](crate::task::Workload::scope) of the task.
+    /// [scope](crate::template::Template::scope) of the task.
     pub fn privilege(&self, workload: &str) -> Option<Privilege> {
         self.host_path.starts_with('/').then(|| Privilege::Volume {
             path: format!("/{}", self.host_path.trim_matches('/')),
@@ -188,7 +188,7 @@ impl ContainerOptions {
         RunOptions::parse(&self.parameters, self.network != Network::Host, self.is_privileged)
     }
 
-    /// The privileges that its node must grant. `workload` is the [scope](crate::task::Workload::scope) of the task.
+    /// The privileges that its node must grant. `workload` is the [scope](crate::template::Template::scope) of the task.
     pub fn privileges(&self, workload: &str) -> Vec<Privilege> {
         let volumes = self.volumes.iter().filter_map(|volume| volume.privilege(workload));
         let rights: Vec<Privilege> = match self.is_privileged {
