@@ -1,0 +1,1 @@
+//! What a master remembers outside the replicated state.
