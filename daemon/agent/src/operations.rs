@@ -270,7 +270,7 @@ impl Operations {
         self.run(self.calls.clone(), async move {
             let usage = count_errors("account", systemd.usage(&unit).await).unwrap_or_else(|error| {
                 debug!(unit, %error, "cannot read the resource usage, ignoring");
-                Usage { cpu_nanos: None, mem_peak_bytes: None }
+                Usage::default()
             });
             OperationResult::Completed(Completion::UsageRead { unit, usage })
         });

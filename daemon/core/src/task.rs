@@ -199,14 +199,33 @@ impl ExecutorUpdate {
     }
 }
 
-/// Resource usage of a unit, from systemd's accounting.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// What all processes of a terminated task have used, as the kernel has counted it. `None`: unknown.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Usage {
     /// CPU time in nanoseconds.
     pub cpu_nanos: Option<u64>,
-    /// Peak memory usage in bytes (systemd 254 and newer).
-    pub mem_peak_bytes: Option<u64>,
+    /// The most memory at any time, including the page cache.
+    #[serde(rename = "memPeakBytes")]
+    pub memory_peak_bytes: Option<u64>,
+    /// Bytes read from block devices.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub io_read_bytes: Option<u64>,
+    /// Bytes written to block devices.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub io_write_bytes: Option<u64>,
+}
+
+impl Usage {
+    /// CPU time in milliseconds.
+    pub fn cpu_ms(&self) -> Option<u64> {
+        self.cpu_nanos.map(|nanos| nanos / 1_000_000)
+    }
+
+    /// Whether it has bytes read or written, which need [`Feature::RunRecords`](crate::feature::Feature).
+    pub fn has_io(&self) -> bool {
+        self.io_read_bytes.or(self.io_write_bytes).is_some()
+    }
 }
 
 /// The app, job or framework that a task belongs to, and which instance or attempt the task is.

@@ -177,7 +177,7 @@ impl Systemd {
                 output.replies.push((call, Completion::Observed { unit, outcome }));
             }
             Effect::ReadUsage { unit } => {
-                let usage = Usage { cpu_nanos: self.units.contains_key(&unit).then_some(1), mem_peak_bytes: None };
+                let usage = Usage { cpu_nanos: self.units.contains_key(&unit).then_some(1), ..Usage::default() };
                 output.replies.push((call, Completion::UsageRead { unit, usage }));
             }
             Effect::List => {
@@ -205,7 +205,7 @@ impl Systemd {
 
     /// The properties of a unit, with its resource usage.
     pub(crate) fn observe(&self, unit: &str) -> Option<Box<ObservedUnit>> {
-        let usage = Some(Usage { cpu_nanos: Some(1), mem_peak_bytes: None });
+        let usage = Some(Usage { cpu_nanos: Some(1), ..Usage::default() });
         self.units.get(unit).map(|unit| Box::new(ObservedUnit { usage, ..unit.observed.clone() }))
     }
 

@@ -537,7 +537,12 @@ impl Systemd {
             Err(Error::Rejected { .. }) => Ok(None),
             Err(error) => Err(error),
         };
-        Ok(Usage { cpu_nanos: read_counter("CPUUsageNSec").await?, mem_peak_bytes: read_counter("MemoryPeak").await? })
+        Ok(Usage {
+            cpu_nanos: read_counter("CPUUsageNSec").await?,
+            memory_peak_bytes: read_counter("MemoryPeak").await?,
+            io_read_bytes: read_counter("IOReadBytes").await?,
+            io_write_bytes: read_counter("IOWriteBytes").await?,
+        })
     }
 
     /// Removes state directories, whoever owns their content. The paths are relative to the manager's state directory.
@@ -659,7 +664,12 @@ pub(crate) fn observed(unit: &str, general: &Properties, service: &Properties) -
             .map(str::to_owned)
             .collect(),
         slice: value::text(service, "Slice").unwrap_or_default().to_owned(),
-        usage: Some(Usage { cpu_nanos: counter(service, "CPUUsageNSec"), mem_peak_bytes: counter(service, "MemoryPeak") }),
+        usage: Some(Usage {
+            cpu_nanos: counter(service, "CPUUsageNSec"),
+            memory_peak_bytes: counter(service, "MemoryPeak"),
+            io_read_bytes: counter(service, "IOReadBytes"),
+            io_write_bytes: counter(service, "IOWriteBytes"),
+        }),
         ..ObservedUnit::default()
     };
     patch_of(general).apply_to(&mut observed);

@@ -204,6 +204,9 @@ impl Session {
                     if !state.has(Feature::Executors) {
                         status.update = None;
                     }
+                    if let Some(usage) = status.usage.as_mut().filter(|_| !state.has(Feature::RunRecords)) {
+                        (usage.io_read_bytes, usage.io_write_bytes) = (None, None);
+                    }
                     Command::RecordStatus { agent: self.agent.clone(), status: Box::new(status), at }
                 };
                 (Pending::Record(received), updates.map(record).collect())

@@ -7,7 +7,7 @@ use crate::feature::Feature;
 use crate::framework::Launch;
 use crate::health::{Health, Verdict};
 use crate::ids::{AgentId, TaskId};
-use crate::job::RunState;
+use crate::job::{Attempt, RunState};
 use crate::json::json_bytes;
 use crate::notice::Cause;
 use crate::reservation::VolumeKey;
@@ -381,6 +381,18 @@ impl ClusterState {
                     run.exit = status.and_then(|status| status.exit);
                     run.ended_at = status.filter(|_| self.version.has(Feature::TaskTimes)).map(|status| status.at);
                     run.message = message.to_owned();
+                    if self.version.has(Feature::RunRecords) {
+                        run.end_attempt(Attempt {
+                            task: task.id.clone(),
+                            host: task.host.clone(),
+                            started_at: task.started_at,
+                            ended_at: at,
+                            state,
+                            exit: task.exit,
+                            reason: message.to_owned(),
+                            usage: status.and_then(|status| status.usage).unwrap_or_default(),
+                        });
+                    }
                     events.push(EventKind::RunChanged(Box::new(run.clone())));
                 }
             }
