@@ -38,6 +38,7 @@ let
 
   data = import ./data.nix { inherit lib mkMember withUnit; };
   resources = import ./resources.nix { inherit lib mkMember withUnit; };
+  policies = import ./policies.nix { inherit lib mkMember withUnit; };
   notifications = import ./notifiers.nix {
     inherit lib mkMember withUnit;
     inherit (data) secretReference;
@@ -48,7 +49,7 @@ let
     let
       runsElsewhere = "a task can run on any node, so it cannot depend on units of one node. Use `after` for apps and jobs that it needs";
       isRestarted = "a change always replaces the instances of an app, and applies to the next run of a job";
-      isKept = "drover restarts apps and retries jobs. To configure this, use fields such as backoffSeconds and retries in `definition`";
+      isKept = "drover restarts apps and retries jobs. To configure this, use `definition.backoffSeconds` of an app, or `retries` of a job";
     in
     {
       aliases = "drover chooses the names of units";
@@ -57,7 +58,7 @@ let
       conflicts = "keep apps apart with `constraints`";
       documentation = "use `labels`";
       notSocketActivated = isRestarted;
-      onFailure = "use `notify`; a notifier can also run a job";
+      onFailure = "use `notify`, or a job with `after` and `runOn = \"failure\"`";
       onSuccess = "use a job with `after`";
       overrideStrategy = "the unit of a task has no file";
       partOf = runsElsewhere;
@@ -92,7 +93,7 @@ let
   refusedForJobs = refused // {
     documentation = "use `description`";
     healthChecks = "only apps have health checks; a run succeeds if its program exits with 0";
-    instances = "a job has one run at a time; for a program that keeps running, use services.drover.apps";
+    instances = "a job has runs instead; for one on each node, use `everyNode`, and for a program that keeps running, use services.drover.apps";
     labels = "only apps have labels";
     ports = "only apps have ports; for a server, use services.drover.apps";
   };
@@ -365,6 +366,7 @@ let
         mkRefused refusedForJobs
         // common
         // notifications.ofJob
+        // policies
         // {
           name = lib.mkOption {
             type = types.nonEmptyStr;
@@ -389,14 +391,15 @@ let
             default = [ ];
             apply = lib.toList;
             example = "Mon..Fri 03:00";
-            description = "Schedule as a calendar event of {manpage}`systemd.time(7)`, like {option}`systemd.services.<name>.startAt`.";
+            description = "Schedule as one or more calendar events of {manpage}`systemd.time(7)`, like {option}`systemd.services.<name>.startAt`.";
           };
 
-          schedule = mkMember types.nonEmptyStr {
+          schedule = mkMember (types.either types.nonEmptyStr (types.nonEmptyListOf types.nonEmptyStr)) {
             example = "0 3 * * mon-fri";
             description = ''
               Schedule, as an alternative to {option}`startAt`: a cron line, `OnCalendar=` with a calendar event of
-              {manpage}`systemd.time(7)`, or a repeating interval such as `R/2024-05-01T02:30:00Z/P1D`.
+              {manpage}`systemd.time(7)`, or a repeating interval such as `R/2024-05-01T02:30:00Z/P1D`. With a list, the job runs at the times
+              of all of them.
             '';
           };
 
@@ -414,7 +417,8 @@ let
             example = [ "extract" ];
             description = ''
               Jobs after which this job runs, as an alternative to a schedule. It runs when each of them has succeeded since its own last
-              run. Use names in {option}`services.drover.jobs`. For jobs that are declared elsewhere, use `definition.parents`.
+              run, or as {option}`runOn` says. Use names in {option}`services.drover.jobs`. For jobs that are declared elsewhere, use
+              `definition.parents`.
             '';
           };
         };

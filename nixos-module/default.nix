@@ -7,6 +7,7 @@
 # | `apps.nix`, `apply.nix`   | apps and jobs, and how a switch applies them  |
 # | `data.nix`                | their volumes, files and secrets              |
 # | `resources.nix`           | their limits, devices and downloads           |
+# | `policies.nix`            | when jobs catch up, overlap and are retried   |
 # | `notifiers.nix`           | where their failures are reported             |
 #
 # These files have the options and their assertions. `machine.nix` turns the values into units and rules of the firewall.

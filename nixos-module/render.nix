@@ -97,8 +97,26 @@ let
   ) apps;
   declaredApps = enabled allApps;
 
+  # The options of `policies.nix`.
+  policies = {
+    missed = null;
+    missedMax = null;
+    startDeadline = null;
+    overlap = null;
+    retries = null;
+    retryDelay = null;
+    retryBackoff = null;
+    retryDelayMax = null;
+    disableAfter = null;
+    pools = { };
+    spread = null;
+    everyNode = null;
+    runOn = null;
+  };
+
   allJobs = withDefaults "name" (
     common
+    // policies
     // {
       description = "";
       group = null;
@@ -253,31 +271,21 @@ let
     # An empty list means no ports; null means the default, one port.
     // (if app.ports == null then { } else { portDefinitions = map withoutEmpty app.ports; })) app.definition;
 
-  scheduleOf =
-    job:
-    if job.schedule != null then
-      job.schedule
-    else if job.startAt != [ ] then
-      "OnCalendar=${head job.startAt}"
-    else
-      null;
+  schedulesOf = job: if job.schedule != null then toList job.schedule else map (event: "OnCalendar=${event}") job.startAt;
+  takesDefaultZone = job: job.timeZone == null && builtins.any schedules.takesZone (schedulesOf job);
 
   # The program, the user and the environment have Chronos' names, which masters of every release accept.
   renderJob =
     job:
     let
-      schedule = scheduleOf job;
+      all = schedulesOf job;
       environment = environmentOf job;
       plain = removeAttrs environment (secretVariables job);
     in
-    merge (withoutEmpty (sharedOf job // {
+    merge (withoutEmpty (sharedOf job // builtins.intersectAttrs policies job // {
       inherit (job) name description group;
-      inherit schedule;
-      scheduleTimeZone =
-        if job.timeZone == null && schedule != null && schedules.takesZone schedule then
-          timeZone
-        else
-          job.timeZone;
+      schedule = if length all == 1 then head all else all;
+      scheduleTimeZone = if takesDefaultZone job then timeZone else job.timeZone;
       parents = parentsOf job;
       command = if isList job.command then head job.command else job.command;
       shell = if isList job.command then false else null;
@@ -304,8 +312,8 @@ let
     ExecStart = "use the option `script` or `command`";
     ExecStartPre = "use the option `preStart`";
     MemoryMax = "use the option `mem`";
-    Restart = "drover always restarts an app, and retries a job as often as `definition.retries` says";
-    RestartSec = "use `definition.backoffSeconds` of an app, `definition.retryDelay` of a job";
+    Restart = "drover always restarts an app, and retries a job as often as `retries` says";
+    RestartSec = "use `definition.backoffSeconds` of an app, `retryDelay` of a job";
     RuntimeMaxSec = "use `definition.maxCompletionTime` of a job";
     TimeoutStopSec = "use the option `taskKillGracePeriodSeconds`";
     User = "use the option `user`";
@@ -563,8 +571,8 @@ let
           job.definition.parents or null
         ];
       wrong = why: fault "jobs" name "" why;
-      whyNot =
-        if job.schedule != null then schedules.whyNot job.schedule else schedules.whyNotEvent (head job.startAt);
+      wrongSchedule = fault "jobs" name (if job.schedule != null then ".schedule" else ".startAt");
+      whysNot = if job.schedule != null then map schedules.whyNot (schedulesOf job) else map schedules.whyNotEvent job.startAt;
     in
     faultsOfBoth "jobs" name job
     ++ concatMap (faultsOfAfter "jobs" name allJobs "use `definition.parents`") job.after
@@ -574,12 +582,13 @@ let
     ++ (
       if length ways > 1 then
         wrong "must have only one of `startAt`, `schedule` and `after`"
-      else if length job.startAt > 1 then
-        fault "jobs" name ".startAt" "a job has only one schedule; write it as one expression, or declare several jobs"
+      else if filter isString whysNot != [ ] then
+        concatMap wrongSchedule (filter isString whysNot)
+      # A job has one `scheduleTimeZone`, which would contradict the zones of the other schedules.
+      else if timeZone != null && takesDefaultZone job && !builtins.all schedules.takesZone (schedulesOf job) then
+        wrongSchedule "only some of the schedules have a time zone of their own; give each of them one, or set `timeZone` instead"
       else
-        faultIf (scheduleOf job != null && whyNot != null) "jobs" name
-          (if job.schedule != null then ".schedule" else ".startAt")
-          whyNot
+        [ ]
     );
 
   # Two declarations of the same app or job under different names, perhaps in different files.

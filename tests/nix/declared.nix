@@ -172,6 +172,11 @@ let
     # Limits, devices, downloads and notifiers. No node of the lab has these devices.
     notifiers = removeAttrs (import ../../nixos-module/scenarios/apps-with-notifiers.nix).services.drover [ "settings" ];
 
+    policies = {
+      apps = { };
+      inherit ((import ../../nixos-module/scenarios/jobs-with-policies.nix).services.drover) jobs;
+    };
+
     nothing = {
       apps = { };
       jobs = { };

@@ -271,10 +271,19 @@ let
       declared = job {
         startAt = [
           "02:30"
-          "14:30"
+          "14:60"
         ];
       };
-      expect = "jobs.nightly.startAt: a job has only one schedule";
+      expect = "jobs.nightly.startAt: '14:60' is not a calendar event";
+    }
+    {
+      declared = { timeZone = "Europe/Berlin"; } // job {
+        schedule = [
+          "@daily"
+          "CRON_TZ=Asia/Tokyo 0 3 * * *"
+        ];
+      };
+      expect = "jobs.nightly.schedule: only some of the schedules have a time zone of their own";
     }
     {
       declared = job { startAt = [ "30 2 * * 1-5" ]; };
