@@ -16,6 +16,7 @@ mod cluster_secrets;
 mod cluster_wait;
 mod container;
 mod context;
+mod convert;
 mod copy_to;
 mod defaults;
 mod doctor;
@@ -148,6 +149,9 @@ enum Command {
     Plan(plan::PlanArgs),
     /// Check files without a cluster
     Validate(validate::ValidateArgs),
+    /// Print the definitions for the files of another system
+    #[command(subcommand)]
+    Convert(convert::ConvertCommand),
     /// Print a JSON Schema of the files, for editors
     #[command(after_help = schema::AFTER_HELP)]
     Schema,
@@ -215,6 +219,7 @@ impl Command {
             Self::Cluster(cluster::ClusterCommand::Init(_) | cluster::ClusterCommand::Secrets { .. })
                 | Self::Nodes(nodes::NodesCommand::Join(_))
                 | Self::Validate(_)
+                | Self::Convert(_)
                 | Self::Schema
                 | Self::ExitCodes
                 | Self::Completion(_)
@@ -262,6 +267,7 @@ async fn run(cli: Cli, screen: Screen) -> Result<Exit, Failure> {
         Some(Command::Why(args)) => why::run(context, args).await,
         Some(Command::Plan(args)) => plan::run(context, args).await,
         Some(Command::Validate(args)) => validate::run(context, args).await,
+        Some(Command::Convert(command)) => convert::run(context, &command),
         Some(Command::Schema) => schema::run(context),
         Some(Command::Apply(args)) => apply::run(context, args).await,
         Some(Command::Frameworks(args)) => frameworks::run(context, args).await,

@@ -4,6 +4,7 @@
 
 mod access;
 mod copying;
+mod crontab;
 mod draining;
 mod events;
 mod exits;
