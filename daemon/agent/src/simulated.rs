@@ -1,5 +1,6 @@
-//! An agent without a node, for `./bench agents` and `./bench page`. Its session with the leader is a real one. Its
-//! tasks are entries in a table, which run as soon as they are assigned and terminate as soon as they are killed.
+//! An agent without a node, for the benchmarks. Its session with the leader is a real one. Its tasks are entries in a table,
+//! which run as soon as they are assigned and terminate as soon as they are killed. The command `true` exits when the leader has
+//! acknowledged its start, so it has two statuses in two messages, like a real program.
 
 use crate::clock::{now, sleep_until};
 use crate::config::Limits;
@@ -10,7 +11,7 @@ use drover_api::agent::{AgentMessage, AssignedTask, CgroupUsage, MasterMessage, 
 use drover_core::agent::AgentInfo;
 use drover_core::health::Health;
 use drover_core::ids::TaskId;
-use drover_core::task::{Exit, Reason, TaskState, TaskStatus};
+use drover_core::task::{Exit, Program, Reason, TaskState, TaskStatus, Usage};
 use drover_pki::Credentials;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -94,6 +95,9 @@ pub async fn simulate(
                         false
                     });
                 }
+                Some(FromLeader::Message(MasterMessage::Acknowledge { statuses: acknowledged })) => {
+                    statuses = acknowledged.iter().filter_map(|(id, _)| tasks.exit(id)).collect();
+                }
                 Some(FromLeader::Message(_)) => {}
             },
             Some(update) = services.recv() => {
@@ -127,6 +131,8 @@ struct SimulatedTask {
     usage: CgroupUsage,
     /// Whether the leader has received its usage.
     is_reported: bool,
+    /// Whether its program exits by itself.
+    exits: bool,
 }
 
 impl Tasks {
@@ -159,7 +165,7 @@ impl Tasks {
         }
         removed.iter().for_each(|id| drop(self.tasks.remove(id)));
         let mut statuses = Vec::new();
-        for AssignedTask { id, kill, committed_seq, .. } in assigned {
+        for AssignedTask { id, spec, kill, committed_seq, .. } in assigned {
             let known = self.tasks.remove(&id);
             let (state, reason) = match (&kill, known.as_ref().map(|task| task.status.state)) {
                 (None, None) => (TaskState::Running, Reason::Normal),
@@ -190,10 +196,26 @@ impl Tasks {
             };
             statuses.push(status.clone());
             let usage = self.random_usage();
-            self.tasks.insert(id, SimulatedTask { status, usage, is_reported: false });
+            let exits = matches!(&spec.program, Program::Shell(command) if command == "true");
+            self.tasks.insert(id, SimulatedTask { status, usage, is_reported: false, exits });
         }
         self.running = self.tasks.values().filter(|task| !task.status.state.is_terminal()).count() as i64;
         statuses
+    }
+
+    /// Finishes a running task if its program exits by itself. Returns its last status.
+    fn exit(&mut self, id: &TaskId) -> Option<TaskStatus> {
+        let task = self.tasks.get_mut(id).filter(|task| task.exits && task.status.state == TaskState::Running)?;
+        task.status = TaskStatus {
+            seq: task.status.seq + 1,
+            state: TaskState::Finished,
+            at: now().time,
+            exit: Some(Exit::Code(0)),
+            usage: Some(Usage { cpu_nanos: Some(1_000_000), memory_peak_bytes: task.usage.mem_bytes, ..Usage::default() }),
+            ..task.status.clone()
+        };
+        self.running -= 1;
+        Some(task.status.clone())
     }
 
     fn random_usage(&mut self) -> CgroupUsage {
@@ -229,6 +251,7 @@ impl Tasks {
 mod tests {
     use super::*;
     use crate::prober::spec;
+    use drover_core::task::TaskSpec;
 
     #[test]
     fn tasks_run_when_assigned_and_terminate_when_killed() {
@@ -256,5 +279,20 @@ mod tests {
         assert_eq!(tasks.all_statuses().len(), 1, "its status may be lost");
         assert_eq!(tasks.assign(true, Vec::new(), &[]), []);
         assert_eq!(tasks.all_statuses(), []);
+    }
+
+    #[test]
+    fn only_the_command_true_exits_and_only_once() {
+        let task = |command: &str| AssignedTask {
+            id: TaskId::new(command),
+            spec: TaskSpec { program: Program::Shell(command.into()), ..spec() }.into(),
+            kill: None,
+            committed_seq: 0,
+            ports: Vec::new(),
+        };
+        let mut tasks = Tasks::new("a");
+        tasks.assign(true, vec![task("true"), task("sleep")], &[]);
+        let exits = ["true", "true", "sleep"].map(|id| tasks.exit(&TaskId::new(id)).map(|status| (status.seq, status.state)));
+        assert_eq!((exits, tasks.running()), ([Some((2, TaskState::Finished)), None, None], 1));
     }
 }
