@@ -299,6 +299,10 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
         Command::ChangeNotifier { .. } => vec![Object::Destinations],
         Command::RemoveSecret { name, .. } => vec![Object::Secret(name)],
         Command::MarkJobSuccess { job, .. } => vec![named(job)],
+        Command::SkipSlots { skipped, .. } => vec![named(&skipped.job)],
+        Command::StopRun { run, .. } => vec![state.runs.get(run).map_or(Object::Cluster, |run| named(&run.job))],
+        Command::ReportAttempt { task, .. } => vec![state.run_of_task(task).map_or(Object::Cluster, |run| named(&run.job))],
+        Command::ChangeRepair { change, .. } => change.jobs(state).into_iter().map(named).collect(),
         // The subscriber of a known framework gets its tasks, also those of roles that the framework no longer has.
         Command::SubscribeFramework { id, info, .. } => {
             let known = state.frameworks.get(id).into_iter().flat_map(|known| &known.info.roles);

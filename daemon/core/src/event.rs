@@ -5,7 +5,7 @@ use crate::app::App;
 use crate::deployment::Deployment;
 use crate::health::Health;
 use crate::ids::{AgentId, AppId, FrameworkId, JobName, NotifierName, OwnerName, SecretName};
-use crate::job::Run;
+use crate::job::{Run, Skipped};
 use crate::json::json_bytes;
 use crate::task::Task;
 use crate::time::Timestamp;
@@ -116,6 +116,8 @@ pub enum EventKind {
     FrameworkRemoved(FrameworkId),
     /// The state of a run changed.
     RunChanged(Box<Run>),
+    /// Slots of a job get no run.
+    SlotsSkipped(Skipped),
     /// A master was removed from the cluster. Contains its name.
     MasterRemoved(String),
     /// The cluster version was raised to this one.

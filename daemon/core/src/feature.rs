@@ -108,6 +108,12 @@ pub enum Feature {
     Secrets,
     /// Files in definitions.
     Files,
+    /// Runs have their attempts and the slot of their chain, and skipped slots are events.
+    RunRecords,
+    /// The policies of jobs, and reports about attempts.
+    JobPolicies,
+    /// Reruns and backfills.
+    Repairs,
 }
 
 impl Feature {
@@ -128,7 +134,7 @@ impl Feature {
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
             ResourceLimits | Devices | Downloads => 12,
-            JobsOnRequest | Notifiers => 12,
+            JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,
         }

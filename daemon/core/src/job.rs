@@ -3,13 +3,15 @@
 
 use crate::app::Constraint;
 use crate::failures_by_agent::FailuresByAgent;
-use crate::ids::{JobName, RunId, TaskId};
+use crate::ids::{AgentId, JobName, RunId, TaskId};
 use crate::image::Container;
+use crate::job_policies::{Policies, PoolId, RETRY_DELAY_MAX_DEFAULT, RunOn};
 use crate::notifier::Notify;
 use crate::ownership::Ownership;
+use crate::repair::RepairTag;
 use crate::resources::{CustomResources, Scalars};
 use crate::schedule::Schedule;
-use crate::task::{Exit, Program, TaskState};
+use crate::task::{Exit, Program, TaskState, Usage};
 use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -90,6 +92,9 @@ pub struct Job {
     /// Newer fields that go to its tasks.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub options: TaskOptions,
+    /// What happens to missed slots, overlapping runs and failures.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub policies: Policies,
     /// Time of the last change of the definition, which is also its version.
     pub changed_at: Timestamp,
 }
@@ -123,6 +128,7 @@ impl Job {
             kill_grace: None,
             notify: Notify::default(),
             options: TaskOptions::default(),
+            policies: Policies::default(),
             changed_at: Timestamp(0),
         }
     }
@@ -130,6 +136,20 @@ impl Job {
     /// Whether it has neither a schedule nor parents.
     pub fn is_on_request(&self) -> bool {
         matches!(&self.trigger, Trigger::Parents(parents) if parents.is_empty())
+    }
+
+    /// Its pools, each with the number of active runs from which on its own runs wait.
+    pub fn pools(&self) -> impl Iterator<Item = (PoolId, u32)> {
+        let id = |name: &String| PoolId { group: self.options.group.clone(), name: name.clone() };
+        self.policies.pools.iter().map(move |(name, size)| (id(name), *size))
+    }
+
+    /// The delay before a retry that follows this number of others.
+    pub fn retry_delay_after(&self, retries: u32) -> Millis {
+        let Some(factor) = self.policies.retry_backoff_milli.filter(|factor| *factor > 1000) else { return self.retry_delay };
+        let longest = self.policies.retry_delay_max.unwrap_or(RETRY_DELAY_MAX_DEFAULT).max(self.retry_delay);
+        let delay = self.retry_delay.0 as f64 * (f64::from(factor) / 1000.0).powf(f64::from(retries)).min(f64::MAX);
+        Millis(delay.round() as u64).min(longest)
     }
 
     /// Whether a shell runs its command.
@@ -155,15 +175,28 @@ pub struct JobRecord {
     /// When the job was created.
     #[serde(default)]
     pub created_at: Timestamp,
-    /// Number of successes of each parent since the last start of this job and of that parent.
+    /// Number of successes of each parent since the last start of this job and of that parent. With another
+    /// [`RunOn`], the results count that the job follows.
     #[serde(rename = "edges")]
     pub parent_successes: BTreeMap<JobName, u32>,
+    /// The slot of the last run that was counted for each parent.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub parent_slots: BTreeMap<JobName, Timestamp>,
     /// Number of successful runs.
     pub success_count: u64,
     /// Number of failed runs.
     pub error_count: u64,
     /// Number of failed runs since the last success.
     pub errors_since_success: u64,
+    /// How many of those do not count for `disableAfter`: the job was enabled after them, or they were repairs.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub errors_excused: u64,
+    /// The number of consecutive failures for which `disableAfter` has disabled the job, while it is disabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disabled_after: Option<u64>,
+    /// The highest number in the id of a run for one of its nodes. These may be too many for `history`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_run_number: Option<i64>,
     /// Time of the last success.
     pub last_success: Option<Timestamp>,
     /// Time of the last failed run.
@@ -182,6 +215,18 @@ impl JobRecord {
     /// The parents that still have to succeed before the next run.
     pub fn parents_awaited(&self) -> impl Iterator<Item = &JobName> {
         self.parent_successes.iter().filter(|(_, count)| **count == 0).map(|(parent, _)| parent)
+    }
+
+    /// Whether the results of its parents start a job that follows `run_on`.
+    pub fn is_released(&self, run_on: RunOn) -> bool {
+        let awaited = self.parents_awaited().count();
+        awaited < self.parent_successes.len() && (awaited == 0 || run_on == RunOn::Failure)
+    }
+
+    /// The newest slot of the runs of parents that count now.
+    pub fn slot_of_parents(&self) -> Option<Timestamp> {
+        let counted = self.parent_successes.iter().filter(|(_, count)| **count > 0);
+        counted.filter_map(|(parent, _)| self.parent_slots.get(parent)).max().copied()
     }
 
     /// The end of the first run that failed after the last success; `None` if none has failed since.
@@ -256,8 +301,11 @@ pub struct Run {
     pub id: RunId,
     /// The job.
     pub job: JobName,
-    /// Its slot, or the time when it was started for another reason.
+    /// Its slot, that of the root of its chain, or the time when it was requested.
     pub slot: Timestamp,
+    /// When it was due, if not at its slot: because of `spread`, or because parents or a repair have started it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub due_at: Option<Timestamp>,
     /// Why it was started.
     pub cause: Cause,
     /// Arguments of a run on request, which are appended to those of the job.
@@ -288,6 +336,159 @@ pub struct Run {
     pub exit: Option<Exit>,
     /// Message about the termination of its last attempt.
     pub message: String,
+    /// Its attempts that have terminated: the first, and the last ones up to [`ATTEMPTS_KEPT`]. Empty in [`JobRecord::history`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub attempts: Vec<Attempt>,
+    /// The node that it belongs to, with `everyNode`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<AgentId>,
+    /// What it shares with the runs of the same start on other nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub siblings: Option<Siblings>,
+    /// The repair that has started it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repair: Option<RepairTag>,
+    /// The number of processed elements that its attempts have reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub elements: Option<u64>,
+    /// The callback of its current attempt, with `async`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub callback: Option<Callback>,
+    /// Why it gets no further attempt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped: Option<StopReason>,
+}
+
+/// An attempt that has terminated.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Attempt {
+    /// Its task.
+    pub task: TaskId,
+    /// Host name of its node.
+    pub host: String,
+    /// When it started to run, by the clock of its node.
+    pub started_at: Option<Timestamp>,
+    /// When it terminated.
+    pub ended_at: Timestamp,
+    /// Its terminal state.
+    pub state: TaskState,
+    /// Its exit status.
+    pub exit: Option<Exit>,
+    /// Message about its termination.
+    pub reason: String,
+    /// What it has used.
+    pub usage: Usage,
+}
+
+/// The runs of one start of a job with `everyNode`. The last one that finishes counts for the job and its dependents.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Siblings {
+    /// The run that the start has made.
+    pub first: RunId,
+    /// The worst result of some that have finished. Each passes it on to one that has not.
+    pub worst: Option<RunResult>,
+}
+
+/// What a finished run means for its job and the dependents. A later variant overrides an earlier one among [`Siblings`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum RunResult {
+    /// Its node was lost before it was launched.
+    Omitted,
+    /// It has succeeded.
+    Succeeded,
+    /// It was replaced, or removed from the queue.
+    Withdrawn,
+    /// It was killed on request.
+    Killed,
+    /// It has failed.
+    Failed,
+}
+
+/// The callback of an attempt of an `async` job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Callback {
+    /// It has not arrived.
+    Awaited,
+    /// It has arrived with this status; 0 is success.
+    Code(i32),
+}
+
+/// What is reported about an attempt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum AttemptReport {
+    /// The work of an `async` job is complete.
+    Ended {
+        /// Its status; 0 is success.
+        code: i32,
+    },
+    /// It has made progress.
+    Progress {
+        /// The number of elements since its last report.
+        elements: u64,
+    },
+    /// The leader has waited for the callback until `maxCompletionTime`.
+    TimedOut,
+}
+
+/// Why a run gets no further attempt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum StopReason {
+    /// A newer start replaces it.
+    Replaced,
+    /// It was not launched before its `startDeadline`.
+    Deadline,
+    /// Its node is lost, removed or cordoned.
+    NodeLost,
+    /// It did not fit on its node in time.
+    NodeFull,
+    /// A client has killed it while it had no task.
+    Requested,
+}
+
+impl StopReason {
+    /// The reason as a sentence about the run.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Replaced => "a newer run has replaced it",
+            Self::Deadline => "it was not launched before its startDeadline",
+            Self::NodeLost => "its node is lost or cordoned",
+            Self::NodeFull => "it did not fit on its node in time",
+            Self::Requested => "a client has killed it",
+        }
+    }
+}
+
+/// Consecutive slots of a job that get no run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Skipped {
+    /// The job.
+    pub job: JobName,
+    /// The first slot.
+    pub first: Timestamp,
+    /// The last slot.
+    pub last: Timestamp,
+    /// Their number.
+    pub count: u64,
+    /// The reason.
+    pub reason: SkipReason,
+}
+
+/// Why slots get no run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum SkipReason {
+    /// They were more than `epsilon` late.
+    Missed,
+    /// Their `startDeadline` had passed.
+    Deadline,
+    /// Another run was unfinished.
+    Overlap,
+    /// A client requested it.
+    Requested,
 }
 
 impl Run {
@@ -310,6 +511,14 @@ impl Run {
             host: None,
             exit: None,
             message: String::new(),
+            due_at: None,
+            attempts: Vec::new(),
+            node: None,
+            siblings: None,
+            repair: None,
+            elements: None,
+            callback: None,
+            stopped: None,
         }
     }
 
@@ -320,7 +529,58 @@ impl Run {
 
     /// Whether its last attempt has succeeded and it is to be finished.
     pub fn has_succeeded(&self) -> bool {
+        matches!(self.state, RunState::AttemptEnded { state: TaskState::Finished, .. }) && !self.awaits_callback()
+    }
+
+    /// Whether the process of its attempt has succeeded, and only the callback is missing.
+    pub fn awaits_callback(&self) -> bool {
         matches!(self.state, RunState::AttemptEnded { state: TaskState::Finished, .. })
+            && self.callback == Some(Callback::Awaited)
+    }
+
+    /// Whether its slot is also reported as [`Skipped`].
+    pub fn is_skipped(&self) -> bool {
+        self.stopped == Some(StopReason::Deadline) && self.node.is_none()
+    }
+
+    /// When it was due.
+    pub fn due(&self) -> Timestamp {
+        self.due_at.unwrap_or(self.slot)
+    }
+
+    /// How long after it was due it started to run; `None` if it has not, or if it was retried and has no `attempts`.
+    pub fn lateness(&self) -> Option<Millis> {
+        let first = self.attempts.iter().find_map(|attempt| attempt.started_at);
+        let started_at = first.or(self.started_at.filter(|_| self.attempt == 0 || !self.attempts.is_empty()))?;
+        Some(started_at.since(self.due()))
+    }
+
+    /// Records an attempt. To be called after `state`, `exit` and `message` have been set for its termination.
+    pub fn end_attempt(&mut self, mut attempt: Attempt) {
+        attempt.reason.truncate(attempt.reason.floor_char_boundary(REASON_BYTES_MAX));
+        if self.attempts.len() >= ATTEMPTS_KEPT {
+            self.attempts.remove(1);
+        }
+        self.attempts.push(attempt);
+        self.heed_callback();
+    }
+
+    /// Makes an attempt whose process has succeeded fail, if its callback has reported a failure.
+    pub(crate) fn heed_callback(&mut self) {
+        if let Some(Callback::Code(code)) = self.callback
+            && code != 0
+        {
+            self.overrule_success(TaskState::Failed, Some(Exit::Code(code)), &format!("its callback has the status {code}"));
+        }
+    }
+
+    /// Gives another result to an attempt whose process has succeeded.
+    pub(crate) fn overrule_success(&mut self, state: TaskState, exit: Option<Exit>, reason: &str) {
+        let RunState::AttemptEnded { state: TaskState::Finished, at } = self.state else { return };
+        (self.state, self.exit, self.message) = (RunState::AttemptEnded { state, at }, exit, reason.to_owned());
+        if let Some(attempt) = self.attempts.last_mut() {
+            (attempt.state, attempt.exit, attempt.reason) = (state, exit, reason.to_owned());
+        }
     }
 
     /// Duration of the last attempt, if it succeeded.
@@ -331,6 +591,12 @@ impl Run {
         }
     }
 }
+
+/// Most [`Run::attempts`].
+pub const ATTEMPTS_KEPT: usize = 20;
+
+/// Longest [`Attempt::reason`], in bytes.
+const REASON_BYTES_MAX: usize = 300;
 
 /// Default of [`Job::retry_delay`] (Chronos' `--failure_retry`).
 pub const RETRY_DELAY_DEFAULT: Millis = Millis::from_secs(60);

@@ -192,6 +192,7 @@ fn every_reason_is_told_at_once() {
         preferred_agents: BTreeSet::new(),
         data_nodes: None,
         volumes: None,
+        node: None,
     };
     let words: Vec<String> = no_match_reasons(&needs, &TaskCounts::default(), &node, &node.info.resources, 0)
         .iter()

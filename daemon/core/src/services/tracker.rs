@@ -129,6 +129,7 @@ impl ChangedObjects {
             | EventKind::FrameworkDisconnected(_)
             | EventKind::FrameworkRemoved(_)
             | EventKind::RunChanged(_)
+            | EventKind::SlotsSkipped(_)
             | EventKind::SecretChanged { .. }
             | EventKind::NotifierChanged { .. }
             | EventKind::MasterRemoved(_)

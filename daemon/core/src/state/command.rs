@@ -12,13 +12,14 @@ use crate::ids::{
     AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, OwnerName, PrincipalName, Role, RunId, SecretKeyId,
     SecretName, TaskId,
 };
-use crate::job::{Job, Run};
+use crate::job::{AttemptReport, Job, Run, Skipped, StopReason};
 use crate::join_token::{JoinToken, NodeRole};
 use crate::notice::{Alarm, Notice, Receipt, Subject};
 use crate::notifier::Notifier;
 use crate::ownership::Ownership;
 use crate::principal::Principal;
 use crate::quota::Quota;
+use crate::repair::RepairChange;
 use crate::reservation::ReservationChange;
 use crate::secret::SealedValue;
 use crate::task::{TaskGroup, TaskState, TaskStatus};
@@ -120,6 +121,18 @@ pub enum Command {
     RetryRun { run: RunId, attempt: u32, not_before: Timestamp, at: Timestamp },
     /// Finishes a run. `release`: it counts as a success for the jobs that depend on it. `disable`: its job is disabled.
     FinishRun { run: RunId, outcome: RunOutcome, release: bool, disable: bool, at: Timestamp },
+    /// Moves a job to the slot `next`. Rejected unless its next slot is the first skipped one. For a job with parents: discards
+    /// the results that would start it, and is rejected without these.
+    SkipSlots { skipped: Skipped, next: Option<Timestamp>, at: Timestamp },
+    /// Gives a run of a job with `everyNode` the first of these nodes, and adds a run with this id for each of the others.
+    /// Rejected if the run has a node.
+    AssignNodes { run: RunId, first: AgentId, others: Vec<(RunId, AgentId)>, at: Timestamp },
+    /// A run gets no further attempt, and its task is killed. Rejected if it was launched, unless the reason allows that.
+    StopRun { run: RunId, reason: StopReason, at: Timestamp },
+    /// Records the callback or the progress of the attempt with this task. Rejected unless that is the current one of its run.
+    ReportAttempt { task: TaskId, report: AttemptReport, at: Timestamp },
+    /// Starts, advances or cancels a rerun or a backfill.
+    ChangeRepair { change: Box<RepairChange>, at: Timestamp },
     /// Counts a success of a job without a run, because a client requested it (Chronos' `PUT job/success`).
     MarkJobSuccess { job: JobName, at: Timestamp },
     /// Creates, updates or, with `to` `None`, removes a notifier. `based_on` is the version that it replaces. `owner`: whose files
@@ -271,6 +284,11 @@ impl Command {
             | Self::StartRun { at, .. }
             | Self::RetryRun { at, .. }
             | Self::FinishRun { at, .. }
+            | Self::SkipSlots { at, .. }
+            | Self::AssignNodes { at, .. }
+            | Self::StopRun { at, .. }
+            | Self::ReportAttempt { at, .. }
+            | Self::ChangeRepair { at, .. }
             | Self::MarkJobSuccess { at, .. }
             | Self::ChangeNotifier { at, .. }
             | Self::SetAlarm { at, .. }

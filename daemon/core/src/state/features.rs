@@ -89,7 +89,14 @@ impl Command {
                 used.add_if(run.unexecuted > 0, Feature::Relaunches);
                 used.add_if(run.interrupted > 0, Feature::Volumes);
                 used.add_if(!run.env.is_empty(), Feature::Notifiers);
+                used.add_if(run.due_at.is_some() || !run.attempts.is_empty(), Feature::RunRecords);
+                used.add_if(run.node.is_some() || run.siblings.is_some() || run.stopped.is_some(), Feature::JobPolicies);
+                used.add_if(run.elements.is_some() || run.callback.is_some(), Feature::JobPolicies);
+                used.add_if(run.repair.is_some(), Feature::Repairs);
             }
+            Self::SkipSlots { .. } => used.add(Feature::RunRecords),
+            Self::AssignNodes { .. } | Self::StopRun { .. } | Self::ReportAttempt { .. } => used.add(Feature::JobPolicies),
+            Self::ChangeRepair { .. } => used.add(Feature::Repairs),
             Self::ChangeNotifier { .. } | Self::SetAlarm { .. } | Self::AcknowledgeNotices { .. } => {
                 used.add(Feature::Notifiers)
             }
@@ -137,6 +144,7 @@ fn add_job(job: &Job, used: &mut Newest) {
     used.add_if(job.is_on_request(), Feature::JobsOnRequest);
     used.add_if(!crate::is_default(&job.notify), Feature::Notifiers);
     used.add_if(job.kill_grace.is_some(), Feature::JobKillGrace);
+    used.add_if(!crate::is_default(&job.policies), Feature::JobPolicies);
 }
 
 fn add_launch(Launch { spec, allocation, .. }: &Launch, used: &mut Newest) {

@@ -21,10 +21,14 @@ mod jobs;
 mod notices;
 mod notifiers;
 mod owners;
+mod pools;
 mod principals;
 mod quotas;
 mod removed;
+mod repairs;
 mod reservations;
+mod run_policies;
+mod runs;
 mod secrets;
 mod size_limit;
 mod task_groups;
@@ -94,6 +98,7 @@ use crate::notifier::Notifier;
 use crate::ownership::Ownership;
 use crate::principal::Principal;
 use crate::quota::Quota;
+use crate::repair::Repairs;
 use crate::resources::Pools;
 use crate::secret::SecretRecord;
 use crate::table::Table;
@@ -169,6 +174,9 @@ pub struct ClusterState {
     pub jobs: Table<JobName, JobEntry>,
     /// Runs that are not finished.
     pub runs: Table<RunId, Run>,
+    /// Reruns and backfills.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub repairs: Repairs,
     /// Notifiers.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub notifiers: Table<NotifierName, Notifier>,
@@ -370,6 +378,11 @@ impl ClusterState {
             Command::FinishRun { run, outcome, release, disable, at } => {
                 self.finish_run(run, *outcome, *release, *disable, *at, events)
             }
+            Command::SkipSlots { skipped, next, at: _ } => self.skip_slots(skipped, *next, events),
+            Command::AssignNodes { run, first, others, at: _ } => self.assign_nodes(run, first, others, events),
+            Command::StopRun { run, reason, at: _ } => self.stop_run(run, *reason, events),
+            Command::ReportAttempt { task, report, at: _ } => self.report_attempt(task, *report, events),
+            Command::ChangeRepair { change, at } => self.change_repair(change, *at, events),
             Command::MarkJobSuccess { job, at } => self.mark_job_success(job, *at, events),
             Command::ChangeNotifier { name, based_on, to, .. } => self.change_notifier(name, *based_on, to.as_deref(), events),
             Command::SetAlarm { subject, from, to, notice, at: _ } => self.set_alarm(subject, *from, *to, notice.as_deref()),
@@ -422,6 +435,7 @@ impl ClusterState {
         }
         for (name, entry) in &self.jobs {
             self.index.add_child(name, &entry.record.parent_successes);
+            self.index.add_policies(&entry.job, &self.runs);
         }
         for (name, principal) in &self.principals {
             self.index.add_principal(name, principal);

@@ -98,6 +98,11 @@ impl ClusterState {
             | Command::RemoveJob { .. }
             | Command::RetryRun { .. }
             | Command::FinishRun { .. }
+            | Command::SkipSlots { .. }
+            | Command::AssignNodes { .. }
+            | Command::StopRun { .. }
+            | Command::ReportAttempt { .. }
+            | Command::ChangeRepair { .. }
             | Command::MarkJobSuccess { .. }
             | Command::DisconnectFramework { .. }
             | Command::RemoveFramework { .. }
