@@ -5,7 +5,7 @@ pub(crate) mod mirrors;
 mod schemas;
 
 use crate::chronos::JobView;
-use crate::drover::{NDJSON, PROBLEM_JSON, Problem, ServiceLine, TAR};
+use crate::drover::{NDJSON, Notification, PROBLEM_JSON, Problem, ServiceLine, TAR};
 use crate::routes::{self, Call, Kind, Parameter, Route, Rule, ValueType};
 use crate::v2::group::Group;
 use schemars::JsonSchema;
@@ -68,11 +68,19 @@ fn document() -> Value {
                 json!({ "description": description, "content": { content_type: { "schema": schema } } });
         }
     }
+    let notification = json!({ "post": {
+        "operationId": "Notify",
+        "summary": "What the leader sends to the `webhook` of a notifier with the format `json`.",
+        "security": [],
+        "requestBody": { "required": true, "content": { JSON: { "schema": schemas.response::<Notification>() } } },
+        "responses": { "2XX": { "description": "The receiver has accepted the message." } },
+    } });
     json!({
         "openapi": "3.1.0",
         "info": { "title": "drover", "version": "1", "description": DESCRIPTION, "license": { "name": env!("CARGO_PKG_LICENSE") } },
         "security": [{ "bearer": [] }, { "basic": [] }],
         "paths": paths,
+        "webhooks": { "notification": notification },
         "components": {
             "schemas": schemas.named(),
             "responses": responses,

@@ -5,6 +5,8 @@ use crate::members::{Asked, Search, Unknown};
 use crate::units;
 use crate::validation::{ITEMS_MAX, ValidationErrors};
 use drover_core::ids::{GroupId, SecretName};
+use drover_core::schedule;
+use drover_core::time::Millis;
 use serde_json::Value;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -189,6 +191,18 @@ impl<'a> JsonField<'a> {
         }
         // The range excludes negative numbers and overflow.
         Some((number * unit).round() as u64)
+    }
+
+    /// A period of ISO 8601; in drover's own API also a duration such as `90s`. An empty text is none.
+    pub(crate) fn period(&self, errors: &mut ValidationErrors) -> Option<Millis> {
+        let text = self.text(errors).filter(|text| !text.is_empty())?;
+        let span = match units::duration(text) {
+            _ if !self.is_own() || text.trim_start().starts_with('P') => schedule::parse_duration(text),
+            // The limits of a period apply, because the job is shown with one.
+            Some(span) => schedule::parse_duration(&format!("PT{}S", span.as_secs_f64())),
+            None => Err("must be a duration such as \"90s\", \"5min\" or \"PT5M\"".to_owned()),
+        };
+        span.map_err(|why| self.error(errors, why)).ok()
     }
 
     /// An integer.

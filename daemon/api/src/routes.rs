@@ -13,7 +13,7 @@ mod tests;
 
 pub use terms::{BodyLimit, Kind, Parameter, Rule, ValueType};
 
-use crate::drover as d;
+use crate::{chronos, drover as d};
 use crate::v2::{self, DeploymentResult, envelope};
 use http::Method;
 use serde_json::Value;
@@ -560,6 +560,12 @@ table! {
         MarkSuccess PUT "/scheduler/job/success/{name}" WriteJobs { content_type: TEXT };
         /// Kills the tasks of a job.
         KillJob DELETE "/scheduler/task/kill/{name}" WriteJobs, (name) () => () { statuses: &[204] };
+        /// Kills the tasks of all jobs that the caller may change.
+        KillAllJobs DELETE "/scheduler/task/all" WriteJobs { statuses: &[204] };
+        /// Reports the result of an attempt of an `async` job.
+        EndAttempt PUT "/scheduler/task/{task}" WriteJobs, (task) chronos::Callback => () { statuses: &[204] };
+        /// Adds to the number of elements that a run has processed.
+        AddProgress POST "/scheduler/job/{name}/task/{task}/progress" WriteJobs, (name, task) chronos::Progress => () { statuses: &[204] };
         /// A percentile of the durations of each job.
         GetPercentile GET "/scheduler/stats/{percentile}" Read;
         /// The dependencies of jobs, for Graphviz.

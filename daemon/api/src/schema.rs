@@ -15,7 +15,7 @@ pub fn file() -> Value {
         definition["patternProperties"] = json!({ "^\\$schema$": text() });
     }
     // Outside the list of jobs, only these members show that it is one.
-    let single_job = json!({ "allOf": [job_ref], "anyOf": [{ "required": ["schedule"] }, { "required": ["parents"] }] });
+    let single_job = json!({ "allOf": [job_ref], "anyOf": [{ "required": ["schedule"] }, { "required": ["schedules"] }, { "required": ["parents"] }] });
     // As in Compose files, `x-` marks a place for YAML anchors.
     let lists =
         json!({ "patternProperties": { "^(apps$|jobs$|notifiers$|\\$schema$|x-)": true }, "additionalProperties": false });
@@ -90,7 +90,8 @@ pub fn job() -> Value {
     let members = [
         ("name", name(), "Letters, digits, '_', '.' and '-'. It is unique in the cluster."),
         ("group", text(), "The group that the job belongs to, such as /shop, for tokens and for the grants of nodes."),
-        ("schedule", text(), "A cron line (30 2 * * *), OnCalendar= with a calendar event of systemd, or R/START/PERIOD."),
+        ("schedule", json!({ "anyOf": [list(text()), text()] }), "A cron line (30 2 * * *), OnCalendar= with a calendar event of systemd, or R/START/PERIOD. Or a list of up to 16."),
+        ("schedules", list(text()), "All schedules, as the API shows a list. Then schedule is the first."),
         ("scheduleTimeZone", text(), "The time zone of the schedule, such as Europe/Berlin. Default: UTC."),
         ("parents", list(name()), "In place of a schedule: the job runs when each of these jobs has succeeded."),
         ("container", job_container(), "The options of an image."),
@@ -101,6 +102,19 @@ pub fn job() -> Value {
         ("epsilon", period(), "How late a slot may be and still get a run of its own. Default: 1 min."),
         ("lease", period(), "How long a run continues on a node without contact to the masters. Default: 5 min."),
         ("concurrent", boolean(), "Whether a run may start while another one is active."),
+        ("overlap", words("wait skip replace allow"), "What a start does while a run is active. allow is concurrent. Default: wait."),
+        ("missed", words("latest skip all"), "Which of the slots that are more than epsilon late get a run. Default: latest."),
+        ("missedMax", whole(), "With missed = all: how many of the newest missed slots get a run. Default: 100; at most 1000."),
+        ("startDeadline", period(), "A slot whose run has not been launched this long after it was due is skipped."),
+        ("spread", period(), "Starts are delayed by a fixed part of this time, which depends on the name."),
+        ("retryBackoff", json!({ "type": "number", "minimum": 1, "maximum": 10 }), "Each retry waits this many times longer than the one before. Default: 1."),
+        ("retryDelayMax", period(), "With retryBackoff: the longest delay before a retry. Default: 1 h."),
+        ("disableAfter", whole(), "The job is disabled after this many failed runs in a row."),
+        ("pools", map(whole()), "Names of pools in the job's group, each with the most runs that its jobs may have active."),
+        ("everyNode", boolean(), "Whether each start makes one run for each node that fits the constraints."),
+        ("runOn", words("success failure always"), "With parents: whether all must succeed, one must fail, or all must end. Default: success."),
+        ("async", boolean(), "Whether an attempt whose process has succeeded waits for PUT /scheduler/task/$MESOS_TASK_ID."),
+        ("dataProcessingJobType", boolean(), "Whether its tasks may report how many elements they have processed."),
         ("disabled", boolean(), "If true, neither the schedule nor parents start the job. Default: the current value."),
         ("softError", boolean(), "Whether dependent jobs run even if this one has failed."),
         ("highPriority", boolean(), "Whether the job is placed before other jobs."),

@@ -1,5 +1,6 @@
 //! Sizes and durations as people write them in `drover.toml` and in files of definitions.
 
+use drover_core::time::Millis;
 use jiff::{Span, SpanRelativeTo};
 use serde_json::Value;
 use std::time::Duration;
@@ -26,6 +27,15 @@ pub fn size(text: &str) -> Option<u64> {
 pub fn duration(text: &str) -> Option<Duration> {
     let span: Span = text.trim().parse().ok()?;
     span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.try_into().ok()
+}
+
+/// Writes a period of ISO 8601.
+pub(crate) fn period(span: Millis) -> String {
+    // Chronos writes its default of one minute like this.
+    if span == Millis::from_secs(60) {
+        return "PT60S".to_owned();
+    }
+    jiff::SignedDuration::from_millis(i64::try_from(span.0).unwrap_or(i64::MAX)).to_string()
 }
 
 /// Converts the text in the member `name` of a definition to what the APIs of Marathon and Chronos have there: a number of MiB, CPUs

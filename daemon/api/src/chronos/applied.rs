@@ -33,7 +33,7 @@ pub fn read_applied(documents: &[Value], now: Timestamp) -> (Vec<AppliedJob>, Va
         let path = format!("/jobs/{index}");
         // Clients of Chronos send an empty list together with a schedule. An empty list alone is a job that only runs on
         // request. A job with neither member runs once, now, as in Chronos.
-        let has_schedule = document.get("schedule").is_some_and(|schedule| !schedule.is_null());
+        let has_schedule = !document["schedule"].is_null() || !document["schedules"].is_null();
         let kind = match document.get("parents").and_then(Value::as_array) {
             Some(parents) if !parents.is_empty() => Kind::Dependent,
             Some(_) if !has_schedule => Kind::OnRequest,

@@ -2,17 +2,18 @@
 
 use super::container;
 use super::error::{Error, ValidationErrors};
+use super::policies;
 use crate::members::Search;
 use crate::notifier::read_notify;
 use crate::read::{Dialect, JsonField, Reading};
 use crate::template::{SECONDS_MAX, SharedMembers};
-use crate::units;
 use drover_core::ids::{GroupId, JobName};
 use drover_core::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger};
+use drover_core::job_policies::{Policies, SCHEDULES_MAX};
 use drover_core::kernel_limits::{self, TooLarge};
 use drover_core::resources::Scalars;
 use drover_core::run_spec::largest_spec;
-use drover_core::schedule::{self, Part};
+use drover_core::schedule::{self, Part, Schedule};
 use drover_core::task::Program;
 use drover_core::task_options::TaskOptions;
 use drover_core::time::{Millis, Timestamp};
@@ -41,12 +42,10 @@ pub enum Kind {
 }
 
 /// Members of Chronos that drover does not support. They are accepted if they are blank.
-pub(crate) const UNSUPPORTED: [(&str, &str); 5] = [
+pub(crate) const UNSUPPORTED: [(&str, &str); 3] = [
     ("executor", "drover has no custom executors"),
     ("executorFlags", "drover has no custom executors"),
     ("taskInfoData", "drover has no custom executors"),
-    ("async", "a run finishes when its process exits; callbacks are not supported"),
-    ("dataProcessingJobType", "drover does not count processed elements"),
 ];
 
 /// Members that the API adds to its responses, and ignores in requests. A dependent job has no use for a time zone.
@@ -112,12 +111,16 @@ impl<'a> Reader<'a, '_> {
             }
         }
         let name = self.name();
+        let mut more_schedules = Vec::new();
         let trigger = match kind {
-            Kind::Scheduled => self.schedule(now),
+            Kind::Scheduled => {
+                more_schedules = self.schedules(now);
+                (!more_schedules.is_empty()).then(|| Trigger::Schedule(more_schedules.remove(0)))
+            }
             Kind::Dependent => self.parents(name.as_ref()),
             Kind::OnRequest => {
                 // The caller has seen that they are empty.
-                _ = (self.member("parents"), self.member("schedule"));
+                _ = (self.member("parents"), self.member("schedule"), self.document.get_own("schedules"));
                 Some(Trigger::Parents(BTreeSet::new()))
             }
         };
@@ -175,8 +178,12 @@ impl<'a> Reader<'a, '_> {
         };
         further_resources.set(&mut resources, &mut options);
         crate::template::resources::check(&options.limits, &resources, &properties, "", self.errors);
-        let [disabled, concurrent, soft_error, high_priority] =
+        let [disabled, mut concurrent, soft_error, high_priority] =
             ["disabled", "concurrent", "softError", "highPriority"].map(|name| self.boolean(name));
+        let policies = Policies { more_schedules, ..policies::read(&self.document, &mut concurrent, self.errors) };
+        let (has_schedule, has_parents) = (kind == Kind::Scheduled, kind == Kind::Dependent);
+        let has_volumes = !options.volumes.is_empty();
+        policies::check(&policies, &policies::Context { has_schedule, has_parents, has_volumes, epsilon, retry_delay }, self.errors);
         let run_time_max = self.run_time_max();
         let [owner, owner_name, description] =
             ["owner", "ownerName", "description"].map(|name| self.text(name).unwrap_or_default());
@@ -207,6 +214,7 @@ impl<'a> Reader<'a, '_> {
             lease,
             kill_grace,
             notify,
+            policies,
             options,
             changed_at: Timestamp(0),
         };
@@ -261,33 +269,53 @@ impl<'a> Reader<'a, '_> {
         read_name(&at, self.errors)
     }
 
-    fn schedule(&mut self, now: Timestamp) -> Option<Trigger> {
+    /// The valid schedules: `schedule` as a text or a list, or `schedules`, whose first is then also in `schedule`.
+    fn schedules(&mut self, now: Timestamp) -> Vec<Schedule> {
         if let Some(at) = self.member("parents").filter(|at| !at.is_blank()) {
             at.error(self.errors, "makes this a dependent job: post it to /dependency, without a schedule");
         }
-        let text = match self.member("schedule") {
-            Some(at) => at.text(self.errors)?,
-            None => SCHEDULE_WHEN_MISSING,
+        let (one, all) = (self.member("schedule"), self.document.get_own("schedules").filter(|all| !all.is_blank()));
+        if let Some((one, _)) = one.as_ref().zip(all.as_ref()).filter(|(one, all)| all.value[0] != *one.value) {
+            one.error(self.errors, "must be the first of `schedules`: change it there, and remove this member");
+        }
+        let texts: Vec<(String, &str)> = match all.or(one) {
+            None => vec![("/schedule".to_owned(), SCHEDULE_WHEN_MISSING)],
+            Some(at) if at.is_own() && at.value.is_array() => {
+                if at.value.get(0).is_none() {
+                    at.error(self.errors, "must have at least one schedule; a job without this member runs on request");
+                }
+                let items = at.list_up_to(SCHEDULES_MAX, self.errors).unwrap_or_default();
+                items.iter().filter_map(|item| Some((item.path.clone(), item.text(self.errors)?))).collect()
+            }
+            Some(at) => at.text(self.errors).map(|text| (at.path.clone(), text)).into_iter().collect(),
         };
         // Chronos returns a missing time zone as the text "null", and clients post it back.
         let zone = self.text("scheduleTimeZone").filter(|zone| zone != "null").unwrap_or_default();
-        match schedule::parse(text, &zone, now) {
-            Ok(schedule) => Some(Trigger::Schedule(schedule)),
-            Err(all) => {
-                for error in all {
-                    match error.part {
-                        Part::Zone => self.errors.push("/scheduleTimeZone", error.reason),
-                        Part::Format => self.errors.push("/schedule", error.reason),
-                        part => self.errors.push("/schedule", format!("{part}: {}", error.reason)),
+        let mut schedules: Vec<Schedule> = Vec::new();
+        for (path, text) in &texts {
+            match schedule::parse(text, &zone, now) {
+                Ok(schedule) if texts.len() > 1 && schedule.repeats().is_some() => {
+                    self.errors.push(path, "must repeat without end, as one of several schedules: write R/ without a number");
+                }
+                Ok(schedule) if schedules.contains(&schedule) => self.errors.push(path, "must not be in the list twice"),
+                Ok(schedule) => schedules.push(schedule),
+                Err(all) => {
+                    for error in all {
+                        match error.part {
+                            Part::Zone if self.errors.iter().any(|known| known == ("/scheduleTimeZone", error.reason.as_str())) => {}
+                            Part::Zone => self.errors.push("/scheduleTimeZone", error.reason),
+                            Part::Format => self.errors.push(path, error.reason),
+                            part => self.errors.push(path, format!("{part}: {}", error.reason)),
+                        }
                     }
                 }
-                None
             }
         }
+        schedules
     }
 
     fn parents(&mut self, own: Option<&JobName>) -> Option<Trigger> {
-        if let Some(at) = self.member("schedule").filter(|at| !at.is_blank()) {
+        for at in [self.member("schedule"), self.document.get_own("schedules")].iter().flatten().filter(|at| !at.is_blank()) {
             at.error(self.errors, "must not be given for a dependent job: it runs after its parents");
         }
         let Some(at) = self.member("parents") else {
@@ -310,15 +338,7 @@ impl<'a> Reader<'a, '_> {
     }
 
     fn duration(&mut self, name: &'static str) -> Option<Millis> {
-        let at = self.member(name)?;
-        let text = at.text(self.errors).filter(|text| !text.is_empty())?;
-        let span = match units::duration(text) {
-            _ if !at.is_own() || text.trim_start().starts_with('P') => schedule::parse_duration(text),
-            // The limits of a period apply, because the job is shown with one.
-            Some(span) => schedule::parse_duration(&format!("PT{}S", span.as_secs_f64())),
-            None => Err("must be a duration such as \"90s\", \"5min\" or \"PT5M\"".to_owned()),
-        };
-        span.map_err(|why| at.error(self.errors, why)).ok()
+        self.member(name)?.period(self.errors)
     }
 
     fn lease(&mut self) -> Option<Millis> {

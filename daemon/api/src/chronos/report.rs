@@ -1,17 +1,21 @@
 //! Summaries, statistics and the graph of jobs.
 
+use super::shown;
 use drover_core::ids::JobName;
 use drover_core::job::{Run, RunState, Trigger};
 use drover_core::job_change::parents_of;
 use drover_core::run_spec::task_id;
-use drover_core::runs::rewritten_schedule;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::task::TaskState;
 use drover_core::time::{Millis, Timestamp};
 use serde::Serialize;
+use serde_json::{Map, Value, json};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt::Write;
+
+/// Returns the times of a job's newest successful runs, from queueing to exit, in milliseconds.
+pub type Durations<'a> = &'a dyn Fn(&JobEntry) -> Vec<u64>;
 
 /// Response of `/jobs/summary`.
 #[derive(Debug, Serialize)]
@@ -80,6 +84,8 @@ struct TaskStat {
     #[serde(skip_serializing_if = "Option::is_none")]
     duration: Option<String>,
     status: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    num_elements_processed: Option<u64>,
 }
 
 /// A summary of each job.
@@ -90,7 +96,7 @@ pub fn summary(state: &ClusterState) -> Summary<'_> {
         name: entry.job.name.as_str(),
         status: last_status(entry),
         state: current_state(&of_job(entry)),
-        schedule: rewritten_schedule(entry).unwrap_or_default(),
+        schedule: shown::schedule(entry).unwrap_or_default(),
         parents: parents_of(&entry.job).into_iter().map(JobName::as_str).collect(),
         disabled: entry.job.disabled,
     });
@@ -98,18 +104,18 @@ pub fn summary(state: &ClusterState) -> Summary<'_> {
 }
 
 /// Statistics and runs of a job, newest first.
-pub fn stat(state: &ClusterState, entry: &JobEntry) -> Stat {
+pub fn stat(state: &ClusterState, entry: &JobEntry, durations: Durations<'_>) -> Stat {
     let mut live: Vec<&Run> = state.runs_of_job(&entry.job.name).collect();
     live.sort_by_key(|run| Reverse(run.queued_at));
     let finished = entry.record.history.iter().rev();
     Stat {
-        histogram: Histogram::from_job(entry),
+        histogram: Histogram::of(durations(entry)),
         task_stat_history: live.into_iter().chain(finished).map(TaskStat::from_run).collect(),
     }
 }
 
 /// One value of the histogram of each job, largest first. Empty for an unknown `which`.
-pub fn percentile<'a>(state: &'a ClusterState, which: &str) -> Vec<Percentile<'a>> {
+pub fn percentile<'a>(state: &'a ClusterState, which: &str, durations: Durations<'_>) -> Vec<Percentile<'a>> {
     let pick = |histogram: Histogram| match which {
         "75thPercentile" => Some(histogram.p75),
         "95thPercentile" => Some(histogram.p95),
@@ -120,12 +126,31 @@ pub fn percentile<'a>(state: &'a ClusterState, which: &str) -> Vec<Percentile<'a
         _ => None,
     };
     let line = |entry: &'a JobEntry| {
-        let time = pick(Histogram::from_job(entry))? / 1000.0;
+        let time = pick(Histogram::of(durations(entry)))? / 1000.0;
         Some(Percentile { job_name_label: entry.job.name.as_str(), time })
     };
     let mut lines: Vec<Percentile<'_>> = state.jobs.values().filter_map(line).collect();
     lines.sort_by(|a, b| b.time.total_cmp(&a.time));
     lines
+}
+
+/// Chronos' own metrics, as a registry of Dropwizard: the sizes of its two queues, and the runs of the first `jobs_max` jobs.
+pub fn metrics(state: &ClusterState, jobs_max: usize, durations: Durations<'_>) -> Value {
+    let (mut counters, mut histograms) = (Map::new(), Map::new());
+    for (name, entry) in state.jobs.iter().take(jobs_max) {
+        counters.insert(format!("jobs.run.success.{name}"), json!({ "count": entry.record.success_count }));
+        counters.insert(format!("jobs.run.failure.{name}"), json!({ "count": entry.record.error_count }));
+        let Histogram { p75, p95, p98, p99, median, mean, count } = Histogram::of(durations(entry));
+        let times = json!({ "count": count, "mean": mean, "p50": median, "p75": p75, "p95": p95, "p98": p98, "p99": p99 });
+        histograms.insert(format!("jobs.run.time.{name}"), times);
+    }
+    let queued = |is_high: bool| {
+        let runs = state.runs.values().filter(|run| matches!(run.state, RunState::Queued { .. }));
+        let jobs = runs.filter_map(|run| state.jobs.get(&run.job));
+        json!({ "value": jobs.filter(|entry| entry.job.high_priority == is_high).count() })
+    };
+    let gauges = json!({ "jobs.queueSize": queued(false), "jobs.highQueueSize": queued(true) });
+    json!({ "version": "3.0.0", "gauges": gauges, "counters": counters, "histograms": histograms, "meters": {}, "timers": {} })
 }
 
 /// A line `node,<name>,<last status>,<current state>` for each job, then a line `link,<parent>,<child>` for each dependency
@@ -196,12 +221,8 @@ fn current_state(runs: &[&Run]) -> String {
 }
 
 impl Histogram {
-    fn from_job(entry: &JobEntry) -> Self {
-        let duration = |run: &Run| match run.state {
-            RunState::Done { state: TaskState::Finished, at } => Some(at.since(run.queued_at).0 as f64),
-            _ => None,
-        };
-        let mut times: Vec<f64> = entry.record.history.iter().filter_map(duration).collect();
+    fn of(times: Vec<u64>) -> Self {
+        let mut times: Vec<f64> = times.into_iter().map(|time| time as f64).collect();
         times.sort_by(f64::total_cmp);
         let mean = if times.is_empty() { 0.0 } else { times.iter().sum::<f64>() / times.len() as f64 };
         Self {
@@ -243,6 +264,7 @@ impl TaskStat {
             end_time: format_time(ended),
             duration: run.started_at.zip(ended).map(|(from, to)| format_duration(to.since(from))),
             status,
+            num_elements_processed: run.elements,
         }
     }
 }

@@ -1,18 +1,20 @@
 //! Job definitions in responses: the keys of Chronos in Chronos' order, none left out.
 
 use super::container::ContainerView;
+use super::policies::PoliciesView;
 use crate::notifier::NotifyView;
 use crate::secret::Secret;
 use crate::template::downloads::DownloadView;
 use crate::template::options::OptionsView;
 use crate::template::secrets::RefView;
+use crate::units::period;
 use drover_core::app::Operator;
 use drover_core::job::{EPSILON_DEFAULT, Job, RETRY_DELAY_DEFAULT, Trigger};
 use drover_core::run_spec::without_arguments;
 use drover_core::runs::rewritten_schedule;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::task::Program;
-use drover_core::time::{Millis, Timestamp};
+use drover_core::time::Timestamp;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -83,6 +85,8 @@ pub struct JobView<'a> {
     options: OptionsView<'a>,
     #[serde(flatten)]
     notify: NotifyView<'a>,
+    #[serde(flatten)]
+    policies: PoliciesView<'a>,
     #[serde(skip_serializing_if = "Option::is_none")]
     parents: Option<Vec<&'a str>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -130,7 +134,7 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
         gpus: Some(job.resources.gpus).filter(|gpus| *gpus > 0),
         disabled: job.disabled,
         soft_error: job.soft_error,
-        data_processing_job_type: false,
+        data_processing_job_type: job.policies.counts_elements,
         errors_since_last_success: record.errors_since_success,
         fetch: job.options.downloads.iter().filter(|one| !one.is_in_uris).map(DownloadView::of_job).collect(),
         uris: job.options.downloads.iter().filter(|one| one.is_in_uris).map(|one| Secret(one.uri.as_str())).collect(),
@@ -152,17 +156,26 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
             .iter()
             .map(|c| [&*c.field, operator(c.operator), c.value.as_deref().unwrap_or_default()])
             .collect(),
-        epsilon: (is_legacy || job.epsilon != EPSILON_DEFAULT).then(|| duration(job.epsilon)),
-        is_async: is_legacy.then_some(false),
-        retry_delay: (job.retry_delay != RETRY_DELAY_DEFAULT).then(|| duration(job.retry_delay)),
-        lease: job.lease.map(duration),
+        epsilon: (is_legacy || job.epsilon != EPSILON_DEFAULT).then(|| period(job.epsilon)),
+        is_async: (is_legacy || job.policies.is_async).then_some(job.policies.is_async),
+        retry_delay: (job.retry_delay != RETRY_DELAY_DEFAULT).then(|| period(job.retry_delay)),
+        lease: job.lease.map(period),
         unit: &job.properties,
         task_kill_grace_period_seconds: job.kill_grace.map(|span| span.0 as f64 / 1000.0),
         options: OptionsView::of(&job.options),
         notify: NotifyView::of(&job.notify),
+        policies: PoliciesView::of(job),
         parents,
-        schedule: rewritten_schedule(entry),
+        schedule: schedule(entry),
         schedule_time_zone: zone,
+    }
+}
+
+/// The schedule as Chronos rewrites it. The first of several stays as it was written: the next slot may belong to another.
+pub(super) fn schedule(entry: &JobEntry) -> Option<String> {
+    match &entry.job.trigger {
+        Trigger::Schedule(first) if !entry.job.policies.more_schedules.is_empty() => Some(first.text.clone()),
+        _ => rewritten_schedule(entry),
     }
 }
 
@@ -233,12 +246,4 @@ fn operator(operator: Operator) -> &'static str {
         Operator::Is => "EQUALS",
         other => other.as_str(),
     }
-}
-
-fn duration(span: Millis) -> String {
-    // Chronos writes its default of one minute like this.
-    if span == EPSILON_DEFAULT {
-        return "PT60S".to_owned();
-    }
-    jiff::SignedDuration::from_millis(i64::try_from(span.0).unwrap_or(i64::MAX)).to_string()
 }

@@ -2,15 +2,18 @@
 
 use super::definition::{Kind, read_job};
 use super::error::{Error, ValidationErrors};
+use super::policies;
 use super::shown::{self, Version};
 use crate::template::volumes;
-use drover_core::job::Job;
+use drover_core::job::{Job, Trigger};
+use drover_core::schedule;
 use drover_core::state::JobEntry;
 use drover_core::time::Timestamp;
 use serde_json::Value;
 
 /// Completes a job that was `read` from a `document` in Chronos' API with what clients of Chronos do not know. The group, the
 /// notifications and the time to stop stay as they are in `before`, and so do the files, the volumes, the limits and the devices unless the document has those members.
+/// The policies stay, except those that the new trigger or `concurrent` contradict.
 /// Secrets stay, except that of a variable which gets a plain value, and that of an image which is removed.
 /// A job that runs on request stays one, unless the document has a schedule or parents.
 /// Constraints with operators that Chronos does not have are accepted if the list is unchanged.
@@ -63,8 +66,27 @@ pub fn keep_own_members(
     volumes::check_job(&job.name, options.group.as_ref(), &options.volumes, job.container.as_deref(), &mut errors);
     crate::template::files::check(&options, job.container.as_deref(), &job.properties, "", &mut errors);
     crate::template::resources::check(&options.limits, &job.resources, &job.properties, "", &mut errors);
+    let mut policies = policies::kept(&before.job.policies, &job, document);
+    let context = policies::Context {
+        has_schedule: matches!(job.trigger, Trigger::Schedule(_)),
+        has_parents: kind == Kind::Dependent,
+        has_volumes: !options.volumes.is_empty(),
+        epsilon: job.epsilon,
+        retry_delay: job.retry_delay,
+    };
+    policies::check(&policies, &context, &mut errors);
+    if let (Trigger::Schedule(old), Trigger::Schedule(new)) = (&before.job.trigger, &job.trigger)
+        && old.zone.name() != new.zone.name()
+    {
+        for other in &mut policies.more_schedules {
+            match schedule::parse(&other.text, new.zone.name(), now) {
+                Ok(moved) => *other = moved,
+                Err(_) => errors.push("/scheduleTimeZone", format!("contradicts the schedule '{}'", other.text)),
+            }
+        }
+    }
     if !errors.is_empty() {
         return Err(Error::Invalid(errors));
     }
-    Ok(Job { kill_grace: before.job.kill_grace, notify: before.job.notify.clone(), options, ..job })
+    Ok(Job { kill_grace: before.job.kill_grace, notify: before.job.notify.clone(), policies, options, ..job })
 }

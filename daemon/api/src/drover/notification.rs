@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// One message, with one or more notices.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Notification {
     /// Always `drover/v1`.
@@ -28,6 +29,7 @@ pub struct Notification {
 
 /// A notice in a message.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct NotificationItem {
     /// The same in every message that contains this notice.
