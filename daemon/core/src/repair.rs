@@ -13,6 +13,7 @@ use crate::table::Table;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 /// Maximum number of slots in the time range of a backfill.
 pub const SLOTS_MAX: usize = 1000;
@@ -139,5 +140,15 @@ impl Repair {
     pub fn jobs_to_start(&self) -> impl Iterator<Item = &JobName> {
         let may_start = |job: &JobName, slot: &RepairSlot| matches!(slot.steps.get(job), None | Some(Step::Deferred | Step::Started));
         self.chain.keys().filter(move |job| self.slots.iter().any(|slot| may_start(job, slot)))
+    }
+}
+
+impl fmt::Display for RepairTag {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.kind {
+            RepairKind::Rerun => write!(f, "the rerun of {}", self.job),
+            RepairKind::Skip => write!(f, "the chain behind {}", self.job),
+            RepairKind::Backfill => write!(f, "the backfill of {}", self.job),
+        }
     }
 }
