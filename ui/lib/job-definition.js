@@ -11,11 +11,11 @@ export const NEW = { name: "", schedule: "", scheduleTimeZone: "", parents: "", 
 
 /** @typedef {typeof NEW} Typed */
 
-/** @param {Api["ChronosJob"]} definition @param {string} [written]  the original schedule; that of Chronos begins with the next time @returns {Typed} */
+/** @param {Api["ChronosJob"]} definition @param {string} [written]  the original schedules, one per line; those of Chronos begin with the next time @returns {Typed} */
 export function typedOf(definition, written) {
-  const { name, command, schedule, scheduleTimeZone = "", parents = [], ...rest } = definition;
+  const { name, command, schedule, schedules, scheduleTimeZone = "", parents = [], ...rest } = definition;
   const kept = Object.entries(rest).filter(([key, value]) => !COUNTED.includes(key) && value !== "" && (value !== false || key === "shell") && !(Array.isArray(value) && !value.length));
-  return { name, command, schedule: written ?? schedule ?? "", scheduleTimeZone, parents: parents.join(", "), rest: jsonText(Object.fromEntries(kept)) };
+  return { name, command, schedule: written ?? schedules?.join("\n") ?? schedule ?? "", scheduleTimeZone, parents: parents.join(", "), rest: jsonText(Object.fromEntries(kept)) };
 }
 
 /** @param {string} text @returns {Record<string, any>} @throws if it is not a JSON object */
@@ -25,18 +25,21 @@ export function membersOf(text) {
   return members;
 }
 
+/** The schedules in a text with one per line. @param {string} text */
+export const schedulesIn = (text) => text.split("\n").map((line) => line.trim()).filter(Boolean);
+
 /**
  * Converts the input of the editor to a definition.
  * @param {Typed} typed @param {Typed} [base]  the values before editing @returns {any} @throws if the rest is not a JSON object
  */
 export function definitionFrom({ rest, parents, schedule, scheduleTimeZone, name, command }, base) {
-  const more = membersOf(rest), after = parents.split(/[\s,]+/).filter(Boolean);
+  const more = membersOf(rest), after = parents.split(/[\s,]+/).filter(Boolean), times = schedulesIn(schedule);
   // If `disabled` is missing, applying the definition does not change it. So enabling the job needs an explicit value.
   const isEnabled = more.disabled === undefined && base !== undefined && membersOf(base.rest).disabled === true;
   return {
-    name: name.trim(), command, ...(schedule.trim() && { schedule: schedule.trim() }), ...(scheduleTimeZone.trim() && { scheduleTimeZone: scheduleTimeZone.trim() }),
+    name: name.trim(), command, ...(times.length > 0 && { schedule: times.length > 1 ? times : times[0] }), ...(scheduleTimeZone.trim() && { scheduleTimeZone: scheduleTimeZone.trim() }),
     // With neither member, the job would run once, immediately. With an empty list, it runs on request.
-    ...((after.length || !schedule.trim()) && { parents: after }), ...more, ...(isEnabled && { disabled: false }),
+    ...((after.length || !times.length) && { parents: after }), ...more, ...(isEnabled && { disabled: false }),
   };
 }
 

@@ -8,12 +8,13 @@ import { downloadsOf, secretOf } from "../lib/definition.js";
 
 /**
  * @typedef {{
- *   id: string, member: string, label: string, unit?: string, rows?: number, isCode?: boolean,
+ *   id: string, member: string, label: string, unit?: string, rows?: number, isCode?: boolean, choices?: Record<string, string>,
  *   show: (app: Definition) => string,
  *   read: (text: string, app: Definition) => Definition,
  *   fits?: (app: Definition) => boolean,
  *   hint?: (app: Definition, use: { cpus: string, mem: string } | null) => string,
  * }} Field  member: the member of the definition, to find its errors; read: the app with the input, or throws an error message;
+ *   choices: the possible values with their texts, the default first;
  *   fits: whether text can represent the current value; hint: the text below the field, which can use the resource usage of the instances
  */
 
@@ -333,8 +334,62 @@ export const PARTS = [
   ["Failures", "", () => [NOTIFY]],
 ];
 
-/** The groups that a job has too. @type {[string, string, Field[]][]} */
-export const PARTS_OF_JOBS = [["Limits", "above what is reserved", LIMITS], ["Data", "", [DOWNLOADS]], ["Failures", "", [NOTIFY]]];
+/** A field for one of several words. @param {string} member @param {string} label @param {Record<string, string>} choices @returns {Field} */
+const choice = (member, label, choices) => ({
+  id: member, member, label, choices,
+  show: (job) => String(job[member] ?? Object.keys(choices)[0]),
+  read: (text, job) => set(job, member, text === Object.keys(choices)[0] ? undefined : text === "true" || text),
+});
+
+/** A field for seconds, or a time with a unit, which the master checks. @param {string} member @param {string} label @param {string} hint @returns {Field} */
+const time = (member, label, hint) => ({
+  id: member, member, label,
+  show: (job) => (typeof job[member] === "number" ? `${job[member]}s` : job[member] ?? ""),
+  read: (text, job) => set(job, member, Number(text) || text.trim() || undefined),
+  hint: () => hint,
+});
+
+const OVERLAPS = choice("overlap", "While a run is active", { wait: "wait for it", skip: "skip the slot", replace: "replace it", allow: "run too" });
+
+/** `concurrent` is Chronos' name for `allow`. @type {Field} */
+const OVERLAP = {
+  ...OVERLAPS,
+  show: (job) => (job.concurrent ? "allow" : OVERLAPS.show(job)),
+  read: (text, job) => OVERLAPS.read(text, set(job, "concurrent", undefined)),
+};
+
+/** `db=2 api=10`. @type {Field} */
+const POOLS = {
+  id: "pools", member: "pools", label: "Pools",
+  show: (job) => Object.entries(job.pools ?? {}).map((pool) => pool.join("=")).join(" "),
+  read: (text, job) => {
+    const pools = parts(text).map((part) => {
+      const [, name, size] = part.match(/^([^=]+)=(\d+)$/) ?? [];
+      if (!name) throw `must be NAME=SIZE, such as db=2, but “${part.slice(0, 40)}” is not`;
+      return [name, Number(size)];
+    });
+    return set(job, "pools", pools.length ? Object.fromEntries(pools) : undefined);
+  },
+  hint: () => "db=2: at most 2 runs of the jobs that name db",
+};
+
+/** Which results of its parents start a job. */
+export const RUN_ON = choice("runOn", "When they", { success: "all succeed", failure: "fail, at least one", always: "all end" });
+
+/** The groups of a job. @type {[string, string, Field[]][]} */
+export const PARTS_OF_JOBS = [
+  ["Slots", "late, or spread out", [
+    choice("missed", "Missed slots", { latest: "run the newest", skip: "run none", all: "run all" }), numeric("missedMax", "At most", "100", { hint: () => "with “run all”; 100 if empty" }),
+    time("startDeadline", "Start deadline", "then it is skipped: 10min"), time("spread", "Spread", "a fixed delay, up to: 10min"),
+  ]],
+  ["Concurrency", "", [OVERLAP, choice("everyNode", "Nodes", { false: "any one", true: "every node" }), POOLS]],
+  ["Retries", "", [
+    numeric("retries", "Retries", "2", { hint: () => "after the first attempt" }), time("retryDelay", "First delay", "1min if empty"),
+    numeric("retryBackoff", "Back-off", "2", { hint: () => "the delay grows by this factor" }), time("retryDelayMax", "Longest delay", "1h if empty"),
+  ]],
+  ["Failures", "", [NOTIFY, numeric("disableAfter", "Disable after", "5", { hint: () => "failed runs in a row; never if empty" })]],
+  ["Limits", "above what is reserved", LIMITS], ["Data", "", [DOWNLOADS]],
+];
 
 /** The members of which fields only have these paths. */
 const PARTLY_SHOWN = [`labels.${HOSTS_LABEL}`, "container.docker.image", "container.volumes", "unit.ReadWritePaths"];

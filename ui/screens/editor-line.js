@@ -20,12 +20,12 @@ export function Part({ title, note, children }) {
  *   onType: (value: string) => void, onLeave: () => void }} props
  */
 export function Line({ field, app, use, base, typed, fault, isOff, onType, onLeave }) {
-  const { label, unit, rows, isCode, show, fits, hint } = field;
+  const { label, unit, rows, isCode, choices, show, fits, hint } = field;
   const id = `f-${field.id}`, isShown = fits?.(app) ?? true;
   const value = typed ?? (isShown ? show(app) : "");
   const before = base && (fits?.(base) ?? true) ? show(base) : null;
   const isChanged = before !== null && isShown && show(app) !== before;
-  const was = before && (before.length > 60 || before.includes("\n") ? "changed" : `was ${before}`);
+  const was = before && (before.length > 60 || before.includes("\n") ? "changed" : `was ${choices?.[before] ?? before}`);
   const note = fault ?? (!isShown ? "too complex for this field: edit the definition" : isChanged ? was || "was not set" : hint?.(app, use));
   const attributes = {
     id, value, autocomplete: "off", spellcheck: false, readOnly: isOff || !isShown, "aria-invalid": fault ? "true" : undefined, "aria-describedby": note ? `${id}-h` : undefined,
@@ -33,6 +33,7 @@ export function Line({ field, app, use, base, typed, fault, isOff, onType, onLea
   };
   return html`<div class=${["field", isCode && "full code", isChanged && "changed", fault && "wrong"].filter(Boolean).join(" ")}>
     <label for=${id}>${label} ${unit && html`<span class="dim">${unit}</span>`}</label>
-    ${rows ? html`<textarea rows=${Math.min(12, Math.max(rows, rowsOf(value)))} ...${attributes} />` : html`<input type="text" ...${attributes} />`}
+    ${choices ? html`<select ...${attributes} disabled=${isOff}>${Object.entries(choices).map(([word, text]) => html`<option value=${word}>${text}</option>`)}</select>`
+      : rows ? html`<textarea rows=${Math.min(12, Math.max(rows, rowsOf(value)))} ...${attributes} />` : html`<input type="text" ...${attributes} />`}
     ${note && html`<p id=${`${id}-h`}>${fault && html`<${Icon} mark="bad" /> `}${note}</p>`}</div>`;
 }

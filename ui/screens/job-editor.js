@@ -1,5 +1,5 @@
 // @ts-check
-// The editor of a job: schedule and command as fields with an explanation, everything else as JSON.
+// The editor of a job: schedules, command and policies as fields with an explanation, everything else as JSON.
 
 import { html, useEffect, useState } from "../lib/html.js";
 import { Button, Command, Head, Icon, Loaded, ErrorMessage } from "../lib/parts.js";
@@ -9,14 +9,17 @@ import { myRole, useLive } from "../lib/live.js";
 import { go, href } from "../lib/router.js";
 import { Problem, request, requestVersion } from "../lib/api.js";
 import { differences, isSame, jsonText, valueText } from "../lib/definition.js";
-import { COUNTED, definitionFrom, membersOf, mergeTyped, NEW, typedOf } from "../lib/job-definition.js";
+import { COUNTED, definitionFrom, membersOf, mergeTyped, NEW, schedulesIn, typedOf } from "../lib/job-definition.js";
 import { Outdated, NameTaken, useDraft, usePlan } from "../lib/drafts.js";
 import { definitionPath, pathOf } from "../lib/jobs.js";
-import { PARTS_OF_JOBS } from "./editor-fields.js";
+import { PARTS_OF_JOBS, RUN_ON } from "./editor-fields.js";
 import { FileChanges, Files } from "./editor-files.js";
 import { Line, Part } from "./editor-line.js";
 
 /** @typedef {import("../lib/job-definition.js").Typed} Typed */
+
+/** The number of schedules that a job can have. */
+const SCHEDULES_MAX = 16;
 
 /** A value, updated after a pause in typing. @template T @param {T} value */
 function useDebounced(value) {
@@ -41,7 +44,7 @@ function Present({ name }) {
     const { data, version } = await requestVersion(method, path, options);
     // This request comes second, so its schedule is not older than the version. If it is newer, saving fails because of the version.
     const { job } = await request("GET", pathOf(name), { query: options.query, signal: options.signal });
-    return { first: typedOf(data, job.schedule), version };
+    return { first: typedOf(data, job.schedules?.join("\n") ?? job.schedule), version };
   };
   const present = useLive(definitionPath(name), {}, { ask, every: 60_000, concerns: (event) => event.job === name && event.type === "job-changed" });
   return html`<${Loaded} of=${present}>${(/** @type {Data<typeof present>} */ { first, version }) => html`<${Form} first=${first} version=${version} name=${name} reload=${present.reload} />`}<//>`;
@@ -119,8 +122,10 @@ function Form({ first, version, name, reload }) {
     };
     const leave = () => pending[id].fault || setPending(Object.fromEntries(Object.entries(pending).filter(([other]) => other !== id)));
     return html`<${Line} key=${id} field=${field} app=${members} use=${null} base=${name ? membersOf(base.rest) : null} typed=${pending[id]?.text}
-      fault=${pending[id]?.fault} isOff=${Boolean(wrongJson)} onType=${type} onLeave=${leave} />`;
+      fault=${pending[id]?.fault ?? of(id)[0]} isOff=${Boolean(wrongJson)} onType=${type} onLeave=${leave} />`;
   };
+  const [schedule = "", ...others] = schedulesIn(typed.schedule).slice(0, SCHEDULES_MAX);
+  const meanings = [schedule, ...others].map((one, at) => html`${at > 0 && html`<br />`}<${ScheduleMeaning} schedule=${one} zone=${typed.scheduleTimeZone} />`);
   const title = isTaken && faults.length === 1 ? "This name is taken" : faults.length ? `${count(faults.length, "field")} with errors` : !planned ? (name ? "No changes yet" : "A job needs a name and a command")
     : isNew ? `This creates the job ${planned.name}` : changes.length ? `This changes ${count(changes.length, "field")}` : "No changes yet";
   return html`<${Head} mark="off" title=${name ? `Change ${name}` : "New job"} command=${name && `drover jobs show ${name} -o json`} crumbs=${[["Jobs", href("jobs")], ...(name ? [[name, back]] : []), [name ? "Edit" : "New", ""]]}>
@@ -138,9 +143,9 @@ function Form({ first, version, name, reload }) {
         <div class="part" role="group" aria-labelledby="p-when">
           <div><h2 id="p-when">Timing</h2><p class="dim">at times, after other jobs, or on request</p></div>
           <div class="fields">
-            ${field("schedule", "Schedule", html`<${ScheduleMeaning} schedule=${typed.schedule} zone=${typed.scheduleTimeZone} />`, { className: "full code" })}
+            ${field("schedule", html`Schedule <span class="dim">one per line</span>`, meanings, { className: "full code", rows: typed.schedule.split("\n").length })}
             <div class="field full fields">${field("scheduleTimeZone", "Time zone", "UTC if empty", { list: "zones", placeholder: "UTC" })}
-              ${field("parents", "Or after these jobs", "when all of them have succeeded")}</div>
+              ${field("parents", "Or after these jobs", "their names")}${(typed.parents.trim() || definition?.runOn) && line(RUN_ON)}</div>
             <datalist id="zones">${ZONES.map((zone) => html`<option value=${zone} />`)}</datalist>
           </div></div>
         <div class="part" role="group" aria-labelledby="p-what">
@@ -155,7 +160,7 @@ function Form({ first, version, name, reload }) {
           <div><h2 id="p-rest">Everything else</h2><p class="dim">fields of Chronos</p></div>
           <div class="fields"><div class=${`field full code ${ofRest.length ? "wrong" : name && typed.rest !== base.rest ? "changed" : ""}`}><label for="f-rest">As JSON</label>
             <textarea id="f-rest" rows=${Math.min(24, typed.rest.split("\n").length + 1)} spellcheck=${false} value=${typed.rest} aria-invalid=${ofRest.length > 0} aria-describedby="f-rest-note" onInput=${set("rest")} />
-            <p id="f-rest-note">${ofRest.length ? ofRest.map(({ path, message }) => html`<code>${path === "/rest" ? "" : path.slice(1)}</code> ${message}. `) : "group, cpus, mem in MiB, retries, owner, environmentVariables, env with secrets, volumes, gpus, devices, ping, taskKillGracePeriodSeconds, …"}</p></div></div></div>
+            <p id="f-rest-note">${ofRest.length ? ofRest.map(({ path, message }) => html`<code>${path === "/rest" ? "" : path.slice(1)}</code> ${message}. `) : "group, cpus, mem in MiB, maxCompletionTime, owner, environmentVariables, env with secrets, volumes, gpus, devices, ping, taskKillGracePeriodSeconds, …"}</p></div></div></div>
       </div>
       <div class="beside">
         <section class="panel" aria-labelledby="plan" aria-busy=${plan.isAsking}>
