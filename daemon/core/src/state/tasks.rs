@@ -87,6 +87,7 @@ impl ClusterState {
         };
         self.check_limit(&task)?;
         if let Workload::Run { run, .. } = &task.spec.workload {
+            self.record_run_launch(run);
             let run = self.runs.get_mut(run).expect("checked above");
             run.state = RunState::Active { task: task.id.clone() };
             run.host = Some(task.host.clone());
@@ -129,6 +130,7 @@ impl ClusterState {
                 if run.attempt != *attempt || !matches!(run.state, RunState::Queued { .. }) {
                     return Err(Rejection::Stale(format!("run {id}")));
                 }
+                self.check_run_launch(run, &launch.agent)?;
             }
             Workload::Framework { framework, task, .. } => {
                 self.check_framework_launch(framework, task, launch)?;
