@@ -66,6 +66,7 @@ mod prober;
 mod programs;
 mod queries;
 mod reservations;
+mod run_usage;
 mod services;
 mod session;
 mod simulated;

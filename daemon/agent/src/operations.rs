@@ -6,6 +6,7 @@ use crate::devices::Devices;
 use crate::downloads::Downloads;
 use crate::images::Images;
 use crate::reservations::Reservations;
+use crate::run_usage::RunUsage;
 use crate::store::Store;
 use crate::volumes::Volumes;
 use crate::{executable, metrics, task_credentials};
@@ -14,7 +15,7 @@ use drover_core::node::{CallError, Completion, Effect, FetchOutcome, STARTS_MAX,
 use drover_core::reservation::VolumeKey;
 use drover_core::resources::Scalars;
 use drover_core::sandbox::Manager;
-use drover_core::task::{TaskSpec, Usage, Workload};
+use drover_core::task::{TaskSpec, Workload};
 use drover_core::unit::{
     ContentsPlan, DownloadPlan, FetchPlan, Ledger, ListedUnit, NodeFacts, ObservedUnit, PullPlan, UnitPlan, is_unit_of_a_task,
     limits, sandbox_directory, volume_directory,
@@ -78,7 +79,7 @@ pub(crate) struct Operations {
     starts: Arc<Semaphore>,
     calls: Arc<Semaphore>,
     journal_queries: Arc<Semaphore>,
-    manager: Manager,
+    facts: NodeFacts,
     log_field_files: Arc<Mutex<LogFieldFiles>>,
     pub(crate) contents: Contents,
     downloads: Downloads,
@@ -103,19 +104,18 @@ impl Operations {
         images: Option<Images>,
         volumes: Volumes,
     ) -> (Self, mpsc::Receiver<OperationResult>) {
-        let manager = facts.manager;
         let (results, receiver) = mpsc::channel(256);
         let starts = Arc::new(Semaphore::new(STARTS_MAX));
         let calls = Arc::new(Semaphore::new(CALLS_MAX));
         let journal_queries = Arc::new(Semaphore::new(JOURNAL_QUERIES_MAX));
-        let log_field_files = Arc::new(Mutex::new(LogFieldFiles::new(manager)));
+        let log_field_files = Arc::new(Mutex::new(LogFieldFiles::new(facts.manager)));
         (
             Self {
                 results,
                 starts,
                 calls,
                 journal_queries,
-                manager,
+                facts: facts.clone(),
                 log_field_files,
                 contents,
                 downloads,
@@ -179,14 +179,15 @@ impl Operations {
                     Some(task) => info!(task_id = %task, unit, "stopping {task}: {reason}"),
                     None => info!(unit, "stopping {unit}: {reason}"),
                 }
-                self.unload(unit, false, kill_after);
+                let usage = task.and_then(|task| RunUsage::of(&task, ledger, &self.facts));
+                self.unload(unit, false, kill_after, usage);
             }
             Effect::Unload { unit, has_failed, reason } => {
                 debug!(unit, "unloading {unit}: {reason}");
-                self.unload(unit, has_failed, None);
+                self.unload(unit, has_failed, None, None);
             }
             Effect::QueryUnit { unit } => self.observe(unit),
-            Effect::ReadUsage { unit } => self.read_usage(unit),
+            Effect::ReadUsage { task, unit } => self.read_usage(unit, RunUsage::of(&task, ledger, &self.facts)),
             Effect::List => self.list(),
             Effect::QueryJournal { task, unit, invocation, reason } => {
                 info!(task_id = %task, unit, "querying the journal about {task}: {reason}");
@@ -239,21 +240,30 @@ impl Operations {
         });
     }
 
-    /// Resets a failed unit and stops any other. Either makes systemd unload a unit that has exited.
-    fn unload(&self, unit: String, has_failed: bool, kill_after: Option<Duration>) {
+    /// Resets a failed unit and stops any other. Either makes systemd unload a unit that has exited, so the `usage` of a run is read
+    /// while a reference delays that.
+    fn unload(&self, unit: String, has_failed: bool, kill_after: Option<Duration>, usage: Option<RunUsage>) {
         let systemd = self.systemd();
         self.run(self.calls.clone(), async move {
+            let is_kept = usage.is_some() && systemd.keep_loaded(&unit, true).await.is_ok();
             let outcome = match has_failed {
-                true => systemd.reset_failed(&unit).await,
-                false => stop(&systemd, &unit, kill_after).await,
+                true => systemd.reset_failed(&unit).await.map(|()| true),
+                false => stop(&systemd, &unit, kill_after).await.map(|result| result == "done"),
             };
             let outcome = outcome.map_err(|error| call_error(&unit, &error));
             metrics::STOPS.inc([match outcome {
-                Ok(()) => "done",
+                Ok(_) => "done",
                 Err(CallError::NoSuchUnit) => "gone",
                 Err(CallError::Other) => "failed",
             }]);
-            OperationResult::Completed(Completion::Stopped { unit, outcome })
+            let completion = match usage.filter(|_| is_kept && matches!(outcome, Ok(true))) {
+                Some(usage) => Completion::UsageRead { usage: usage.read(&unit, &systemd).await, unit: unit.clone() },
+                None => Completion::Stopped { unit: unit.clone(), outcome: outcome.map(drop) },
+            };
+            if is_kept && let Err(error) = systemd.keep_loaded(&unit, false).await {
+                warn!(unit, "cannot release {unit}, ignoring: {}", error_chain(&error));
+            }
+            OperationResult::Completed(completion)
         });
     }
 
@@ -265,13 +275,10 @@ impl Operations {
         });
     }
 
-    fn read_usage(&self, unit: String) {
+    fn read_usage(&self, unit: String, usage: Option<RunUsage>) {
         let systemd = self.systemd();
         self.run(self.calls.clone(), async move {
-            let usage = count_errors("account", systemd.usage(&unit).await).unwrap_or_else(|error| {
-                debug!(unit, %error, "cannot read the resource usage, ignoring");
-                Usage::default()
-            });
+            let usage = usage.unwrap_or(RunUsage::OnlyCpu).read(&unit, &systemd).await;
             OperationResult::Completed(Completion::UsageRead { unit, usage })
         });
     }
@@ -295,7 +302,7 @@ impl Operations {
     /// Queries systemd again, then the journal. During a daemon-reload PID 1 announces every unit as removed and then
     /// as new, seconds apart if there are hundreds. It replies to this call only after the reload.
     fn query_journal(&self, task: TaskId, unit: String, invocation: Option<String>) {
-        let (manager, systemd) = (self.manager, self.systemd());
+        let (manager, systemd) = (self.facts.manager, self.systemd());
         self.run(self.journal_queries.clone(), async move {
             match observed(&systemd, &unit).await {
                 Ok(seen) if !seen.as_ref().is_some_and(|seen| seen.is_start(invocation.as_deref())) => {}
@@ -429,7 +436,7 @@ impl Operations {
 
     /// Connects to systemd, however many attempts that takes.
     fn connect(&self) {
-        let manager = self.manager;
+        let manager = self.facts.manager;
         self.run(self.calls.clone(), async move {
             let mut wait = RECONNECT_DELAYS.0;
             loop {
@@ -520,13 +527,13 @@ async fn remove_unused_log_field_files(log_field_files: Arc<Mutex<LogFieldFiles>
     }
 }
 
-/// Stops a unit. Kills its remaining processes after `kill_after`, and again until the unit has stopped.
-async fn stop(systemd: &Systemd, unit: &str, kill_after: Option<Duration>) -> Result<(), Error> {
+/// Stops a unit, and returns the result of that job. Kills its remaining processes after `kill_after`, and again until the unit has stopped.
+async fn stop(systemd: &Systemd, unit: &str, kill_after: Option<Duration>) -> Result<String, Error> {
     let mut stopped = std::pin::pin!(systemd.stop(unit));
     let mut wait = kill_after;
     while let Some(time) = wait {
         if let Ok(outcome) = tokio::time::timeout(time, &mut stopped).await {
-            return outcome.map(drop);
+            return outcome;
         }
         warn!(unit, "{unit} delays its stop, killing it");
         if let Err(error) = systemd.kill(unit, Signal::SIGKILL as i32).await {
@@ -534,7 +541,7 @@ async fn stop(systemd: &Systemd, unit: &str, kill_after: Option<Duration>) -> Re
         }
         wait = Some(KILL_INTERVAL);
     }
-    stopped.await.map(drop)
+    stopped.await
 }
 
 /// Counts a failed call to systemd.

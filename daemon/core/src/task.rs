@@ -168,7 +168,7 @@ pub struct TaskStatus {
     /// The unit's invocation id, 32 hex digits, after it has started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub invocation: Option<String>,
-    /// The resources that the task used, after it has terminated.
+    /// What the task of a job has used, after it has terminated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<Usage>,
     /// The results of its checks.
@@ -267,6 +267,11 @@ impl Workload {
             Workload::Run { job, .. } => job.as_str(),
             Workload::Framework { task, .. } => task.as_str(),
         }
+    }
+
+    /// Whether it is an attempt of a job's run.
+    pub fn is_run(&self) -> bool {
+        matches!(self, Workload::Run { .. })
     }
 
     /// The framework that launched it.

@@ -66,7 +66,9 @@ pub use name::{
 };
 pub use observed::{ActiveState, JournalResult, LEFTOVER_PROCESSES_GRACE, ListedUnit, ObservedUnit, UnitPatch};
 pub(crate) use plan::command_line;
-pub use plan::{SKELETON, SLICE_UNITS_MAX, UnitPlan, UnitsPerSlice, plan, plan_with_devices};
+pub use plan::{
+    SKELETON, SLICE_UNITS_MAX, SYSTEMD_KEEPS_USAGE, UnitPlan, UnitsPerSlice, counting_slice, plan, plan_with_devices,
+};
 pub use predecessors::user_of_volume;
 pub use reconcile::{ReconcileInput, UnitAction, reconcile};
 pub use status::{DerivedStatus, EXIT_CREDENTIALS, StartError, status_of, status_of_rejected_start};

@@ -176,7 +176,7 @@ impl Systemd {
                 let outcome = Ok(self.observe(&unit));
                 output.replies.push((call, Completion::Observed { unit, outcome }));
             }
-            Effect::ReadUsage { unit } => {
+            Effect::ReadUsage { unit, .. } => {
                 let usage = Usage { cpu_nanos: self.units.contains_key(&unit).then_some(1), ..Usage::default() };
                 output.replies.push((call, Completion::UsageRead { unit, usage }));
             }
@@ -203,10 +203,9 @@ impl Systemd {
         output
     }
 
-    /// The properties of a unit, with its resource usage.
+    /// The properties of a unit.
     pub(crate) fn observe(&self, unit: &str) -> Option<Box<ObservedUnit>> {
-        let usage = Some(Usage { cpu_nanos: Some(1), ..Usage::default() });
-        self.units.get(unit).map(|unit| Box::new(ObservedUnit { usage, ..unit.observed.clone() }))
+        self.units.get(unit).map(|unit| Box::new(unit.observed.clone()))
     }
 
     fn start(&mut self, call: CallId, task: TaskId, plan: UnitPlan, random: u64, output: &mut Output) {

@@ -525,7 +525,8 @@ impl Systemd {
         Ok(value::text(&slice, "ActiveState") != Some("active") || value::has_job(&slice) == Some(true))
     }
 
-    /// Resource usage of a unit, as far as systemd still has it.
+    /// What a unit has used, as far as systemd still has it. Before [`SYSTEMD_KEEPS_USAGE`](drover_core::unit::SYSTEMD_KEEPS_USAGE),
+    /// only the CPU time is right after the exit: the rest is missing, or is what the last client has read.
     ///
     /// # Errors
     /// As for every call.
@@ -533,7 +534,7 @@ impl Systemd {
         let path = path_of(unit);
         let read_counter = async |name: &'static str| match self.get("Get usage", &path, SERVICE, name).await {
             Ok(value) => Ok(u64::try_from(value).ok().filter(|number| *number != u64::MAX)),
-            // Versions before 254 have no MemoryPeak, and the unit may have been unloaded.
+            // Older versions have no MemoryPeak, and the unit may have been unloaded.
             Err(Error::Rejected { .. }) => Ok(None),
             Err(error) => Err(error),
         };
@@ -543,6 +544,25 @@ impl Systemd {
             io_read_bytes: read_counter("IOReadBytes").await?,
             io_write_bytes: read_counter("IOWriteBytes").await?,
         })
+    }
+
+    /// The control group of a slice, if it is active.
+    ///
+    /// # Errors
+    /// As for every call.
+    pub async fn control_group_of(&self, slice: &str) -> Result<Option<String>, Error> {
+        let call = "Get ControlGroup";
+        let value = self.get(call, &path_of(slice), "org.freedesktop.systemd1.Slice", "ControlGroup").await?;
+        let group = String::try_from(value).map_err(|source| Error::InvalidReply { call, source })?;
+        Ok(Some(group).filter(|group| !group.is_empty()))
+    }
+
+    /// Keeps a unit loaded, or ends that. It also ends with this connection.
+    ///
+    /// # Errors
+    /// As for every call.
+    pub async fn keep_loaded(&self, unit: &str, is_kept: bool) -> Result<(), Error> {
+        self.call_manager(if is_kept { "RefUnit" } else { "UnrefUnit" }, &(unit,)).await.map(drop)
     }
 
     /// Removes state directories, whoever owns their content. The paths are relative to the manager's state directory.
@@ -664,12 +684,6 @@ pub(crate) fn observed(unit: &str, general: &Properties, service: &Properties) -
             .map(str::to_owned)
             .collect(),
         slice: value::text(service, "Slice").unwrap_or_default().to_owned(),
-        usage: Some(Usage {
-            cpu_nanos: counter(service, "CPUUsageNSec"),
-            memory_peak_bytes: counter(service, "MemoryPeak"),
-            io_read_bytes: counter(service, "IOReadBytes"),
-            io_write_bytes: counter(service, "IOWriteBytes"),
-        }),
         ..ObservedUnit::default()
     };
     patch_of(general).apply_to(&mut observed);

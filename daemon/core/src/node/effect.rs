@@ -46,9 +46,11 @@ pub enum Effect {
         /// The unit.
         unit: String,
     },
-    /// Read the resource usage of an exited unit.
+    /// Read what the exited task of a job has used.
     ReadUsage {
-        /// The unit.
+        /// The task.
+        task: TaskId,
+        /// Its unit.
         unit: String,
     },
     /// List all units.

@@ -126,7 +126,7 @@ pub enum Completion {
         /// Its state; `None` if it does not exist.
         outcome: Result<Option<Box<ObservedUnit>>, CallError>,
     },
-    /// The resource usage of an exited unit was read.
+    /// What an exited unit has used was read. Also the result of a successful stop of a job's task, whose unit systemd then unloads.
     UsageRead {
         /// The unit.
         unit: String,

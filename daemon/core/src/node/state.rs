@@ -16,7 +16,7 @@ use crate::task::TaskStatus;
 use crate::time::{Millis, Now, Timestamp};
 use crate::unit::{
     Assignment, JournalResult, LEFTOVER_PROCESSES_GRACE, Ledger, NodeFacts, ObservedUnit, ReconcileInput, Record, StartError,
-    TaskAssignment, UnitAction, reconcile,
+    TaskAssignment, UnitAction, counting_slice, reconcile,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -483,7 +483,7 @@ impl AgentState {
         if !self.units.has_bus() {
             return;
         }
-        self.units.read_usage(&mut self.pending_effects);
+        self.units.read_usage(&self.ledger, &mut self.pending_effects);
         self.fetches.update(&self.ledger, &self.facts);
         let changed_texts = self.changed_texts(now.monotonic);
         for _ in 0..PASSES_MAX {
@@ -575,6 +575,10 @@ impl AgentState {
             }
             UnitAction::RemoveTask { task } => {
                 self.sent.remove(&task);
+                let terminated = self.ledger.tasks.get(&task).filter(|known| known.is_terminal());
+                if let Some(unit) = terminated.and_then(|known| counting_slice(&task, &known.spec, &self.facts)) {
+                    self.pending_effects.push(Effect::Unload { unit, has_failed: false, reason: "its task has terminated" });
+                }
                 self.append(Record::TaskRemoved { task, at: now.time });
             }
         }

@@ -192,13 +192,15 @@ impl Units {
         self.observations.remove(name);
     }
 
-    /// Reads the resource usage of exited units. This comes before their status is reported, because they are unloaded
-    /// after that.
-    pub(super) fn read_usage(&mut self, effects: &mut Vec<Effect>) {
-        for unit in self.known.values() {
-            let is_due = unit.is_loaded && unit.usage.is_none() && unit.has_exited() && unit.task.is_some();
-            if is_due && self.in_progress.insert(unit.name.clone()) {
-                effects.push(Effect::ReadUsage { unit: unit.name.clone() });
+    /// Reads what the exited tasks of jobs have used. Their terminal status waits for that.
+    pub(super) fn read_usage(&mut self, ledger: &Ledger, effects: &mut Vec<Effect>) {
+        let needs_usage =
+            |id: &&TaskId| ledger.tasks.get(*id).is_some_and(|task| task.spec.workload.is_run() && !task.is_terminal());
+        for unit in self.known.values().filter(|unit| unit.is_loaded && unit.usage.is_none() && unit.has_exited()) {
+            if let Some(task) = unit.task.as_ref().filter(needs_usage)
+                && self.in_progress.insert(unit.name.clone())
+            {
+                effects.push(Effect::ReadUsage { task: task.clone(), unit: unit.name.clone() });
             }
         }
     }

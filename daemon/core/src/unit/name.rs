@@ -141,6 +141,14 @@ pub(super) fn part_of_slice(slice: &str, number: usize) -> String {
     }
 }
 
+/// Returns a slice below `slice` for this task alone, such as `drover-jobs-backup-_8a1c….slice`. If that name is too long, it is a
+/// level higher.
+pub(super) fn slice_for_one(slice: &str, task: &TaskId) -> String {
+    let (stem, own) = (slice.strip_suffix(".slice").unwrap_or(slice), format!("-_{:016x}.slice", hash(task.as_str())));
+    let above = stem.rsplit_once('-').filter(|_| stem.len() + own.len() > NAME_BYTES_MAX);
+    format!("{}{own}", above.map_or(stem, |(above, _)| above))
+}
+
 fn segments(app: &AppId) -> Vec<&str> {
     app.segments().collect()
 }

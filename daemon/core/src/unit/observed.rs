@@ -77,7 +77,7 @@ pub struct ObservedUnit {
     pub devices: Vec<String>,
     /// `Slice`.
     pub slice: String,
-    /// Its resource usage, once it was read.
+    /// What it has used. Only read for the task of a job, after it has exited.
     pub usage: Option<Usage>,
     /// Whether a fork failed at its `TasksMax=`.
     pub hit_tasks_max: bool,

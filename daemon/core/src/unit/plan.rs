@@ -7,7 +7,7 @@ use super::environment::{Environment, EnvironmentFile};
 use super::exec_start::exec;
 use super::facts::NodeFacts;
 use super::limits::{self, limits};
-use super::name::{part_of_slice, sandbox_directory, slice_of, unit_name, volume_directory};
+use super::name::{part_of_slice, sandbox_directory, slice_for_one, slice_of, unit_name, volume_directory};
 use super::output::with_pipe;
 use super::volumes::{check_volumes, mount_volumes};
 use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_TASK};
@@ -26,6 +26,9 @@ pub const SLICE_UNITS_MAX: usize = 100;
 
 /// Directory below [`NodeFacts::runtime`] that tasks see as `/run/systemd`.
 pub const SKELETON: &str = "systemd";
+
+/// The first version of systemd that keeps the peak memory and the IO of a unit when it removes its control group.
+pub const SYSTEMD_KEEPS_USAGE: u32 = 257;
 
 /// Number of units per slice.
 pub type UnitsPerSlice = BTreeMap<String, usize>;
@@ -111,7 +114,8 @@ pub fn plan_with_devices(
         Err(more) => return Err(errors.into_iter().chain(more).collect()),
     };
     let name = unit_name(task);
-    let slice = slice_with_space(&slice_of(&facts.task_slice, &spec.workload), units_per_slice);
+    let shared = || slice_with_space(&slice_of(&facts.task_slice, &spec.workload), units_per_slice);
+    let slice = counting_slice(task, spec, facts).unwrap_or_else(shared);
     let description = describe(&spec.workload);
     let mut properties = BTreeMap::from(base_properties(task, spec, facts));
     let of_node: Vec<(String, String)> = limits::variables(spec, facts).chain(grant.variables.iter().cloned()).collect();
@@ -162,6 +166,14 @@ pub fn plan_with_devices(
         unenforced: unenforced(spec, facts),
         has_container: spec.image.is_some(),
     })
+}
+
+/// The slice that the task of a job has for itself, if systemd would lose what it has used. The control group of a slice outlives the
+/// task, and has the same counters.
+pub fn counting_slice(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> Option<String> {
+    let is_counted = facts.enforces.contains("memory") || facts.enforces.contains("io");
+    let is_needed = spec.workload.is_run() && is_counted && facts.systemd < SYSTEMD_KEEPS_USAGE;
+    is_needed.then(|| slice_for_one(&slice_of(&facts.task_slice, &spec.workload), task))
 }
 
 fn base_properties(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> [(&'static str, PropertyValue); 19] {
@@ -516,7 +528,13 @@ pub(super) mod tests {
         spec.run_time_max = Some(Millis::from_secs(60));
         spec.kill_grace = Millis(0);
         let properties = properties(&spec);
-        assert_eq!(properties["Slice"], V::Text("drover-jobs-nightly.slice".into()));
+        let slice =
+            |systemd| plan(&TaskId::new("a"), &spec, &NodeFacts { systemd, ..facts() }, &UnitsPerSlice::new()).unwrap().slice;
+        assert_eq!(slice(257), "drover-jobs-nightly.slice");
+        assert!(
+            slice(252).starts_with("drover-jobs-nightly-_") && properties["Slice"] != V::Text(slice(252)),
+            "one for each task"
+        );
         assert_eq!(properties["Description"], V::Text("drover job nightly, retry 2".into()));
         assert_eq!(properties["RuntimeMaxUSec"], V::U64(60_000_000));
         assert_eq!(properties["TimeoutStopUSec"], V::U64(1), "zero would be for ever");

@@ -493,6 +493,10 @@ impl<'a> TaskInput<'a> {
                 ActiveState::Inactive | ActiveState::Failed => false,
             };
         let is_terminal = derived.as_ref().is_some_and(|derived| derived.state.is_terminal());
+        // What it has used is being read, or will be after this operation.
+        if is_terminal && self.has_operation && unit.usage.is_none() && self.task.spec.workload.is_run() {
+            return;
+        }
         let exit_reason = || self.reported_exit().map(|_| "its main process has exited");
         if let Some(why) = self.task.kill_reason().or_else(exit_reason)
             && is_up

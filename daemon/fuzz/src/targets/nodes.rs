@@ -122,7 +122,9 @@ fn complete(effect: Effect) -> Option<Completion> {
         }
         Effect::Stop { unit, .. } | Effect::Unload { unit, .. } => Completion::Stopped { unit, outcome: Ok(()) },
         Effect::QueryUnit { unit } => Completion::Observed { unit, outcome: Ok(None) },
-        Effect::ReadUsage { unit } => Completion::UsageRead { unit, usage: Usage { cpu_nanos: Some(1), ..Usage::default() } },
+        Effect::ReadUsage { unit, .. } => {
+            Completion::UsageRead { unit, usage: Usage { cpu_nanos: Some(1), ..Usage::default() } }
+        }
         Effect::List => Completion::Listed { units: Some(Vec::new()) },
         Effect::QueryJournal { task, unit, .. } => Completion::JournalQueried { task, unit, result: None },
         Effect::CollectGarbage { tasks, volumes, .. } => Completion::GarbageCollected { tasks, volumes, succeeded: true },

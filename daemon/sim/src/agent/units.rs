@@ -261,7 +261,7 @@ fn failed(effect: Effect) -> Completion {
         Effect::Start { task, plan, .. } => Completion::Started { task, unit: plan.name, outcome: StartOutcome::Unknown },
         Effect::Stop { unit, .. } | Effect::Unload { unit, .. } => Completion::Stopped { unit, outcome: Err(CallError::Other) },
         Effect::QueryUnit { unit } => Completion::Observed { unit, outcome: Err(CallError::Other) },
-        Effect::ReadUsage { unit } => Completion::UsageRead { unit, usage: Usage::default() },
+        Effect::ReadUsage { unit, .. } => Completion::UsageRead { unit, usage: Usage::default() },
         Effect::List => Completion::Listed { units: None },
         Effect::CollectGarbage { tasks, volumes, .. } => Completion::GarbageCollected { tasks, volumes, succeeded: false },
         Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. } => unreachable!("they do not depend on the bus"),

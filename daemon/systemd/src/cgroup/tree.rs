@@ -3,6 +3,7 @@
 //! In a hybrid setup, this hierarchy still has CPU time and pressure. Values that it does not have are `None`.
 
 use super::{ROOT, init_root};
+use drover_core::task::Usage;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -98,10 +99,22 @@ impl Tree {
             cpu_user_us: field(&cpu, "user_usec "),
             cpu_system_us: field(&cpu, "system_usec "),
             mem_bytes,
-            io_bytes: read("io.stat", |text| Some(transferred(text))),
+            io_bytes: read("io.stat", |text| Some(transferred(text, "rbytes=").saturating_add(transferred(text, "wbytes=")))),
             cpu_stall_us: read("cpu.pressure", stall),
             mem_stall_us: read("memory.pressure", stall),
             io_stall_us,
+        }
+    }
+
+    /// The peak memory and the IO of a group since its creation, including the groups that were below it. Linux has the peak since 5.19.
+    pub fn memory_and_io(&self, control_group: &str) -> Usage {
+        let read = |file: &str| std::fs::read_to_string(below(&self.directory, control_group).join(file)).ok();
+        let io = read("io.stat");
+        Usage {
+            cpu_nanos: None,
+            memory_peak_bytes: read("memory.peak").and_then(|text| text.trim().parse().ok()),
+            io_read_bytes: io.as_ref().map(|text| transferred(text, "rbytes=")),
+            io_write_bytes: io.as_ref().map(|text| transferred(text, "wbytes=")),
         }
     }
 
@@ -160,10 +173,9 @@ fn stall(text: &str) -> Option<u64> {
     line.rsplit_once("total=")?.1.trim().parse().ok()
 }
 
-/// Bytes read and written by all devices, from lines such as `8:0 rbytes=1 wbytes=2 rios=1 …`.
-fn transferred(text: &str) -> u64 {
-    let words = text.split_whitespace();
-    let amounts = words.filter_map(|word| word.strip_prefix("rbytes=").or_else(|| word.strip_prefix("wbytes=")));
+/// The sum of a counter for all devices, from lines such as `8:0 rbytes=1 wbytes=2 rios=1 …`.
+fn transferred(text: &str, counter: &str) -> u64 {
+    let amounts = text.split_whitespace().filter_map(|word| word.strip_prefix(counter));
     amounts.filter_map(|amount| amount.parse::<u64>().ok()).fold(0, u64::saturating_add)
 }
 
@@ -212,6 +224,7 @@ mod tests {
         let unit = mount.path().join("machine/drover.slice/drover-x.service");
         let read = |before, has_waited| tree.counters("/drover.slice/drover-x.service", &before, has_waited);
         assert_eq!(read(Counters::default(), false), Counters::default(), "the group does not exist");
+        assert_eq!(tree.memory_and_io("/drover.slice/drover-x.service"), Usage::default());
 
         write(&unit, &[("cpu.stat", "usage_usec 5000\nuser_usec 4000\nsystem_usec 1000\n"), ("cpu.pressure", PRESSURE)]);
         let first = read(Counters::default(), false);

@@ -1,6 +1,7 @@
 //! The guarantees of the agent's decision logic. The simulation tests its behaviour in a cluster.
 
 use super::super::fetches::FetchOutcome;
+use super::super::input::CallError;
 use super::super::units::OBSERVED_PER_LIST;
 use super::*;
 use crate::health::{CheckResult, Verdict};
@@ -697,4 +698,34 @@ fn downloads_come_last_need_the_grants_of_their_task_and_stop_with_it() {
     let killed = TaskAssignment { id: TaskId::new("c"), spec: spec.into(), kill, committed_seq: 0, ports: vec![] };
     after(&mut agent, assigned(2, vec![killed]), 3100);
     assert!(after(&mut agent, Input::Tick, 4000).contains(&"stop droverd-fetch".to_owned()));
+}
+
+#[test]
+fn the_terminal_status_of_a_run_waits_for_its_usage_and_its_slice_goes_with_it() {
+    let facts = NodeFacts { enforces: ["memory".to_owned()].into(), ..NodeFacts::example() };
+    let mut agent = AgentState::new(Ledger::default(), facts, "boot".into(), None, at(0));
+    let (id, job) = (TaskId::new("a"), crate::ids::JobName::parse("backup").unwrap());
+    let spec = TaskSpec { workload: Workload::Run { run: crate::ids::RunId::of(&job, 1), job, attempt: 0 }, ..spec() };
+    let task = TaskAssignment { id: id.clone(), spec: spec.into(), kill: None, committed_seq: 0, ports: vec![] };
+    let step = |agent: &mut AgentState, input: Input| {
+        agent.handle(input, at(0)).unwrap();
+        agent.reconcile(at(0));
+        persist(agent)
+    };
+    let status = |agent: &AgentState| agent.ledger().tasks[&id].status.clone().unwrap();
+    step(&mut agent, assigned(1, vec![task]));
+    step(&mut agent, Input::Completed(Completion::Connected { manager_started_at: 1, units: vec![running(&id)] }));
+    let exited = ObservedUnit { sub: "exited".into(), exec_main_code: 1, ..running(&id) };
+    let effects = step(&mut agent, Input::Completed(Completion::Connected { manager_started_at: 1, units: vec![exited] }));
+    assert_eq!(effects, [Effect::ReadUsage { task: id.clone(), unit: unit_name(&id) }]);
+    assert_eq!(status(&agent).state, TaskState::Running);
+    let usage = crate::task::Usage { memory_peak_bytes: Some(7), ..Default::default() };
+    step(&mut agent, Input::Completed(Completion::UsageRead { unit: unit_name(&id), usage }));
+    assert_eq!((status(&agent).state, status(&agent).usage), (TaskState::Finished, Some(usage)));
+
+    step(&mut agent, Input::Completed(Completion::Stopped { unit: unit_name(&id), outcome: Err(CallError::NoSuchUnit) }));
+    let acknowledged = Input::Acknowledged(vec![(id.clone(), status(&agent).seq)]);
+    assert_eq!(step(&mut agent, acknowledged), []);
+    let effects = step(&mut agent, assigned(2, vec![]));
+    assert!(matches!(&effects[..], [Effect::Unload { unit, .. }] if unit.starts_with("drover-jobs-backup-_")), "{effects:?}");
 }
