@@ -55,6 +55,11 @@ const REJECTED_MAX: usize = 64;
 /// A permit for each of them, whichever listener has accepted the connection.
 static REJECTIONS: Semaphore = Semaphore::const_new(REJECTED_MAX);
 
+/// A connection over TCP, TLS or the socket. With one type for all of them, the HTTP servers are compiled once.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
 /// Accepts connections until `shutdown`. Without `tls`, they are not encrypted.
 pub(crate) async fn run(listener: TcpListener, tls: Option<TlsAcceptor>, api: Arc<Api>, shutdown: CancellationToken) {
     let limits = api.config.limits;
@@ -89,9 +94,9 @@ pub(crate) async fn run(listener: TcpListener, tls: Option<TlsAcceptor>, api: Ar
             match tls.filter(|_| !is_plain) {
                 // No other machine can read what is sent over the loopback address.
                 None if is_plain && !peer.ip().to_canonical().is_loopback() => reject_plain_http(stream).await,
-                None => serve(stream, api, Origin::Client { is_tls: false }, shutdown).await,
+                None => serve(Box::new(stream), api, Origin::Client { is_tls: false }, shutdown).await,
                 Some(tls) => match tokio::time::timeout_at(deadline, tls.accept(stream)).await {
-                    Ok(Ok(stream)) => serve(stream, api, Origin::Client { is_tls: true }, shutdown).await,
+                    Ok(Ok(stream)) => serve(Box::new(stream), api, Origin::Client { is_tls: true }, shutdown).await,
                     Ok(Err(error)) => debug!(%peer, %error, "TLS handshake failed"),
                     Err(_) => debug!(%peer, "TLS handshake timed out"),
                 },
@@ -116,7 +121,7 @@ pub(crate) async fn serve_on_node(
     }
     match limiter.try_acquire(agent.ip()) {
         Ok(permit) => {
-            serve(stream, api, Origin::Node, shutdown).await;
+            serve(Box::new(stream), api, Origin::Node, shutdown).await;
             drop(permit);
         }
         Err(limit) => reject(stream, limit).await,
@@ -139,10 +144,7 @@ async fn is_plain_http(stream: &TcpStream) -> bool {
 }
 
 /// Serves one connection until it is closed.
-pub(crate) async fn serve<S>(stream: S, api: Arc<Api>, origin: Origin, shutdown: CancellationToken)
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
+pub(crate) async fn serve(stream: Box<dyn Stream>, api: Arc<Api>, origin: Origin, shutdown: CancellationToken) {
     let limits = api.config.limits;
     let timeouts = Timeouts { head: limits.head_timeout, idle: limits.idle_timeout, stall: limits.stall_timeout };
     let activity = Activity::new(timeouts);

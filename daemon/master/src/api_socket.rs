@@ -73,7 +73,7 @@ impl ApiSocket {
             tokio::spawn(async move {
                 let user = user_of(&stream).await.unwrap_or_else(|| "unknown".to_owned());
                 let origin = Origin::Socket(format!("{user}@{}", api.config.name).into());
-                serve(stream, api, origin, shutdown).await;
+                serve(Box::new(stream), api, origin, shutdown).await;
                 drop(permit);
             });
         }
