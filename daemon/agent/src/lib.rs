@@ -107,6 +107,7 @@ use drover_core::unit::{NodeFacts, NodeMemory};
 use drover_pki::client::error_chain;
 use drover_pki::{Credentials, Role};
 use drover_systemd::{Systemd, cgroup, runtime};
+use futures_util::future::BoxFuture;
 use last_contact::LastContact;
 use ledger::LedgerFile;
 use masters::LearnedMasters;
@@ -126,7 +127,19 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// The node has no agent identity, its ledger cannot be read or written, or the kernel does not report the boot id.
-pub async fn run(
+pub fn run(
+    config: AgentConfig,
+    permissions: watch::Receiver<Permissions>,
+    discovery: Option<Discovery>,
+    api_socket: Option<std::net::TcpListener>,
+    executor_socket: Option<std::net::TcpListener>,
+    ready: watch::Sender<bool>,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, anyhow::Result<()>> {
+    Box::pin(run_agent(config, permissions, discovery, api_socket, executor_socket, ready, shutdown))
+}
+
+async fn run_agent(
     config: AgentConfig,
     permissions: watch::Receiver<Permissions>,
     discovery: Option<Discovery>,

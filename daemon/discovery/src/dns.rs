@@ -5,6 +5,7 @@
 
 use drover_core::services::ServicesRevision;
 use drover_systemd::kept_sockets;
+use futures_util::future::BoxFuture;
 use hickory_proto::rr::Name;
 use listenfd::ListenFd;
 use message::Transport;
@@ -162,32 +163,34 @@ impl InheritedSockets {
 }
 
 /// Serves the names of `services` until `shutdown`. If another program uses the port, waits until it is free.
-pub async fn run(
+pub fn run(
     config: DnsConfig,
     mut sockets: InheritedSockets,
     services: watch::Receiver<ServicesRevision>,
     shutdown: CancellationToken,
-) {
-    let zones = Zones::new(config.domain.0, config.mesos_domain.map(|domain| domain.0), config.api_port);
-    let source = Source { zones: Arc::new(Mutex::new(zones)), services };
-    // Dropping it stops the tasks.
-    let mut tasks = JoinSet::new();
-    let mut serve = |packets: Vec<UdpSocket>, streams: Vec<TcpListener>| {
-        packets.into_iter().for_each(|socket| drop(tasks.spawn(serve_packets(socket, source.clone()))));
-        streams.into_iter().for_each(|listener| drop(tasks.spawn(serve_streams(listener, source.clone()))));
-    };
-    let is_kept = sockets.keep_only_at(Some(config.listen));
-    match sockets.open() {
-        Ok((packets, streams)) => serve(packets, streams),
-        Err(error) => warn!("cannot use the DNS sockets that systemd has opened: {error}"),
-    }
-    if !is_kept && let Some((packets, streams)) = shutdown.run_until_cancelled(listen(config.listen)).await {
-        if let Err(error) = kept_sockets::keep(KEPT, &packets).and_then(|()| kept_sockets::keep(KEPT, &streams)) {
-            warn!("while the agent restarts, names will not resolve: {error}");
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let zones = Zones::new(config.domain.0, config.mesos_domain.map(|domain| domain.0), config.api_port);
+        let source = Source { zones: Arc::new(Mutex::new(zones)), services };
+        // Dropping it stops the tasks.
+        let mut tasks = JoinSet::new();
+        let mut serve = |packets: Vec<UdpSocket>, streams: Vec<TcpListener>| {
+            packets.into_iter().for_each(|socket| drop(tasks.spawn(serve_packets(socket, source.clone()))));
+            streams.into_iter().for_each(|listener| drop(tasks.spawn(serve_streams(listener, source.clone()))));
+        };
+        let is_kept = sockets.keep_only_at(Some(config.listen));
+        match sockets.open() {
+            Ok((packets, streams)) => serve(packets, streams),
+            Err(error) => warn!("cannot use the DNS sockets that systemd has opened: {error}"),
         }
-        serve(vec![packets], vec![streams]);
-    }
-    shutdown.cancelled().await;
+        if !is_kept && let Some((packets, streams)) = shutdown.run_until_cancelled(listen(config.listen)).await {
+            if let Err(error) = kept_sockets::keep(KEPT, &packets).and_then(|()| kept_sockets::keep(KEPT, &streams)) {
+                warn!("while the agent restarts, names will not resolve: {error}");
+            }
+            serve(vec![packets], vec![streams]);
+        }
+        shutdown.cancelled().await;
+    })
 }
 
 async fn listen(address: SocketAddr) -> (UdpSocket, TcpListener) {

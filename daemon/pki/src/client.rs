@@ -19,6 +19,7 @@ use rustls::ClientConfig;
 use rustls_pki_types::{CertificateDer, IpAddr, ServerName};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::Mutex;
+use tokio::task::JoinHandle;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
@@ -287,10 +288,15 @@ impl ClusterClient {
         {
             return Ok(sender.clone());
         }
-        // In its own task, because a caller with a very short timeout would otherwise never get a connection.
-        let this = self.clone();
-        let connecting = tokio::spawn(async move { this.connected().await });
-        connecting.await.unwrap_or_else(|_| Err(ClientError::Timeout { address: self.inner.address.clone() }))
+        self.clone()
+            .start_connecting()
+            .await
+            .unwrap_or_else(|_| Err(ClientError::Timeout { address: self.inner.address.clone() }))
+    }
+
+    /// In its own task, because a caller with a very short timeout would otherwise never get a connection.
+    fn start_connecting(self) -> JoinHandle<Result<SendRequest<Body>, ClientError>> {
+        tokio::spawn(async move { self.connected().await })
     }
 
     async fn connected(&self) -> Result<SendRequest<Body>, ClientError> {
