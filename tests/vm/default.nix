@@ -103,6 +103,7 @@ let
     (headerOf file).bare or "false" == "true"
     || (headerOf file).nix or "false" == "true"
     || (headerOf file).images or "false" == "true"
+    || (headerOf file).cron or "false" == "true"
     || (headerOf file).mail or "false" == "true"
     || (headerOf file).systemd or "" == "nixos"
     || lib.hasInfix "run_version(" (builtins.readFile file)

@@ -40,6 +40,9 @@ DATABASES = ["postgresql", "redis-server"]
 # A mail server, for notifications. `ca-certificates` brings openssl.
 MAIL_PACKAGES = ("python3-aiosmtpd",)
 
+# For comparisons with cron.
+CRON_PACKAGES = ("cron",)
+
 # Units that are useless on a node of a lab. Edges have their own unit for HAProxy.
 MASKED = [
     "apt-daily.timer", "apt-daily-upgrade.timer", "dpkg-db-backup.timer", "e2scrub_all.timer", "e2scrub_reap.service",

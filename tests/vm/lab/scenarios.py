@@ -14,6 +14,7 @@ bare              (optional) `true`: the machines have nothing of drover except 
 nix               (optional) `true`: the machines have Nix with its daemon, from Debian's packages
 images            (optional) `true`: the machines have crun, CNI plugins, a registry, umoci, skopeo, busybox and nginx, from Debian's packages
 postgres          (optional) `true`, with `images`: they also have PostgreSQL and Redis, which are not started
+cron              (optional) `true`: the machines have Debian's cron
 mail              (optional) `true`: the machines have aiosmtpd, a mail server, and openssl, from Debian's packages
 systemd           (optional) `252` or `257`: the scenario runs only on this version. `each`: it tests the behaviour of systemd
                   itself, and runs on each version. By default it runs once, on any version. `nixos`: it runs only on NixOS-shaped
@@ -21,7 +22,7 @@ systemd           (optional) `252` or `257`: the scenario runs only on this vers
 nixos             (optional) `true`: where it would run once, that is on NixOS-shaped nodes
 long              (optional) `true`: it takes minutes of processor time, and runs only with `--each` (`./check full`) or `--only`
 
-Only the lab supports `bare`, `nix`, `images`, `mail` and `systemd=nixos`. Such scenarios are not NixOS VM tests.
+Only the lab supports `bare`, `nix`, `images`, `cron`, `mail` and `systemd=nixos`. Such scenarios are not NixOS VM tests.
 """
 
 import ast
@@ -35,11 +36,11 @@ from pathlib import Path
 
 from .host import LabError
 from .machine import Machine
-from .roots import MAIL_PACKAGES, NIXOS, RELEASES
+from .roots import CRON_PACKAGES, MAIL_PACKAGES, NIXOS, RELEASES
 
 DIRECTORY = Path(__file__).resolve().parents[1] / "scenarios"
 STORY = Path(__file__).resolve().parents[1] / "story.py"
-KEYS = {"masters": int, "agents": int, "timeout": int, "systemd": str} | dict.fromkeys(["vm", "alone", "bare", "nix", "images", "postgres", "mail", "nixos", "long"], bool)
+KEYS = {"masters": int, "agents": int, "timeout": int, "systemd": str} | dict.fromkeys(["vm", "alone", "bare", "nix", "images", "postgres", "cron", "mail", "nixos", "long"], bool)
 EACH = "each"
 
 
@@ -54,6 +55,7 @@ class Scenario:
     nix: bool = False
     images: bool = False
     postgres: bool = False
+    cron: bool = False
     mail: bool = False
     nixos: bool = False
     long: bool = False
@@ -70,7 +72,7 @@ class Scenario:
         """Whether the flake exports it. `default.nix` has the same rule."""
         text = self.path.read_text()
         needs_lab = any(f"{function}(" in text for function in ("run_version", "install_release", "make_edges")) or "lab-modules" in text
-        return not (self.bare or self.nix or self.images or self.mail or self.systemd == NIXOS or needs_lab)
+        return not (self.bare or self.nix or self.images or self.cron or self.mail or self.systemd == NIXOS or needs_lab)
 
     @property
     def roles(self) -> tuple[list[str], list[str]]:
@@ -89,12 +91,12 @@ class Scenario:
     @property
     def shape(self) -> tuple:
         """Scenarios with the same shape can run one after the other on the same machines."""
-        return self.vm, self.masters, self.agents, self.bare, self.nix, self.images, self.postgres, self.mail
+        return self.vm, self.masters, self.agents, self.bare, self.nix, self.images, self.postgres, self.cron, self.mail
 
     @property
     def extras(self) -> tuple[bool, bool, bool, tuple[str, ...]]:
         """What its machines have besides the usual packages, as arguments of `roots.node_root`."""
-        return self.nix, self.images, self.postgres, MAIL_PACKAGES * self.mail
+        return self.nix, self.images, self.postgres, CRON_PACKAGES * self.cron + MAIL_PACKAGES * self.mail
 
     @property
     def promise(self) -> str:
