@@ -23,10 +23,25 @@ pub(crate) const DATA: &str = "data";
 
 pub(crate) struct Partial {
     pub(crate) path: PathBuf,
-    /// The directory itself, which is locked.
-    pub(crate) directory: File,
+    /// The directory itself.
+    pub(crate) directory: Locked,
     /// The tree.
     pub(crate) data: OwnedFd,
+}
+
+/// A locked directory. Closing it would not be enough: a child that any thread has just forked shares the lock until it executes its program.
+pub(crate) struct Locked(File);
+
+impl AsFd for Locked {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
+
+impl Drop for Locked {
+    fn drop(&mut self) {
+        self.0.unlock().ok();
+    }
 }
 
 impl Partial {
@@ -53,12 +68,12 @@ impl Partial {
         Self::cleared(self.path, self.directory)
     }
 
-    fn cleared(path: PathBuf, directory: File) -> Result<Self> {
+    fn cleared(path: PathBuf, directory: Locked) -> Result<Self> {
         path.read_dir().and_then(|mut entries| entries.try_for_each(|entry| remove_tree(&entry?.path()))).of_state()?;
         Self::with_lock(path, directory)
     }
 
-    fn with_lock(path: PathBuf, directory: File) -> Result<Self> {
+    fn with_lock(path: PathBuf, directory: Locked) -> Result<Self> {
         create(&path.join(DATA))?;
         Ok(Self { data: tree::open_root(&path.join(DATA))?, path, directory })
     }
@@ -99,7 +114,7 @@ fn create(path: &Path) -> Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path).of_state()
 }
 
-fn lock(path: &Path) -> Result<File> {
+fn lock(path: &Path) -> Result<Locked> {
     let busy = || Error::Interrupted("another transfer of the volume is in progress".to_owned());
     create(path)?;
     let directory = match File::open(path) {
@@ -108,8 +123,21 @@ fn lock(path: &Path) -> Result<File> {
     };
     match directory.try_lock() {
         // Its last owner may have removed it since it was opened.
-        Ok(()) if tree::status(&directory, b"").of_state()?.stx_nlink > 0 => Ok(directory),
+        Ok(()) if tree::status(&directory, b"").of_state()?.stx_nlink > 0 => Ok(Locked(directory)),
         Ok(()) | Err(TryLockError::WouldBlock) => Err(busy()),
         Err(TryLockError::Error(error)) => Err(error).of_state(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_inherited_descriptor_does_not_keep_the_lock() {
+        let directory = tempfile::tempdir().unwrap();
+        let locked = super::lock(directory.path()).unwrap();
+        let _inherited = locked.0.try_clone().unwrap();
+        assert!(super::lock(directory.path()).is_err());
+        drop(locked);
+        assert!(super::lock(directory.path()).is_ok());
     }
 }
