@@ -5,6 +5,7 @@
 //!  /var/lib/drover/downloads/<hash of owner, address and checksum>/     a state directory of the units that name this download
 //! ```
 
+use crate::programs;
 use crate::store::{FetchLimits, run};
 use drover_core::download::{Download, Source};
 use drover_core::node::FetchOutcome;
@@ -35,9 +36,6 @@ const UNUSED_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Time between two searches for old files, unless a download has added one. Most files that one search removes.
 const TRIM_INTERVAL: Duration = Duration::from_secs(600);
 const REMOVALS_MAX: usize = 256;
-
-/// Time between two queries about a unit that the previous agent has started, and about a removal.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// `[agent.downloads]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +68,6 @@ struct Shared {
     config: DownloadsConfig,
     state_root: String,
     task_slice: String,
-    /// Read at the start, because an upgrade replaces the file.
     droverd: String,
     limits: FetchLimits,
     /// When the cache is trimmed next.
@@ -96,7 +93,7 @@ impl Downloads {
             config: config.clone(),
             state_root: facts.state_root.clone(),
             task_slice: facts.task_slice.clone(),
-            droverd: std::env::current_exe().map_or_else(|_| "droverd".into(), |path| path.to_string_lossy().into_owned()),
+            droverd: programs::droverd(),
             limits: FetchLimits::default(),
             trim_at: Mutex::new(Instant::now()),
             trimming: Arc::default(),
@@ -122,12 +119,11 @@ impl Downloads {
         let last_line = |lines: &[String]| lines.last().cloned().unwrap_or_default();
         let mut outcome = run(unit, &properties, Some(order.as_fd()), &systemd, last_line).await;
         // The previous agent may have started the unit.
-        while outcome == FetchOutcome::NotRun {
-            match systemd.observe(unit).await.ok().flatten().map(|unit| unit.active) {
-                Some(ActiveState::Active) => outcome = FetchOutcome::Present,
-                Some(ActiveState::Activating) => tokio::time::sleep(POLL_INTERVAL).await,
-                _ => break,
-            }
+        if outcome == FetchOutcome::NotRun
+            && let Ok(Some(earlier)) = systemd.wait_while(unit, |unit| unit.active == ActiveState::Activating).await
+            && earlier.active == ActiveState::Active
+        {
+            outcome = FetchOutcome::Present;
         }
         if outcome == FetchOutcome::Present && systemd.stop(unit).await.is_err() {
             outcome = FetchOutcome::NotRun;
@@ -179,9 +175,7 @@ impl Downloads {
             let directories = names.iter().map(|name| format!("{CACHE}/{name}")).collect();
             systemd.remove_state_directories(UNIT, &self.0.task_slice, directories).await?;
             // systemd removes them in the background.
-            while systemd.observe(UNIT).await?.is_some_and(|unit| unit.sub == "cleaning") {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
+            systemd.wait_while(UNIT, |unit| unit.sub == "cleaning").await?;
         }
         if !is_enough {
             *self.0.trim_at.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();

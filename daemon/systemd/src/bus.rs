@@ -420,6 +420,20 @@ impl Systemd {
         Ok(self.properties(unit).await?.map(|(general, service)| observed(unit, &general, &service)))
     }
 
+    /// Waits while a unit of the agent (`droverd-…`) is loaded and busy. Returns its state afterwards.
+    ///
+    /// # Errors
+    /// As for every call.
+    pub async fn wait_while(&self, unit: &str, is_busy: fn(&ObservedUnit) -> bool) -> Result<Option<ObservedUnit>, Error> {
+        loop {
+            let mut signals = self.shared.subscribe_to_unit(unit);
+            match self.observe(unit).await? {
+                Some(state) if is_busy(&state) => _ = signals.recv().await,
+                state => return Ok(state),
+            }
+        }
+    }
+
     /// Reads the details of a service for display; `None` if it is not loaded.
     ///
     /// # Errors
