@@ -18,7 +18,9 @@ use drover_core::outbox::{self, Batch, Recipient};
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
 use futures_util::future::{BoxFuture, join_all};
-use std::collections::BTreeMap;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt, TryFutureExt};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -59,12 +61,8 @@ pub(crate) struct Record {
     pub(crate) is_failing: bool,
 }
 
-/// An attempt in progress.
-struct Attempt {
-    /// [`changed_at`] before it.
-    changed_at: Option<Timestamp>,
-    task: AbortOnDropHandle<Result<(), Failure>>,
-}
+/// A finished attempt, with [`changed_at`] before it.
+type Attempt = (Recipient, Option<Timestamp>, Result<(), Failure>);
 
 /// A recipient whose last attempt has failed.
 struct Retry {
@@ -111,14 +109,16 @@ impl Deliveries {
             tokio::time::sleep(LOOK_INTERVAL).await;
         }
         let mut applied = self.consensus.applied();
-        let mut attempts: BTreeMap<Recipient, Attempt> = BTreeMap::new();
+        let (mut attempts, mut finished) = (FuturesUnordered::<BoxFuture<'static, Attempt>>::new(), Vec::new());
+        let mut busy: BTreeSet<Recipient> = BTreeSet::new();
         let mut retries: BTreeMap<Recipient, Retry> = BTreeMap::new();
         loop {
             // Before the state is copied, so that the copy has their acknowledgements.
-            let finished: Vec<_> = attempts.extract_if(.., |_, attempt| attempt.task.is_finished()).collect();
-            for (to, Attempt { changed_at, task }) in finished {
+            finished.extend(std::iter::from_fn(|| attempts.next().now_or_never()?));
+            for (to, changed_at, result) in finished.drain(..) {
+                busy.remove(&to);
                 let former = retries.remove(&to);
-                if let Err(failure) = task.await.unwrap_or_else(|error| Err(Failure::temporary(error.to_string()))) {
+                if let Err(failure) = result {
                     let retry = Retry::after(former, &failure, changed_at, Instant::now());
                     if retry.failures.is_power_of_two() {
                         warn!(failures = retry.failures, "{} has failed, and is tried again: {}", label(&to), failure.message);
@@ -137,10 +137,11 @@ impl Deliveries {
             });
             self.mark_failing(&state, &retries);
             for batch in due.batches {
-                if !attempts.contains_key(&batch.to) && retries.get(&batch.to).is_none_or(|retry| retry.not_before <= now) {
+                if retries.get(&batch.to).is_none_or(|retry| retry.not_before <= now) && busy.insert(batch.to.clone()) {
                     let (to, changed_at) = (batch.to.clone(), changed_at(&state, &batch.to));
-                    let task = tokio::spawn(Arc::clone(self).deliver(batch, Arc::clone(explain)));
-                    attempts.insert(to, Attempt { changed_at, task: AbortOnDropHandle::new(task) });
+                    let task = AbortOnDropHandle::new(tokio::spawn(Arc::clone(self).deliver(batch, Arc::clone(explain))));
+                    let result = task.unwrap_or_else(|error| Err(Failure::temporary(error.to_string())));
+                    attempts.push(result.map(move |result| (to, changed_at, result)).boxed());
                 }
             }
             drop(state);
@@ -148,8 +149,9 @@ impl Deliveries {
                 self.propose(command).await;
             }
             tokio::time::sleep(LOOK_INTERVAL).await;
-            if attempts.is_empty() {
-                _ = tokio::time::timeout(if is_idle { Duration::MAX } else { LOOK_INTERVAL_MAX }, applied.changed()).await;
+            tokio::select! {
+                Some(attempt) = attempts.next() => finished.push(attempt),
+                _ = tokio::time::timeout(if is_idle { Duration::MAX } else { LOOK_INTERVAL_MAX }, applied.changed()) => {}
             }
         }
     }
@@ -160,10 +162,9 @@ impl Deliveries {
         let (kind, outcome) = match &to {
             Recipient::Ping(job) => {
                 let url = self.sender.watchdog(&self.consensus.copy().1, job)?;
-                let _connection = self.connection(url.origin().ascii_serialization()).await;
-                // The wait for a connection can be long.
-                let recent = batch.notices.first().filter(|notice| clock::now() < notice.at + outbox::PING_AGE_MAX);
-                let Some(notice) = recent else { return Ok(()) };
+                let Some(notice) = batch.notices.first() else { return Ok(()) };
+                let connection = self.connection(url.origin().ascii_serialization());
+                let Some(_connection) = while_recent(notice, connection).await else { return Ok(()) };
                 ("ping", self.sender.ping(&url, notice.cause).await)
             }
             Recipient::Notifier(name) => self.send(name, None, &mut batch, &explain).await?,
@@ -280,6 +281,11 @@ impl Retry {
     }
 }
 
+/// Waits for the connection for a ping, until that is outdated.
+async fn while_recent(ping: &Notice, connection: impl Future<Output = OwnedSemaphorePermit>) -> Option<OwnedSemaphorePermit> {
+    tokio::time::timeout((ping.at + outbox::PING_AGE_MAX).since(clock::now()).to_duration(), connection).await.ok()
+}
+
 fn notifier_of(to: &Recipient) -> Option<&NotifierName> {
     match to {
         Recipient::Notifier(name) | Recipient::Owner(name, _) => Some(name),
@@ -305,6 +311,21 @@ fn label(to: &Recipient) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use drover_core::notice::{Cause, Subject};
+    use drover_core::time::Millis;
+
+    #[tokio::test]
+    async fn a_ping_is_dropped_if_it_gets_too_old_while_it_waits_for_a_connection() {
+        let ping = |left| Notice::new(Subject::Node("n1".into()), Cause::Started, clock::now() + left - outbox::PING_AGE_MAX);
+        let (old, recent) = (ping(Millis(10)), ping(Millis::from_secs(60)));
+        let dropped = tokio::time::timeout(Duration::from_secs(10), while_recent(&old, std::future::pending())).await;
+        assert!(matches!(dropped, Ok(None)));
+        let connection = async {
+            tokio::task::yield_now().await;
+            Arc::new(Semaphore::new(1)).acquire_owned().await.unwrap()
+        };
+        assert!(while_recent(&recent, connection).await.is_some());
+    }
 
     #[test]
     fn the_pause_stays_short_for_minutes_and_is_as_long_as_the_receiver_asks() {
