@@ -183,8 +183,13 @@ with subtest("while the receivers are down the status reports it, and the notice
     eventually("it is a finding", lambda: any("notifier ops does not deliver" in item["message"] for item in status()["warnings"]), 90)
     shown = drover_on(receiver, "notifiers show ops")[0] + drover_on(receiver, "notifiers list")[0]
     assert "Connection refused" in shown and "job backup failed" in shown and "s3cret" not in shown, shown
+    # The log has a secret that the new definition does not name.
+    receiver.succeed("sed -i s,/shop/db,/shop/next, /root/shop.json")
+    ask("PUT", "/drover/v1/secrets/shop/next", {"value": "next-s3cret"})
+    drover_on(receiver, "apply -f /root/shop.json")
     start_receivers()
-    wait_for_notice("job backup failed", timeout=20)
+    late = wait_for_notice("job backup failed", timeout=20)
+    assert not late.get("log"), late
     eventually("the owner has mail", lambda: mails("ann@example.org"))
     eventually("the finding is gone", lambda: not any("notifier" in item["message"] for item in status()["warnings"]))
     power_on(old)

@@ -96,7 +96,13 @@ with subtest("a file that is removed from the definition gives its place in the 
     change("/shop/store", {"files": [{"path": "data/upload", "text": "declared"}]})
     starts("/shop/store", 2)
     node.succeed(f"test -L {upload}")
-    change("/shop/store", {"files": []})
+    # For another task with files in that volume, the link leads nowhere.
+    change("/shop/store", {"instances": 0})
+    guest = {**job, "name": "guest", "cmd": "cat in/note", "volumes": [mount], "files": [{"path": "in/note", "text": "of the guest"}]}
+    apply({"jobs": [guest]})
+    drover_on(client, "jobs run guest --wait")
+    node.succeed(f"test -L {upload}")
+    change("/shop/store", {"instances": 2, "files": []})
     starts("/shop/store", 2)
     assert node.succeed(f"cat {upload}*") == "mine\n"
 

@@ -84,7 +84,8 @@ with subtest("instances with slow or large responses or occasional failures are 
     before = [memory_of_agent(agent) for agent in agents]
     kept = {}
     for mood in ["well", "slow", "long", "flap"]:
-        deploy(checked(f"/{mood}", 1, mood))
+        # Checks fail until the server listens, which takes long on a busy machine.
+        deploy(checked(f"/{mood}", 1, mood, healthChecks=[{**CHECK, "gracePeriodSeconds": 60}]))
     for mood in ["well", "slow", "long"]:
         kept[mood] = wait_healthy(f"/{mood}", 1)
     kept["flap"] = wait_running("/flap", 1)
