@@ -12,6 +12,7 @@ use crate::ids::{AppId, JobName};
 use crate::job::{Run, RunState};
 use crate::notice::{Alarm, Cause, Notice, Subject};
 use crate::notifier::{DOWN_AFTER_DEFAULT, LATE_AFTER_DEFAULT};
+use crate::runs::{Wait, wait_of};
 use crate::state::{AppRecord, ClusterState, Command, JobEntry};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
 use std::collections::BTreeSet;
@@ -94,7 +95,7 @@ fn of_job(state: &ClusterState, entry: &JobEntry, alarm: Option<Alarm>, now: Tim
     let after = job.notify.after.unwrap_or(LATE_AFTER_DEFAULT);
     let notice = |cause| Notice::new(Subject::Job(job.name.clone()), cause, now);
     let runs = state.runs_of_job(&job.name).filter_map(|run| Some((awaited_since(state, run)?, Some(run))));
-    let oldest = runs.chain(entry.record.next.map(|slot| (slot, None))).min_by_key(|(since, _)| *since);
+    let oldest = runs.chain(entry.record.next.map(|slot| (job.due_at(slot), None))).min_by_key(|(since, _)| *since);
     // The first slot of a new definition may be in the past.
     let due = oldest.map(|(since, _)| (since + after).max(end_of(job.changed_at, after, now)));
     let Some((since, run)) = oldest.filter(|_| due <= Some(now)) else {
@@ -107,14 +108,17 @@ fn of_job(state: &ClusterState, entry: &JobEntry, alarm: Option<Alarm>, now: Tim
         Some(Alarm { calm_since: None, .. }) => Step::Wait(None),
         Some(alarm) => Step::Set(Some(Alarm { calm_since: None, ..alarm }), None),
         None => {
-            let is_other = |other: &Run| run.is_none_or(|run| run.id != other.id);
+            let is_other = |other: &Run| run.is_none_or(|run| run.id != other.id && run.node == other.node);
+            let wait = run.and_then(|run| wait_of(state, run));
+            let policy = wait.filter(|wait| matches!(wait, Wait::Pool { .. } | Wait::Nodes)).map(|wait| wait.to_string());
             let why = match run.map(|run| &run.state) {
                 Some(RunState::Active { .. }) => "its task was launched, but has not started",
                 _ if !job.concurrent && state.runs_of_job(&job.name).any(is_other) => "another run has not finished",
                 Some(_) => "its run waits for a node",
                 None => "its slot was missed",
             };
-            let notice = Notice { since: Some(since), run: run.map(|run| run.id.clone()), ..notice(Cause::Late).because(why) };
+            let late = notice(Cause::Late).because(policy.as_deref().unwrap_or(why));
+            let notice = Notice { since: Some(since), run: run.map(|run| run.id.clone()), ..late };
             Step::Set(Some(Alarm { since, is_notified: true, calm_since: None }), Some(Box::new(notice)))
         }
     }
@@ -127,7 +131,7 @@ fn awaited_since(state: &ClusterState, run: &Run) -> Option<Timestamp> {
         RunState::Active { task } => state.tasks.get(task).filter(|task| task.started_at.is_none())?.staged_at,
         RunState::AttemptEnded { .. } | RunState::Done { .. } => return None,
     };
-    Some(if run.attempt == 0 { run.slot } else { of_retry })
+    Some(if run.attempt == 0 { run.due() } else { of_retry })
 }
 
 /// The step for an app or a job that need not run, or whose notices nothing gets.

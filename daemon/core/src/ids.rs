@@ -419,6 +419,16 @@ impl RunId {
     pub fn of(job: &JobName, slot_ms: i64) -> Self {
         Self(format!("{job}@{slot_ms}").into())
     }
+
+    /// The job in it.
+    pub(crate) fn job(&self) -> Option<JobName> {
+        JobName::parse(self.0.rsplit_once('@')?.0).ok()
+    }
+
+    /// The number in it.
+    pub(crate) fn number(&self) -> Option<i64> {
+        self.0.rsplit_once('@')?.1.parse().ok()
+    }
 }
 
 impl TaskId {
@@ -437,6 +447,12 @@ impl TaskId {
     /// The id of an attempt (starting with 0) of a run, in Chronos' format with five parts.
     pub fn of_run(job: &JobName, slot_ms: i64, attempt: u32) -> Self {
         Self(format!("ct:{slot_ms}:{attempt}:{job}:").into())
+    }
+
+    /// The run, if it is the id of an attempt.
+    pub(crate) fn run(&self) -> Option<RunId> {
+        let (number, rest) = self.0.strip_prefix("ct:")?.strip_suffix(':')?.split_once(':')?;
+        RunId::parse(&format!("{}@{number}", rest.split_once(':')?.1))
     }
 }
 

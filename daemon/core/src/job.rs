@@ -172,6 +172,9 @@ pub struct JobRecord {
     /// The newest slot that a run was started for.
     #[serde(default)]
     pub last_slot: Option<Timestamp>,
+    /// The newest slots of its current schedules that were skipped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_skipped: Option<Skipped>,
     /// When the job was created.
     #[serde(default)]
     pub created_at: Timestamp,

@@ -2,7 +2,8 @@
 //! command that was planned on an outdated state is rejected by `apply`, and the handler plans again.
 
 use crate::ids::{JobName, TaskId};
-use crate::job::{Job, Trigger};
+use crate::job::{Job, StopReason, Trigger};
+use crate::job_policies::RunOn;
 use crate::runs::{self, PastStart};
 use crate::secret::SecretError;
 use crate::state::{ClusterState, Command, JobChange, JobEntry, NotifierConflict};
@@ -150,6 +151,8 @@ pub fn plan_remove(
         parents_of(&child.job).into_iter().filter(|parent| *parent != name).cloned().collect()
     };
     let trigger_of = |child: &JobEntry| match (&entry.job.trigger, children) {
+        // It handles the failures of the removed job, so it must not run in its place.
+        _ if child.job.policies.run_on == RunOn::Failure => Trigger::Parents(others(child)),
         (Trigger::Parents(parents), _) => Trigger::Parents(parents.union(&others(child)).cloned().collect()),
         (schedule @ Trigger::Schedule(_), Children::Inherit) => schedule.clone(),
         (Trigger::Schedule(_), Children::Detach | Children::Refuse) => Trigger::Parents(others(child)),
@@ -166,7 +169,13 @@ pub fn plan_remove(
     }
     let changed_at = version(state, now);
     let change = |child: &&JobEntry| {
-        let job = Job { trigger: trigger_of(child), changed_at, ..child.job.clone() };
+        let mut job = Job { trigger: trigger_of(child), changed_at, ..child.job.clone() };
+        if parents_of(&job).is_empty() {
+            job.policies.run_on = RunOn::default();
+        }
+        if let Trigger::Schedule(_) = job.trigger {
+            job.policies.more_schedules.clone_from(&entry.job.policies.more_schedules);
+        }
         let (next, remaining) = match &job.trigger {
             Trigger::Schedule(_) => (entry.record.next, entry.record.remaining),
             Trigger::Parents(_) => (None, None),
@@ -177,7 +186,7 @@ pub fn plan_remove(
     check_notifiers(state, Command::RemoveJob { name: name.clone(), children, owner: None, at: now })
 }
 
-/// Plans to kill the tasks of a job. Queued runs stay in the queue.
+/// Plans to kill the tasks of a job, and its runs that wait for a callback. Queued runs stay in the queue.
 ///
 /// # Errors
 /// [`JobChangeError::Unknown`] if the job does not exist.
@@ -190,7 +199,9 @@ pub fn plan_kill(state: &ClusterState, name: &JobName, why: &str, now: Timestamp
     let is_uncancelled = |task: &Task| task.kill.is_none() || task.is_drained();
     let tasks = state.tasks.values().filter(|task| is_uncancelled(task) && is_of_job(&task.spec.workload));
     let kill = |task: TaskId| Command::KillTask { task, why: why.to_owned(), at: now };
-    Ok(tasks.map(|task| kill(task.id.clone())).collect())
+    let awaiting = state.runs_of_job(name).filter(|run| run.awaits_callback() && run.stopped.is_none());
+    let stops = awaiting.map(|run| Command::StopRun { run: run.id.clone(), reason: StopReason::Requested, at: now });
+    Ok(tasks.map(|task| kill(task.id.clone())).chain(stops).collect())
 }
 
 /// The jobs that a job depends on.

@@ -26,9 +26,6 @@ pub const SCHEDULES_MAX: usize = 16;
 /// Most pools of a job.
 pub const POOLS_MAX: usize = 16;
 
-/// Longest name of a pool, in bytes.
-pub const POOL_NAME_BYTES_MAX: usize = 64;
-
 /// Maximum of [`Policies::spread`].
 pub const SPREAD_MAX: Millis = Millis::from_secs(31 * 86_400);
 
@@ -80,6 +77,9 @@ pub struct Policies {
     /// Whether an attempt waits for a callback after its process has succeeded.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub is_async: bool,
+    /// Whether its attempts may report the number of processed elements: Chronos' `dataProcessingJobType`.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub counts_elements: bool,
 }
 
 /// Which missed slots run.

@@ -13,10 +13,12 @@
 use crate::alarms;
 use crate::allocator::Shares;
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, Role, TaskId};
+use crate::job::StopReason;
 use crate::json::json_bytes;
 use crate::liveness::{self, Expunge, contact_deadline};
 use crate::outbox;
 use crate::released_ports::{PortRelease, ReleasedPorts};
+use crate::repairs;
 use crate::resources::Scalars;
 use crate::runs::{self, RunDecision};
 use crate::scaling::{self, Scaling, Unhealthy};
@@ -293,6 +295,10 @@ impl Scheduler {
         commands.extend(self.drains.kill_immovable_instances(state, &commands, now.time));
         commands.extend(alarms.commands);
         commands.extend(runs.commands);
+        let fits_nowhere = |key: &LaunchKey| self.queue_state.entries.get(key).is_some_and(|entry| entry.fits_nowhere);
+        let unplaced_runs = runs.overdue.into_iter().filter(|run| fits_nowhere(&LaunchKey::Run(run.clone())));
+        commands.extend(unplaced_runs.map(|run| Command::StopRun { run, reason: StopReason::NodeFull, at: now.time }));
+        commands.extend(repairs::decide(state, now.time));
         let (notifying_runs, notifying_run_at) = outbox::start_runs(state, now.time);
         commands.extend(notifying_runs);
         let bytes_max = commands.iter().map(bytes_in_proposal).sum::<u64>() + launched.bytes_max;

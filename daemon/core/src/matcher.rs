@@ -69,6 +69,8 @@ pub struct Requirements {
     pub data_nodes: Option<DataNodes>,
     /// Where its volumes let it run. `None`: it has none, or they are not considered.
     pub volumes: Option<VolumePlaces>,
+    /// The only agent that may take it: that of a run of a job with `everyNode`.
+    pub node: Option<AgentId>,
 }
 
 /// Added to the utilization of an agent, in thousandths, if it has to fetch store paths or an image that other agents have.
@@ -91,6 +93,7 @@ impl Requirements {
             preferred_agents: BTreeSet::new(),
             data_nodes: None,
             volumes: None,
+            node: None,
         }
     }
 
@@ -111,7 +114,8 @@ impl Requirements {
     }
 
     fn data_allows(&self, agent: &Agent) -> bool {
-        self.data_nodes.as_ref().is_none_or(|nodes| nodes.allows(&agent.info.id))
+        self.node.as_ref().is_none_or(|node| *node == agent.info.id)
+            && self.data_nodes.as_ref().is_none_or(|nodes| nodes.allows(&agent.info.id))
             && self.volumes.as_ref().is_none_or(|places| places.allows(&agent.info.id))
     }
 
@@ -348,6 +352,10 @@ pub fn no_match_reasons(
             let (why, excludes) = (violation.to_string(), violation.excludes_agent());
             reasons.push(NoMatchReason::Constraint { rule: compiled.to_string(), why, excludes });
         }
+    }
+    if requirements.node.as_ref().is_some_and(|node| *node != agent.info.id) {
+        let (rule, why) = ("everyNode".to_owned(), "this run belongs to another node".to_owned());
+        reasons.push(NoMatchReason::Constraint { rule, why, excludes: true });
     }
     if let Some(nodes) = &requirements.data_nodes {
         reasons.extend(nodes.is_held(&agent.info.id).then_some(NoMatchReason::DataHeld));

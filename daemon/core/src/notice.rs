@@ -71,6 +71,8 @@ pub enum Cause {
     Recovered,
     /// A run has not started in time.
     Late,
+    /// Slots of a job were skipped.
+    Skipped,
     /// A job is not late any more.
     OnTime,
     /// An app has no instance that runs and passes its checks.
@@ -191,6 +193,7 @@ impl Notice {
             Cause::Failed => "failed",
             Cause::Recovered => "succeeded again",
             Cause::Late => "is late",
+            Cause::Skipped => "did not start",
             Cause::OnTime => "is no longer late",
             Cause::Down => "is down",
             Cause::Up => "is up again",
@@ -238,6 +241,7 @@ impl Cause {
             Self::Failed => "failed",
             Self::Recovered => "recovered",
             Self::Late => "late",
+            Self::Skipped => "skipped",
             Self::OnTime => "on_time",
             Self::Down => "down",
             Self::Up => "up",
@@ -252,7 +256,7 @@ impl Cause {
 
     /// Whether an operator should act.
     pub fn is_problem(self) -> bool {
-        matches!(self, Self::Failed | Self::Late | Self::Down | Self::RolledBack | Self::Lost)
+        matches!(self, Self::Failed | Self::Late | Self::Skipped | Self::Down | Self::RolledBack | Self::Lost)
     }
 }
 

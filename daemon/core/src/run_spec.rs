@@ -12,8 +12,7 @@ use std::collections::BTreeMap;
 
 /// The id of the task for the current attempt of a run.
 pub fn task_id(run: &Run) -> TaskId {
-    let number = run.id.as_str().rsplit_once('@').and_then(|(_, number)| number.parse().ok());
-    TaskId::of_run(&run.job, number.unwrap_or(run.slot.0), run.attempt)
+    TaskId::of_run(&run.job, run.id.number().unwrap_or(run.slot.0), run.attempt)
 }
 
 /// Describes the current attempt of a run on `host`. Built-in variables take precedence over those of the job, as in Chronos.
@@ -33,7 +32,8 @@ pub fn task_spec(job: &Job, run: &Run, lease: Option<Millis>, host: &str) -> Tas
     set("CHRONOS_RESOURCE_MEM", mib(job.resources.mem_bytes));
     set("CHRONOS_RESOURCE_DISK", mib(job.resources.disk_bytes));
     // The time of the slot, not the current time: a job that processes the data of an hour or a day needs it.
-    set("CHRONOS_JOB_RUN_TIME", run.slot.0.to_string());
+    // As in Chronos, a dependent job gets the time of its start.
+    set("CHRONOS_JOB_RUN_TIME", if run.cause == Cause::Parents { run.due() } else { run.slot }.0.to_string());
     set("CHRONOS_JOB_RUN_ATTEMPT", run.attempt.to_string());
     set("DROVER_JOB_SLOT", run.slot.to_string());
     set("DROVER_RUN", run.id.to_string());

@@ -7,6 +7,7 @@ use crate::job::{Run, RunState};
 use crate::notice::{Alarm, Subject};
 use crate::notifier::Notifier;
 use crate::resources::Scalars;
+use crate::runs::is_usable;
 use crate::state::{AppRecord, Bounds, ClusterState, ClusterVersion, Command, JobEntry};
 use crate::table::Table;
 use crate::task::{Task, TaskState, Workload};
@@ -153,6 +154,7 @@ impl Changes {
             self.agents.insert(agent.clone());
             self.agents_with_other_tasks.insert(agent);
         }
+        let mut has_other_nodes = false;
         for (id, old, new) in now.agents.changes_since(&before.agents) {
             self.agents.insert(id.clone());
             if old.is_none() || new.is_none() {
@@ -165,6 +167,10 @@ impl Changes {
             if values(old) != values(new) {
                 now.tasks_of_agent(id).for_each(|task| self.add(WorkloadId::of(task)));
             }
+            has_other_nodes |= values(old) != values(new) || old.map(is_usable) != new.map(is_usable);
+        }
+        if has_other_nodes {
+            self.jobs.extend(now.jobs_on_every_node().cloned());
         }
         self.apps.extend(now.apps.changes_since(&before.apps).map(|(id, ..)| id.clone()));
         self.jobs.extend(now.jobs.changes_since(&before.jobs).map(|(name, ..)| name.clone()));
@@ -225,7 +231,12 @@ impl Changes {
             Command::StartRun { run, .. } => {
                 self.jobs.insert(run.job.clone());
             }
-            Command::RetryRun { run, .. } | Command::FinishRun { run, .. } => {
+            Command::SkipSlots { skipped, .. } => _ = self.jobs.insert(skipped.job.clone()),
+            Command::ReportAttempt { task, .. } => self.jobs.extend(state.run_of_task(task).map(|run| run.job.clone())),
+            Command::RetryRun { run, .. }
+            | Command::FinishRun { run, .. }
+            | Command::StopRun { run, .. }
+            | Command::AssignNodes { run, .. } => {
                 self.jobs.extend(state.runs.get(run).map(|run| run.job.clone()));
             }
             Command::SetAlarm { subject: Subject::App(app), .. } => _ = self.apps.insert(app.clone()),

@@ -2,6 +2,7 @@
 
 use crate::app::{App, Failures};
 use crate::ids::{AgentId, AppId, Role, RunId};
+use crate::job_policies::PoolId;
 use crate::resources::Scalars;
 use crate::state::ClusterState;
 use crate::time::Timestamp;
@@ -37,6 +38,13 @@ pub fn recent_failures(state: &ClusterState, key: &LaunchKey, now: Timestamp) ->
             entry.map(|entry| entry.record.failures_by_agent.recent(now, entry.job.retry_delay)).unwrap_or_default()
         }
     }
+}
+
+/// The pools of a launch, with their sizes.
+pub(super) fn pools_of(state: &ClusterState, key: &LaunchKey) -> Vec<(PoolId, u32)> {
+    let LaunchKey::Run(id) = key else { return Vec::new() };
+    let entry = state.runs.get(id).and_then(|run| state.jobs.get(&run.job));
+    entry.map(|entry| entry.job.pools().collect()).unwrap_or_default()
 }
 
 /// Whether the tasks of a launch need host ports.

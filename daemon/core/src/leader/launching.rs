@@ -2,12 +2,13 @@
 //! [`LaunchRequest`] chooses the agent.
 
 use super::changes::{ProposedLaunch, WorkloadId};
-use super::launch::{LaunchKey, recent_failures, scalars_of};
+use super::launch::{LaunchKey, pools_of, recent_failures, scalars_of};
 use super::placement::LaunchRequest;
 use super::queue::QueuePosition;
 use super::{LAUNCHES_MAX, Scheduler};
 use crate::framework::Launch;
 use crate::ids::{AgentId, Role};
+use crate::job_policies::PoolId;
 use crate::json::json_bytes;
 use crate::quota::Limit;
 use crate::resources::Scalars;
@@ -67,6 +68,7 @@ impl Scheduler {
     ) -> Launched {
         self.retry_unplaced(state, agents_to_retry, now);
         self.retry_reserved(agents_to_retry);
+        self.queue_state.retry_pooled(state);
         self.retry_refused();
         let mut freed = self.freed_agents(state, agents_to_retry);
         let (mut launched, mut bytes) = (Launched::default(), 0);
@@ -78,12 +80,21 @@ impl Scheduler {
         let mut partly_launched = PartlyLaunched::default();
         // The owners of the volumes that the launched tasks write.
         let mut written: BTreeSet<VolumeOwner> = BTreeSet::new();
+        // The number of launched runs in each pool.
+        let mut pooled: BTreeMap<PoolId, u32> = BTreeMap::new();
         while launched.commands.len() < LAUNCHES_MAX && bytes < self.launch_bytes_max {
             self.retry_refused();
             let Some(role) = self.next_role(state, &partly_launched) else { break };
             self.offer_before_launch(state, &mut freed, &role, new_id);
             // Round-robin: each app and run of the role gets one task before any of them gets a second one.
-            let next = match self.queue_state.next(&role) {
+            let position = self.queue_state.next(&role);
+            let pools = position.as_ref().map(|position| pools_of(state, &position.key)).unwrap_or_default();
+            let full = pools.iter().find(|(pool, size)| state.pool_use(pool) + pooled.get(pool).unwrap_or(&0) >= *size);
+            if let Some((full, position)) = full.zip(position.as_ref()) {
+                self.queue_state.mark_pooled(full.clone(), position.key.clone());
+                continue;
+            }
+            let next = match position {
                 Some(position) => self.request(state, &position.key, now).map(|request| (position, Box::new(request))),
                 None => partly_launched.get_mut(&role).and_then(VecDeque::pop_front),
             };
@@ -124,6 +135,7 @@ impl Scheduler {
             };
             let (workload, resources) = (request.workload(), launch.allocation.total());
             written.extend(writes);
+            pools.into_iter().for_each(|(pool, _)| *pooled.entry(pool).or_default() += 1);
             if has_hold {
                 self.recheck.add(workload.clone());
             }

@@ -105,7 +105,7 @@ impl<'a> LaunchRequest<'a> {
                 let job = &state.jobs.get(&run.job)?.job;
                 let requirements = Requirements::of_run(job, &run.arguments, Arc::clone(released_ports));
                 let volumes = VolumePlaces::of(state, &VolumeOwner::of_job(job), job.template(), 1, &|_| false);
-                (Source::Run(job, run), role_of_jobs(), Requirements { volumes, ..requirements })
+                (Source::Run(job, run), role_of_jobs(), Requirements { volumes, node: run.node.clone(), ..requirements })
             }
         };
         let (instances, runs) = match &source {
@@ -239,6 +239,9 @@ impl<'a> LaunchRequest<'a> {
 
     /// The agent with the best rank that takes one more task.
     fn best_agent(&mut self, capacities: &AgentCapacities) -> Option<AgentId> {
+        if let Some(node) = &self.requirements.node {
+            return capacities.get(node).filter(|capacity| self.fits_on(capacity)).map(|_| node.clone());
+        }
         while let Some(id) = self.returning.front() {
             let has_volumes = self.requirements.volumes.as_ref().is_some_and(|places| places.returns_to(id));
             if has_volumes && capacities.get(id).is_some_and(|capacity| self.fits_on(capacity)) {

@@ -8,6 +8,7 @@ use super::placement_preview::name_old_instances;
 use super::quotas::Quotas;
 use crate::ids::{AgentId, AppId, JobName, Role, RunId, TaskId};
 use crate::instance::Instance;
+use crate::job_policies::PoolId;
 use crate::matcher::{NoMatchReason, no_match_reasons};
 use crate::quota::Limit;
 use crate::quota::QuotaReason;
@@ -34,7 +35,7 @@ pub struct QueuedLaunch {
     pub job: Option<JobName>,
     /// The end of the back-off or retry delay. Nothing is launched before.
     pub delayed_until: Option<Timestamp>,
-    /// Whether it waits until another run of its job has finished.
+    /// Whether it waits until another run of its job has finished, or for a pool.
     pub is_blocked: bool,
     /// Whether it fits on no agent, or the quotas do not allow it. The reasons are only computed on request:
     /// [`LaunchQueue::no_match_reasons`] and [`LaunchQueue::quota_reason`].
@@ -147,6 +148,8 @@ pub(super) struct QueueState {
     pub(super) unplaced: BTreeSet<(Role, QueuePosition)>,
     /// Launches that the quotas did not allow. No role has none.
     refused: BTreeMap<Role, Refused>,
+    /// The runs that have found a pool full, by the pool and the size that their job gives it. Some may have left the queue since.
+    pooled: BTreeMap<(PoolId, u32), BTreeSet<LaunchKey>>,
 }
 
 /// The launches of a role that the quotas did not allow.
@@ -244,6 +247,27 @@ impl QueueState {
         });
         refused.smallest = refused.smallest.min(&wanted);
         refused.launches.insert(position, wanted);
+    }
+
+    /// A pool of the run is full.
+    pub(super) fn mark_pooled(&mut self, pool: (PoolId, u32), key: LaunchKey) {
+        if let Some(entry) = self.entries.get_mut(&key) {
+            entry.is_blocked = true;
+        }
+        self.pooled.entry(pool).or_default().insert(key);
+    }
+
+    /// Marks the runs to be tried whose pool is no longer full.
+    pub(super) fn retry_pooled(&mut self, state: &ClusterState) {
+        let open = self.pooled.extract_if(.., |(pool, size), _| state.pool_use(pool) < *size);
+        for key in open.flat_map(|(_, keys)| keys).collect::<Vec<_>>() {
+            if let Some((role, position)) = self.positions.get(&key).cloned()
+                && let Some(entry) = self.entries.get_mut(&key).filter(|entry| entry.is_blocked)
+            {
+                entry.is_blocked = false;
+                self.mark_untried(role, position);
+            }
+        }
     }
 
     fn mark_waiting(&mut self, role: &Role, position: &QueuePosition) {

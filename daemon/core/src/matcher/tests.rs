@@ -46,6 +46,7 @@ fn needs(constraints: Vec<CompiledConstraint>) -> Requirements {
         preferred_agents: BTreeSet::new(),
         data_nodes: None,
         volumes: None,
+        node: None,
     }
 }
 

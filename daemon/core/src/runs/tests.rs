@@ -5,13 +5,15 @@ use super::*;
 use crate::agent::{AgentInfo, unreserved};
 use crate::framework::Launch;
 use crate::ids::{AgentId, TaskId};
-use crate::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, JobRecord};
+use crate::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, JobRecord, Trigger};
 use crate::resources::{Allocation, Ports, Scalars};
 use crate::run_spec::{task_id, task_spec};
 use crate::schedule;
+use crate::state::{ClusterVersion, JobEntry};
 use crate::store_paths;
-use crate::task::{Program, Reason, TaskStatus, Workload};
+use crate::task::{Program, Reason, TaskState, TaskStatus, Workload};
 use proptest::prelude::*;
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 mod definitions;

@@ -73,6 +73,7 @@ impl Command {
             Self::RecordStatus { status, .. } => {
                 used.add_if(!status.health.is_empty(), Feature::HealthChecks);
                 used.add_if(status.update.is_some(), Feature::Executors);
+                used.add_if(status.usage.is_some_and(|usage| usage.has_io()), Feature::RunRecords);
                 used.add_if(status.reason == Reason::AgentDraining, Feature::Drains);
             }
             Self::SetOwners { .. } => used.add(Feature::Owners),

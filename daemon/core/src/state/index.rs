@@ -6,11 +6,14 @@ use super::consumption::Consumption;
 use crate::deployment::Deployment;
 use crate::framework::StatusUpdates;
 use crate::ids::{
-    AgentId, AppId, DeploymentId, FrameworkId, FrameworkTaskId, JobName, PrincipalName, SecretName, TaskId, VolumeId,
+    AgentId, AppId, DeploymentId, FrameworkId, FrameworkTaskId, JobName, PrincipalName, RunId, SecretName, TaskId, VolumeId,
 };
 use crate::instance::Instance;
+use crate::job::{Job, Run, RunState};
+use crate::job_policies::PoolId;
 use crate::principal::Principal;
 use crate::resources::Pools;
+use crate::table::Table;
 use crate::task::{Task, Workload};
 use crate::time::Timestamp;
 use crate::volume::{Volume, VolumeOwner};
@@ -49,6 +52,10 @@ pub(super) struct Index {
     pub(super) locked_by: OrdMap<AppId, DeploymentId>,
     /// Jobs by each of their parents, which need not exist.
     pub(super) children: Groups<JobName, JobName>,
+    /// The runs in each pool.
+    pub(super) pools: Groups<PoolId, RunId>,
+    /// The jobs with `everyNode`.
+    pub(super) on_every_node: OrdSet<JobName>,
     /// The secrets of tasks, with their versions.
     pub(super) secret_uses: OrdSet<(SecretName, u64, TaskId)>,
     /// Principals by the hash of their token.
@@ -218,6 +225,27 @@ impl Index {
         parent_successes.keys().for_each(|parent| take(&mut self.children, parent, job));
     }
 
+    /// Adds what follows from the policies of a job. `runs`: those of all jobs.
+    pub(super) fn add_policies(&mut self, job: &Job, runs: &Table<RunId, Run>) {
+        if job.policies.every_node {
+            self.on_every_node.insert(job.name.clone());
+        }
+        for (pool, _) in job.pools() {
+            let launched =
+                runs.range(RunId::range_of(&job.name)).filter(|(_, run)| !matches!(run.state, RunState::Queued { .. }));
+            launched.for_each(|(id, _)| put(&mut self.pools, &pool, id));
+        }
+    }
+
+    pub(super) fn remove_policies(&mut self, job: &Job, runs: &Table<RunId, Run>) {
+        if job.policies.every_node {
+            self.on_every_node.remove(&job.name);
+        }
+        for (pool, _) in job.pools() {
+            runs.range(RunId::range_of(&job.name)).for_each(|(id, _)| take(&mut self.pools, &pool, id));
+        }
+    }
+
     pub(super) fn add_principal(&mut self, name: &PrincipalName, principal: &Principal) {
         self.by_token.insert(principal.token_hash.clone(), name.clone());
         self.principals.insert((principal.expires_at, name.clone()));
@@ -234,11 +262,11 @@ fn number_of(task: &Task) -> Option<(VolumeOwner, u32)> {
     Some((VolumeOwner::of_task(&task.spec)?, number))
 }
 
-fn put<K: Ord + Clone, V: Ord + Clone>(groups: &mut Groups<K, V>, key: &K, value: &V) {
+pub(super) fn put<K: Ord + Clone, V: Ord + Clone>(groups: &mut Groups<K, V>, key: &K, value: &V) {
     groups.entry(key.clone()).or_default().insert(value.clone());
 }
 
-fn take<K: Ord + Clone, V: Ord + Clone>(groups: &mut Groups<K, V>, key: &K, value: &V) {
+pub(super) fn take<K: Ord + Clone, V: Ord + Clone>(groups: &mut Groups<K, V>, key: &K, value: &V) {
     if let Some(group) = groups.get_mut(key) {
         group.remove(value);
         if group.is_empty() {

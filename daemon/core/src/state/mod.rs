@@ -175,7 +175,7 @@ pub struct ClusterState {
     /// Runs that are not finished.
     pub runs: Table<RunId, Run>,
     /// Reruns and backfills.
-    #[serde(default, skip_serializing_if = "crate::is_default")]
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
     pub repairs: Repairs,
     /// Notifiers.
     #[serde(default, skip_serializing_if = "Table::is_empty")]
