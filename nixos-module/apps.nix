@@ -38,7 +38,7 @@ let
 
   data = import ./data.nix { inherit lib mkMember withUnit; };
   resources = import ./resources.nix { inherit lib mkMember withUnit; };
-  policies = import ./policies.nix { inherit lib mkMember withUnit; };
+  policies = import ./policies.nix { inherit lib mkMember; };
   notifications = import ./notifiers.nix {
     inherit lib mkMember withUnit;
     inherit (data) secretReference;

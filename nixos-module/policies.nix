@@ -1,13 +1,9 @@
 # The options for the policies of a job (docs/policies.md). Each is the field of the same name in the definition.
-{
-  lib,
-  mkMember,
-  withUnit,
-}:
+{ lib, mkMember }:
 let
   inherit (lib) types;
 
-  duration = withUnit types.numbers.nonnegative;
+  duration = types.strMatching "[0-9P].*" // { description = "duration with a unit"; };
 in
 {
   missed = mkMember (types.enum [
@@ -22,7 +18,7 @@ in
 
   startDeadline = mkMember duration {
     example = "10min";
-    description = "A slot is skipped if its run has not been launched this long after it was due. A number is in seconds.";
+    description = "A slot is skipped if its run has not been launched this long after it was due.";
   };
 
   overlap =
@@ -41,7 +37,7 @@ in
 
   retryDelay = mkMember duration {
     example = "30s";
-    description = "Delay before the first retry. A number is in seconds. If `null`, it is one minute.";
+    description = "Delay before the first retry. If `null`, it is one minute.";
   };
 
   retryBackoff = mkMember (types.numbers.between 1 10) {
@@ -51,7 +47,7 @@ in
 
   retryDelayMax = mkMember duration {
     example = "10min";
-    description = "Longest delay that {option}`retryBackoff` leads to. A number is in seconds. If `null`, it is one hour.";
+    description = "Longest delay that {option}`retryBackoff` leads to. If `null`, it is one hour.";
   };
 
   disableAfter = mkMember types.ints.positive {
@@ -70,7 +66,7 @@ in
     example = "10min";
     description = ''
       Every start is delayed by a fixed part of this time, which follows from the name of the job, as with `RandomizedDelaySec` and
-      `FixedRandomDelay` of a timer. A number is in seconds.
+      `FixedRandomDelay` of a timer.
     '';
   };
 

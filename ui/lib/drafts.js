@@ -7,6 +7,8 @@ import { request, RETRY } from "./api.js";
 import { href } from "./router.js";
 import { valueText } from "./definition.js";
 
+/** @import { Body, Path, Reply } from "../routes.js" */
+
 /**
  * A draft that is stored in this tab until it is discarded.
  * @template T @param {string} key @param {() => T} begin @returns {[T, (change: Partial<T>) => void, () => void]}
@@ -39,16 +41,17 @@ const REST = 400;
 /**
  * The effects of a change. The request is sent after a pause in typing, and repeated until a master responds. The result always belongs to
  * the current input.
- * @param {Api["ApplyRequest"] | null} body  null sends no request
- * @returns {{ answer?: Api["Plan"], problem?: any, isAsking: boolean }}
+ * @template {Path<"POST">} A @param {A} path  a route that changes nothing, at least with this body
+ * @param {Body<"POST", A> | null} body  null sends no request
+ * @returns {{ answer?: Reply<"POST", A>, problem?: any, isAsking: boolean }}
  */
-export function usePlan(body) {
+export function usePreview(path, body) {
   const [{ of, answer, problem }, setPlan] = useState(/** @type {any} */ ({}));
   const wanted = body ? JSON.stringify(body) : "";
   useEffect(() => {
     if (!wanted) return;
     const abort = new AbortController();
-    const ask = () => request("POST", "/drover/v1/plan", { body: JSON.parse(wanted), signal: abort.signal }).then(
+    const ask = () => request("POST", path, { body: JSON.parse(wanted), signal: abort.signal }).then(
       (answer) => setPlan({ of: wanted, answer }),
       (problem) => {
         if (abort.signal.aborted) return;
@@ -64,6 +67,9 @@ export function usePlan(body) {
   }, [wanted]);
   return of === wanted ? { answer, problem, isAsking: false } : { isAsking: Boolean(wanted) };
 }
+
+/** The effects of applying definitions. @param {Api["ApplyRequest"] | null} body */
+export const usePlan = (body) => usePreview("/drover/v1/plan", body);
 
 /** A new app or job has the name of an existing one. @param {{ kind: "app" | "job", name: string }} props */
 export const NameTaken = ({ kind, name }) => html`<p><a href=${href(kind, name)}>${name}</a> already exists. Choose another name, or edit the existing ${kind}.</p>`;

@@ -61,6 +61,9 @@ export function span(ms) {
   return parts.filter(Boolean).join(" ");
 }
 
+/** `1h 30min` for the period `PT1H30M`. Other texts stay as they are. @param {string} text */
+export const period = (text) => (/^PT[\dHMS.]+$/.test(text) ? text.slice(2).replace("H", "h ").replace("M", "min ").replace("S", "s").trim() : text);
+
 /** `489 MiB`, `11.2 GiB`; `–` if unknown. @param {number} [n] */
 export const bytes = (n) => (n === undefined ? "–" : amount(n, unitOf(n)));
 

@@ -18,6 +18,7 @@ const OF = {
     lost: "lost", dropped: "bad", unreachable: "lost", gone: "off", "gone-by-operator": "off", unknown: "lost",
     failing: "bad", ending: "off",
   },
+  repair: { running: "busy", succeeded: "ok", failed: "bad", cancelled: "off" },
   run: { queued: "warn", active: "busy", ending: "busy" },
 };
 

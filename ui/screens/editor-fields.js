@@ -1,7 +1,7 @@
 // @ts-check
 // The most common fields of an app, some of which a job has too. Each converts a part of the definition to text and back. Parts that a field does not know are kept.
 
-import { count, number } from "../lib/format.js";
+import { count, number, period } from "../lib/format.js";
 import { downloadsOf, secretOf } from "../lib/definition.js";
 
 /** @typedef {import("../lib/definition.js").Definition} Definition */
@@ -341,11 +341,11 @@ const choice = (member, label, choices) => ({
   read: (text, job) => set(job, member, text === Object.keys(choices)[0] ? undefined : text === "true" || text),
 });
 
-/** A field for seconds, or a time with a unit, which the master checks. @param {string} member @param {string} label @param {string} hint @returns {Field} */
+/** A field for a time with a unit, which the master checks. @param {string} member @param {string} label @param {string} hint @returns {Field} */
 const time = (member, label, hint) => ({
   id: member, member, label,
-  show: (job) => (typeof job[member] === "number" ? `${job[member]}s` : job[member] ?? ""),
-  read: (text, job) => set(job, member, Number(text) || text.trim() || undefined),
+  show: (job) => period(String(job[member] ?? "")),
+  read: (text, job) => set(job, member, text.trim() || undefined),
   hint: () => hint,
 });
 
