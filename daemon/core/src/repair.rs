@@ -9,6 +9,7 @@
 //! ```
 
 use crate::ids::JobName;
+use crate::job_policies::RunOn;
 use crate::table::Table;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -78,11 +79,13 @@ pub struct Repair {
 pub struct RepairSlot {
     /// The slot that its runs get.
     pub at: Timestamp,
+    /// Halfway to the next slot. The results of parents outside the chain belong to this slot if their own is earlier.
+    pub horizon: Timestamp,
     /// The jobs of the chain that are not pending.
     pub steps: BTreeMap<JobName, Step>,
 }
 
-/// The state of a job in one slot. Of the results of several runs that started together, the greatest counts.
+/// The state of a job in one slot. Of the results of the nodes of one start, the greatest counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Step {
@@ -90,7 +93,7 @@ pub enum Step {
     LeftOut,
     /// It also waits for a job that the repair does not run. The regular cycle starts it, and gets the results of the repair for that.
     Deferred,
-    /// Its runs have been started.
+    /// Its run has been started.
     Started,
     /// It has succeeded, now or before the repair.
     Succeeded,
@@ -122,12 +125,37 @@ pub enum RepairEnd {
 pub enum RepairChange {
     /// Starts a repair. Rejected while another one has one of its jobs.
     Start(Repair),
-    /// A pending job starts for the current slot. Its runs follow in the same list of commands.
+    /// A pending job starts for the current slot. Its run follows in the same list of commands.
     StartJob { tag: RepairTag, slot: Timestamp, job: JobName },
     /// Nothing more can run for the current slot. The repair continues with the next one, unless a job has failed.
     FinishSlot { tag: RepairTag, slot: Timestamp },
     /// Starts no more runs, and cancels those that have not been launched.
     Cancel { tag: RepairTag },
+}
+
+impl Step {
+    /// Whether a job that follows `run_on` counts this result of a parent.
+    pub(crate) fn counts_for(self, run_on: RunOn) -> bool {
+        match run_on {
+            RunOn::Success => matches!(self, Self::Succeeded | Self::Tolerated),
+            RunOn::Failure => matches!(self, Self::Tolerated | Self::Failed),
+            RunOn::Always => self >= Self::Succeeded,
+        }
+    }
+}
+
+impl RepairSlot {
+    /// Whether the results of these parents start a job that follows `run_on`.
+    pub(crate) fn releases(&self, parents: &BTreeSet<JobName>, run_on: RunOn) -> bool {
+        let counted =
+            parents.iter().filter(|parent| self.steps.get(*parent).is_some_and(|step| step.counts_for(run_on))).count();
+        counted == parents.len() || (counted > 0 && run_on == RunOn::Failure)
+    }
+
+    /// Whether a job is in this state.
+    pub(crate) fn has(&self, step: Step) -> bool {
+        self.steps.values().any(|other| *other == step)
+    }
 }
 
 impl Repair {
@@ -138,7 +166,8 @@ impl Repair {
 
     /// The jobs that it may still start, also through the regular cycle.
     pub fn jobs_to_start(&self) -> impl Iterator<Item = &JobName> {
-        let may_start = |job: &JobName, slot: &RepairSlot| matches!(slot.steps.get(job), None | Some(Step::Deferred | Step::Started));
+        let may_start =
+            |job: &JobName, slot: &RepairSlot| matches!(slot.steps.get(job), None | Some(Step::Deferred | Step::Started));
         self.chain.keys().filter(move |job| self.slots.iter().any(|slot| may_start(job, slot)))
     }
 }

@@ -28,7 +28,7 @@ pub struct RerunRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
 pub struct SkipRequest {
-    /// Skips all slots before this time, or before the start of this date.
+    /// Skips all slots up to this time or date, which is included.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
     /// Skips no slot, but continues the chain behind the job's failed run.
