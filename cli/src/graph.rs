@@ -44,9 +44,16 @@ fn state_dot(state: JobState) -> StatusDot {
     }
 }
 
+/// When the jobs run that do not follow the success of their parents.
+fn run_on(graph: &JobGraph) -> BTreeMap<&str, &'static str> {
+    let when = |run_on: &str| if run_on == "failure" { "on failure" } else { "on any result" };
+    graph.jobs.iter().filter_map(|job| Some((job.name.as_str(), when(job.run_on.as_deref()?)))).collect()
+}
+
 /// The jobs as a tree. A job with several parents is below the first one.
 fn tree(graph: &JobGraph, style: Style) -> String {
     let states: BTreeMap<&str, JobState> = graph.jobs.iter().map(|job| (job.name.as_str(), job.state)).collect();
+    let run_on = run_on(graph);
     let mut children: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     let mut parents: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for edge in &graph.edges {
@@ -73,7 +80,8 @@ fn tree(graph: &JobGraph, style: Style) -> String {
             let others = parents.get(name).into_iter().flatten().copied().filter(|parent| Some(*parent) != below);
             let others: Vec<&str> = others.collect();
             let others = if others.is_empty() { String::new() } else { format!(", also after {}", others.join(", ")) };
-            out.push_str(&format!("{before}{} {name}  {}{others}\n", style.dot(state_dot(state)), state.label()));
+            let when = run_on.get(name).map(|when| format!(", runs {when}")).unwrap_or_default();
+            out.push_str(&format!("{before}{} {name}  {}{when}{others}\n", style.dot(state_dot(state)), state.label()));
             let own = children.get(name).map_or(&[][..], Vec::as_slice);
             for (index, child) in own.iter().enumerate().rev() {
                 let (branch, line) = if index + 1 == own.len() { (last_branch, "   ") } else { (branch, line) };
@@ -97,9 +105,11 @@ fn dot(graph: &JobGraph) -> String {
         };
         out.push_str(&format!("  \"{}\" [label=\"{}\\n{}\", color={color}];\n", job.name, job.name, job.state.label()));
     }
+    let run_on = run_on(graph);
     for edge in &graph.edges {
+        let label = run_on.get(edge.to.as_str()).map(|when| format!(" [label=\"{when}\"]")).unwrap_or_default();
         let style = if edge.held { " [style=dashed]" } else { "" };
-        out.push_str(&format!("  \"{}\" -> \"{}\"{style};\n", edge.from, edge.to));
+        out.push_str(&format!("  \"{}\" -> \"{}\"{style}{label};\n", edge.from, edge.to));
     }
     out + "}\n"
 }

@@ -1,5 +1,6 @@
 //! `drover jobs`: reads and changes jobs through Chronos' API, and their runs through drover's own.
 
+mod policies;
 mod view;
 
 use crate::client::{EventStream, own_code};
@@ -15,6 +16,7 @@ use clap::ValueEnum;
 use drover_api::drover::{ApplyRequest, ChangeKind, Job, JobDetail, JobState, Run, RunRequest, RunState, TaskState};
 use drover_api::routes;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::time::Duration;
 use view::{duration, has_failed, is_blocked, outcome, page, run_dot, runs_table, table};
 
@@ -47,7 +49,7 @@ Examples:
     /// Run a job now
     #[command(after_help = "\
 Arguments behind -- are passed to the command: $1, $2 and so on in a shell script.
-With --wait the exit code is that of the job's process.
+With --wait the exit code is that of the job's process; with everyNode, that of a failed one.
 
 Examples:
   drover jobs run etl
@@ -209,7 +211,11 @@ pub(crate) async fn show(context: &CommandContext, detail: &JobDetail) -> Result
     screen.object(&value, &detail.job.name, || {
         page(detail, &definition, screen.out, &screen.zone, screen.now())
             + &crate::volumes::view::section(&volumes, screen.out, screen.now())
-    })
+    })?;
+    if let Some(failed) = detail.job.blocked_by.as_ref().filter(|_| is_blocked(&detail.job)) {
+        screen.hint(&format!("next: drover jobs rerun {failed}"));
+    }
+    Ok(())
 }
 
 async fn history(context: &CommandContext, name: &str, lines: Option<usize>) -> Result<Exit, Failure> {
@@ -251,35 +257,48 @@ async fn start(
         screen.hint(&format!("next: drover logs -f {}", started.run.id));
         return Ok(Exit::Ok);
     }
-    let run = wait_for_run(context, &started.run, events, timeout).await?;
-    let shows_log = has_failed(&run) && !screen.is_for_programs();
+    let runs = wait_for_runs(context, &started.run, events, timeout).await?;
+    // A run whose node was lost before its launch does not count.
+    let rank = |run: &&Run| (has_failed(run), run.result == Some(TaskState::Killed), run.result == Some(TaskState::Finished));
+    let run = runs.iter().max_by_key(rank).unwrap_or(&started.run);
+    let shows_log = has_failed(run) && !screen.is_for_programs();
     if shows_log {
         for line in logs::newest(context, "run", &run.id, LOG_LINES, screen.err).await {
             screen.notice(&format!("  {}", line.trim_end()));
         }
     }
-    let value = json!({"apiVersion": "drover/v1", "run": run});
-    screen.object(&value, &run.id, || {
+    let mut value = json!({"apiVersion": "drover/v1", "run": run});
+    if run.first_run.is_some() {
+        value["runs"] = json!(runs);
+    }
+    let line = |run: &Run| {
         let node = run.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
-        let took = duration(&run, screen.now());
+        let took = duration(run, screen.now());
         let took = if took.is_empty() { String::new() } else { format!(" after {took}") };
         let why = Some(&run.message).filter(|why| run.result != Some(TaskState::Finished) && has_details(why, run.exit));
         let why = why.map(|why| format!(": {why}")).unwrap_or_default();
-        format!("{} {}  {}{took}{node}{why}\n", screen.out.dot(run_dot(&run)), run.id, outcome(&run))
-    })?;
+        format!("{} {}  {}{took}{node}{why}\n", screen.out.dot(run_dot(run)), run.id, outcome(run))
+    };
+    screen.object(&value, &run.id, || runs.iter().map(line).collect())?;
     if shows_log {
         screen.notice(&format!("try: drover logs {}", run.id));
+    }
+    // A job only lists its newest runs, and many may finish between two reads.
+    if !has_failed(run) && runs.iter().any(|run| run.sibling_failed) {
+        return Err(
+            Failure::new(Exit::Failed, "it has failed on another node").remedy(format!("drover jobs history {}", run.job))
+        );
     }
     Ok(run.result.map_or(Exit::Failed, |state| exit_of(state, run.exit)))
 }
 
-/// Waits until a run is complete, and prints its progress.
-async fn wait_for_run(
+/// Waits until a run is complete, with those of the same start on other nodes, and prints their progress.
+async fn wait_for_runs(
     context: &CommandContext,
     run: &Run,
     mut events: Option<EventStream>,
     timeout: Option<Duration>,
-) -> Result<Run, Failure> {
+) -> Result<Vec<Run>, Failure> {
     let screen = &context.screen;
     let deadline = async {
         match timeout {
@@ -293,18 +312,24 @@ async fn wait_for_run(
     let logs_command = format!("drover logs -f {}", run.id);
     let mut printed = String::new();
     let mut is_placed = false;
+    let mut done = BTreeMap::new();
     loop {
         match context.client.read(routes::ShowJob::at(&run.job)).await {
             Ok(detail) => {
-                let Some(current) = detail.runs.iter().find(|known| known.id == run.id) else {
-                    return Err(Failure::new(Exit::Failed, format!("the masters no longer have run {}", run.id))
-                        .remedy(format!("drover jobs history {}", run.job)));
+                let is_own = |known: &Run| known.id == run.id || known.first_run.as_ref() == Some(&run.id);
+                let (finished, live): (Vec<Run>, Vec<Run>) =
+                    detail.runs.into_iter().filter(is_own).partition(|known| known.state == RunState::Done);
+                done.extend(finished.into_iter().map(|known| (known.id.clone(), known)));
+                let state = match live.as_slice() {
+                    [] if done.is_empty() => {
+                        return Err(Failure::new(Exit::Failed, format!("the masters no longer have run {}", run.id))
+                            .remedy(format!("drover jobs history {}", run.job)));
+                    }
+                    [] => return Ok(done.into_values().collect()),
+                    [only] => describe(only),
+                    _ => format!("not over on {} nodes", live.len()),
                 };
-                if current.state == RunState::Done {
-                    return Ok(current.clone());
-                }
-                is_placed = current.state != RunState::Queued;
-                let state = describe(current);
+                is_placed = live.iter().all(|known| known.state != RunState::Queued);
                 if state != printed {
                     screen.notice(&format!("{} {}  {state}", screen.err.dot(StatusDot::Busy), run.id));
                     printed = state;
@@ -362,6 +387,7 @@ async fn no_node(context: &CommandContext, run: &Run) -> Option<Failure> {
 fn describe(run: &Run) -> String {
     let node = run.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
     match (run.state, run.attempt) {
+        _ if run.awaits_callback => "waits for its callback".to_owned(),
         (RunState::Active, 0) => format!("running{node}"),
         (RunState::Active, attempt) => format!("attempt {} running{node}", attempt + 1),
         (RunState::Queued, 0) => "queued".to_owned(),

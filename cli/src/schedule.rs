@@ -85,6 +85,7 @@ fn page(upcoming: &Upcoming, now: Timestamp) -> String {
     let mut list = KeyValueList::default();
     list.line("Job", upcoming.job.clone().unwrap_or_default());
     list.line("Schedule", upcoming.schedule.clone().unwrap_or_default());
+    upcoming.schedules.iter().skip(1).for_each(|schedule| list.line("Schedule", schedule.clone()));
     list.line("Runs", upcoming.meaning.clone());
     list.line("Zone", upcoming.zone.clone().unwrap_or_default());
     upcoming.remarks.iter().for_each(|remark| list.line("Note", remark.clone()));

@@ -1,5 +1,6 @@
 //! The tables of `drover jobs`.
 
+use super::policies;
 use crate::screen::{KeyValueList, StatusDot, Style, Table};
 use crate::termination::describe;
 use crate::text;
@@ -17,17 +18,20 @@ pub(super) fn table(jobs: &[&Job], wide: bool, style: Style, zone: &TimeZone, no
     let mut table = Table::new(&headings);
     for job in jobs {
         let schedule = match (&job.schedule, job.parents.as_slice()) {
+            (Some(_), _) if job.schedules.len() > 1 => job.schedules.join(" + "),
             (Some(schedule), _) => schedule.clone(),
+            (None, parents) if follows_failure(job) => format!("{} {}", parents.join(" or "), style.arrow()),
             (None, []) => "on request".to_owned(),
             (None, parents) => format!("{} {}", parents.join(" + "), style.arrow()),
         };
-        let next = match (job.next, job.disabled) {
+        let next = match (job.next_due.or(job.next), job.disabled) {
             (_, true) => "disabled".to_owned(),
             (Some(at), false) => text::instant(at, zone),
+            (None, false) if follows_failure(job) => "after a failure".to_owned(),
             (None, false) if !job.parents.is_empty() => format!("after {}", job.parents.join(", ")),
             (None, false) => String::new(),
         };
-        let left = job.next.filter(|_| !job.disabled);
+        let left = job.next_due.or(job.next).filter(|_| !job.disabled);
         let newest = job.live.last().or(job.last.as_ref());
         let of_newest = |cell: &dyn Fn(&Run) -> String| newest.map(cell).unwrap_or_default();
         let mut cells = vec![
@@ -37,7 +41,7 @@ pub(super) fn table(jobs: &[&Job], wide: bool, style: Style, zone: &TimeZone, no
             next,
             left.map(|at| text::span_short(at.millis() - now.as_millisecond())).unwrap_or_default(),
             of_newest(&|run| text::relative(run.started_at.unwrap_or(run.queued_at), now)),
-            if is_blocked(job) { "blocked".to_owned() } else { of_newest(&outcome) },
+            if is_blocked(job) { "blocked".to_owned() } else { of_newest(&|run| result(job, run)) },
             of_newest(&|run| duration(run, now)),
             job.contact.clone(),
         ];
@@ -55,11 +59,12 @@ pub(super) fn table(jobs: &[&Job], wide: bool, style: Style, zone: &TimeZone, no
     table
 }
 
-pub(super) fn runs_table(runs: &[Run], zone: &TimeZone, now: Timestamp) -> Table {
+pub(crate) fn runs_table(runs: &[Run], zone: &TimeZone, now: Timestamp) -> Table {
     let mut table = Table::new(&["RUN", "STARTED", "PASSED", "DURATION", "RESULT", "NODE", "CAUSE", "TRY", "MESSAGE"]);
     for run in runs {
         let started_at = run.started_at.unwrap_or(run.queued_at);
         let cause = match run.cause {
+            _ if run.repair.is_some() => run.repair.as_deref().unwrap_or_default(),
             Cause::Slot => "schedule",
             Cause::Manual => "manual",
             Cause::Parents => "parents",
@@ -87,10 +92,11 @@ pub(super) fn page(detail: &JobDetail, definition: &Value, style: Style, zone: &
     let job = &detail.job;
     let newest = job.live.last().or(job.last.as_ref());
     let state = match (job.disabled, newest) {
-        (true, _) if job.live.is_empty() => "disabled".to_owned(),
+        (true, _) if job.live.is_empty() => job.reason.clone().unwrap_or_else(|| "disabled".to_owned()),
         _ if is_blocked(job) => format!("blocked: {} has failed", job.blocked_by.as_deref().unwrap_or("a job before it")),
         (_, None) => "has not run yet".to_owned(),
-        (_, Some(run)) => outcome(run),
+        (_, Some(run)) if run.awaits_callback => "waits for its callback".to_owned(),
+        (_, Some(run)) => [result(job, run)].into_iter().chain(job.reason.clone()).collect::<Vec<_>>().join(": "),
     };
     let mut out = format!("{} {}  {state}\n", style.dot(status_dot(job)), job.name);
     let text_of = |key: &str| definition[key].as_str().unwrap_or_default().to_owned();
@@ -106,17 +112,26 @@ pub(super) fn page(detail: &JobDetail, definition: &Value, style: Style, zone: &
     let zone_text = job.zone.as_ref().map(|zone| format!(" ({zone})")).unwrap_or_default();
     let unscheduled = if job.parents.is_empty() { "on request" } else { "" };
     list.line("Schedule", job.schedule.as_ref().map_or(unscheduled.to_owned(), |schedule| format!("{schedule}{zone_text}")));
-    let missing = if job.waits_for.is_empty() || job.disabled {
-        String::new()
-    } else {
-        format!("; waits for the success of {}", job.waits_for.join(", "))
+    job.schedules.iter().skip(1).for_each(|schedule| list.line("Schedule", format!("{schedule}{zone_text}")));
+    let missing = match job.run_on.as_deref() {
+        Some("failure") => "; runs when one has failed".to_owned(),
+        _ if job.waits_for.is_empty() || job.disabled => String::new(),
+        Some(_) => format!("; waits for any result of {}", job.waits_for.join(", ")),
+        None => format!("; waits for the success of {}", job.waits_for.join(", ")),
     };
     list.line("After", format!("{}{missing}", job.parents.join(", ")));
     let left = job.remaining.map(|left| format!("; {} left", text::count(left.into(), "run"))).unwrap_or_default();
     list.line(
         "Next",
-        job.next.map(|at| format!("{}; {}{left}", text::instant(at, zone), text::relative(at, now))).unwrap_or_default(),
+        job.next_due
+            .or(job.next)
+            .map(|at| format!("{}; {}{left}", text::instant(at, zone), text::relative(at, now)))
+            .unwrap_or_default(),
     );
+    if let Some(skipped) = &job.skipped {
+        let (slots, last) = (text::count(skipped.count, "slot"), text::instant(skipped.last, zone));
+        list.line("Skipped", format!("{slots} up to {last} ({})", skipped.reason));
+    }
     let number = |key: &str| definition[key].as_f64().unwrap_or(0.0);
     // Chronos counts memory in MiB.
     let (mem, disk) = (text::size((number("mem") * 1048576.0) as u64), crate::attached::disk(definition));
@@ -127,7 +142,9 @@ pub(super) fn page(detail: &JobDetail, definition: &Value, style: Style, zone: &
     for (label, text) in crate::attached::lines(definition) {
         list.line(label, text);
     }
-    list.line("Retries", definition["retries"].as_u64().map(|retries| retries.to_string()).unwrap_or_default());
+    for (label, text) in policies::lines(definition) {
+        list.line(label, text);
+    }
     let grace = definition["taskKillGracePeriodSeconds"].as_f64().map(|seconds| text::span((seconds * 1000.0) as i64));
     list.line("Stop", grace.map(|grace| format!("SIGKILL {grace} after SIGTERM")).unwrap_or_default());
     list.line("Owner", job.owner.clone().unwrap_or_default());
@@ -143,11 +160,25 @@ pub(super) fn page(detail: &JobDetail, definition: &Value, style: Style, zone: &
     out
 }
 
+fn follows_failure(job: &Job) -> bool {
+    job.run_on.as_deref() == Some("failure")
+}
+
+/// The result or state of a job, by its newest run. With `everyNode` that may have succeeded while another has failed.
+fn result(job: &Job, newest: &Run) -> String {
+    if job.state == JobState::Failed && newest.result == Some(TaskState::Finished) {
+        "failed".to_owned()
+    } else {
+        outcome(newest)
+    }
+}
+
 /// The result or state of a run.
 pub(crate) fn outcome(run: &Run) -> String {
     match (run.state, run.result) {
         (RunState::Queued, _) if run.attempt > 0 => format!("retry {}", run.attempt),
         (RunState::Queued, _) => "queued".to_owned(),
+        (RunState::Active, _) if run.awaits_callback => "callback".to_owned(),
         (RunState::Active, _) => "running".to_owned(),
         (RunState::Ending | RunState::Done, Some(TaskState::Finished)) => "ok".to_owned(),
         (RunState::Ending | RunState::Done, Some(state)) => describe(state, run.exit),
@@ -165,7 +196,7 @@ pub(super) fn has_failed(run: &Run) -> bool {
         && !matches!(run.result, Some(TaskState::Finished | TaskState::Killed | TaskState::Dropped) | None)
 }
 
-pub(super) fn duration(run: &Run, now: Timestamp) -> String {
+pub(crate) fn duration(run: &Run, now: Timestamp) -> String {
     // Between two attempts there is no task.
     if run.state == RunState::Queued {
         return String::new();
@@ -186,7 +217,7 @@ pub(super) fn status_dot(job: &Job) -> StatusDot {
     }
 }
 
-pub(super) fn run_dot(run: &Run) -> StatusDot {
+pub(crate) fn run_dot(run: &Run) -> StatusDot {
     match (run.state, run.result) {
         (RunState::Queued | RunState::Active, _) => StatusDot::Busy,
         (_, Some(TaskState::Finished)) => StatusDot::Good,

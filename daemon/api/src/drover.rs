@@ -64,7 +64,9 @@ pub use file::{DefinedFile, DefinedFiles, FileChange};
 pub use framework::{Framework, FrameworkState, FrameworkWhy, Frameworks, NodesWithoutOffer, Offer, Offers};
 pub use graph::{GraphEdge, GraphJob, JobGraph};
 pub use image::{Image, ImageOperation, Images, PullProgress, PullRequest};
-pub use job::{Cause, Job, JobDetail, JobState, Jobs, Run, RunRequest, RunStarted, RunState};
+pub use job::{
+    Attempt, Cause, Job, JobDetail, JobState, Jobs, Run, RunRequest, RunStarted, RunState, RunUsage, Skipped, repair_word,
+};
 pub use list::ListCounts;
 pub use log::{Ended, LogEntry, LogItem, LogPosition, Missing};
 pub use notification::{Notification, NotificationItem};

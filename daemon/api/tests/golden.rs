@@ -18,6 +18,7 @@ fn golden_agent_protocol() {
 macro_rules! bodies {
     ($($name:ident)*) => {
         #[derive(Serialize, Deserialize)]
+        #[allow(clippy::large_enum_variant, reason = "it only names the examples")]
         enum Body {
             $($name(drover::$name),)*
         }

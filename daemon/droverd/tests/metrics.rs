@@ -94,7 +94,10 @@ async fn a_masters_page_tells_what_happens_to_it() {
     let open = master.ask("GET /metrics", &["Accept: application/openmetrics-text; version=1.0.0, */*;q=0.1"], b"").await;
     assert!(open.header("content-type").unwrap().starts_with("application/openmetrics-text"));
     assert!(open.text().ends_with("# EOF\n"));
-    assert_eq!(master.ask("GET /metrics", &["Accept: application/json"], b"").await.status, 406);
+    assert_eq!(
+        master.ask("GET /metrics", &["Accept: application/json"], b"").await.json()["gauges"]["jobs.queueSize"]["value"],
+        0
+    );
     assert_eq!(master.ask("POST /metrics", &[], b"").await.status, 405);
 
     for (series, value) in [

@@ -6,7 +6,9 @@ use crate::units::period;
 use crate::validation::ValidationErrors;
 use drover_core::ids::JobName;
 use drover_core::job::{Job, Trigger};
-use drover_core::job_policies::{MISSED_MAX_LIMIT, Missed, Overlap, POOLS_MAX, Policies, RunOn};
+use drover_core::job_policies::{
+    LATENESS_MIN, MISSED_MAX, Missed, Overlap, POOL_NAME_BYTES_MAX, POOLS_MAX, Policies, RunOn, SPREAD_MAX,
+};
 use drover_core::time::Millis;
 use serde::Serialize;
 use serde_json::Value;
@@ -96,13 +98,16 @@ pub(super) fn read(at: &JsonField<'_>, concurrent: &mut bool, errors: &mut Valid
         .map(|name| at.get(name).filter(|at| !at.is_blank()).and_then(|at| at.boolean(errors)).unwrap_or(false));
     let [start_deadline, retry_delay_max, spread] =
         ["startDeadline", "retryDelayMax", "spread"].map(|name| at.get_own(name)?.period(errors));
-    if start_deadline.is_some_and(|deadline| deadline < Millis::from_secs(1)) {
+    if start_deadline.is_some_and(|deadline| deadline < LATENESS_MIN) {
         errors.push("/startDeadline", "must be at least 1s, or no run could start in time; leave it out for no deadline");
+    }
+    if spread > Some(SPREAD_MAX) {
+        errors.push("/spread", format!("must be at most {} days", SPREAD_MAX.0 / 86_400_000));
     }
     let backoff = at.get_own("retryBackoff").and_then(|at| at.scaled(errors, 1000.0, 1.0..=10.0));
     Policies {
         missed: at.get_own("missed").and_then(|at| choice(&at, &MISSED, errors)).unwrap_or_default(),
-        missed_max: at.get_own("missedMax").and_then(|at| at.whole(errors, 1..=MISSED_MAX_LIMIT)),
+        missed_max: at.get_own("missedMax").and_then(|at| at.whole(errors, 1..=MISSED_MAX)),
         start_deadline,
         overlap: overlap.flatten().unwrap_or_default(),
         retry_backoff_milli: backoff.map(|milli| milli as u32).filter(|milli| *milli > 1000),
@@ -137,7 +142,7 @@ pub(super) fn check(policies: &Policies, job: &Context, errors: &mut ValidationE
         ("/missed", is_unscheduled && policies.missed != Missed::Latest, NO_SLOTS),
         ("/startDeadline", is_unscheduled && policies.start_deadline.is_some(), NO_SLOTS),
         ("/spread", is_unscheduled && policies.spread.is_some(), NO_SLOTS),
-        ("/missed", policies.missed == Missed::Skip && job.epsilon.0 == 0, "would skip every slot, because `epsilon` is 0: raise that"),
+        ("/missed", policies.missed == Missed::Skip && job.epsilon < LATENESS_MIN, "would skip slots that are on time: raise `epsilon` to at least 1s"),
         ("/missedMax", policies.missed_max.is_some() && policies.missed != Missed::All, "needs `missed = \"all\"`: add that, or remove it"),
         ("/runOn", !job.has_parents && policies.run_on != RunOn::Success, "needs `parents`: name the jobs that it follows, or remove it"),
         ("/retryDelayMax", policies.retry_delay_max.is_some() && !has_backoff, "needs a `retryBackoff` above 1: add that, or remove it"),
@@ -186,8 +191,8 @@ fn pools(at: &JsonField<'_>, errors: &mut ValidationErrors) -> BTreeMap<String, 
         return BTreeMap::new();
     }
     let pool = |(name, limit): (&str, JsonField<'_>)| {
-        if let Err(bad) = JobName::parse(name) {
-            limit.error(errors, format!("must be named like a job: {}", bad.0));
+        if name.len() > POOL_NAME_BYTES_MAX || JobName::parse(name).is_err() {
+            limit.error(errors, format!("must have a name of up to {POOL_NAME_BYTES_MAX} letters, digits, '_', '.' and '-'"));
         }
         Some((name.to_owned(), limit.whole(errors, 1..=COUNT_MAX)?))
     };

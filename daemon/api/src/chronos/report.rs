@@ -212,7 +212,7 @@ fn last_status(entry: &JobEntry) -> &'static str {
 
 /// Whether the job is idle, queued or running.
 fn current_state(runs: &[&Run]) -> String {
-    let running = runs.iter().filter(|run| matches!(run.state, RunState::Active { .. })).count();
+    let running = runs.iter().filter(|run| matches!(run.state, RunState::Active { .. }) || run.awaits_callback()).count();
     match running {
         0 if runs.is_empty() => "idle".into(),
         0 => "queued".into(),
@@ -251,6 +251,7 @@ fn quantile(sorted: &[f64], part: f64) -> f64 {
 impl TaskStat {
     fn from_run(run: &Run) -> Self {
         let (status, ended) = match run.state {
+            _ if run.awaits_callback() => ("Running", None),
             RunState::Queued { .. } | RunState::AttemptEnded { .. } => ("Idle", None),
             RunState::Active { .. } => ("Running", None),
             RunState::Done { state: TaskState::Finished, at } => ("Success", Some(at)),

@@ -382,8 +382,9 @@ fn statistics() {
     ]);
     let zeros = json!({"histogram": {"75thPercentile": 0.0, "95thPercentile": 0.0, "98thPercentile": 0.0, "99thPercentile": 0.0,
         "median": 0.0, "mean": 0.0, "count": 0}, "taskStatHistory": []});
+    let durations = |entry: &JobEntry| if entry.record.history.is_empty() { vec![] } else { vec![4000, 2000] };
     let stat_of = |state: &ClusterState, name: &str| {
-        serde_json::to_value(stat(state, &state.jobs[&JobName::parse(name).unwrap()])).unwrap()
+        serde_json::to_value(stat(state, &state.jobs[&JobName::parse(name).unwrap()], &durations)).unwrap()
     };
     assert_eq!(stat_of(&state, "slow"), zeros);
     entry_mut(&mut state, "slow").record.history = vec![
@@ -407,10 +408,14 @@ fn statistics() {
     );
     assert_eq!((&history[0]["startTime"], &history[0]["endTime"]), (&json!("N/A"), &json!("N/A")));
     assert_eq!(
-        serde_json::to_value(percentile(&state, "mean")).unwrap(),
+        serde_json::to_value(percentile(&state, "mean", &durations)).unwrap(),
         json!([{"jobNameLabel": "slow", "time": 3.0}, {"jobNameLabel": "new", "time": 0.0}])
     );
-    assert_eq!(percentile(&state, "50thPercentile"), []);
+    assert_eq!(percentile(&state, "50thPercentile", &durations), []);
+    let registry = metrics(&state, 2, &durations);
+    assert_eq!(registry["histograms"]["jobs.run.time.slow"]["p50"], 3000.0);
+    assert_eq!(registry["gauges"]["jobs.queueSize"]["value"], 1);
+    assert_eq!(metrics(&state, 1, &durations)["histograms"].as_object().unwrap().len(), 1);
 }
 
 #[test]

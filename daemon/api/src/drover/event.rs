@@ -1,7 +1,7 @@
 //! Events of the cluster, as `/events` sends them.
 
 use super::task::has_quit;
-use super::{ApiVersion, NodeState, Run, RunState, TaskHealth, TaskState, Time, health_cause, termination_message};
+use super::{ApiVersion, NodeState, Run, RunState, Skipped, TaskHealth, TaskState, Time, health_cause, termination_message};
 use drover_core::event::EventKind;
 use drover_core::ids::FrameworkId;
 use drover_core::task;
@@ -88,6 +88,7 @@ pub enum EventType {
     FrameworkDisconnected,
     FrameworkRemoved,
     RunChanged,
+    SlotsSkipped,
     MasterRemoved,
     VersionRaised,
     /// A type that only later versions have.
@@ -97,7 +98,7 @@ pub enum EventType {
 
 impl EventType {
     /// All types that this release sends.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::AppChanged,
         Self::AppRemoved,
         Self::DeploymentStarted,
@@ -118,6 +119,7 @@ impl EventType {
         Self::FrameworkDisconnected,
         Self::FrameworkRemoved,
         Self::RunChanged,
+        Self::SlotsSkipped,
         Self::MasterRemoved,
         Self::VersionRaised,
     ];
@@ -145,6 +147,7 @@ impl EventType {
             Self::FrameworkDisconnected => "framework-disconnected",
             Self::FrameworkRemoved => "framework-removed",
             Self::RunChanged => "run-changed",
+            Self::SlotsSkipped => "slots-skipped",
             Self::MasterRemoved => "master-removed",
             Self::VersionRaised => "version-raised",
             Self::Unknown => "unknown",
@@ -302,6 +305,15 @@ impl Event {
                 view.task = run.task;
                 view.node = run.node;
             }
+            EventKind::SlotsSkipped(skipped) => {
+                view.kind = EventType::SlotsSkipped;
+                view.job = Some(skipped.job.to_string());
+                view.state = Some(Skipped::from(skipped).reason);
+                view.message = match skipped.count {
+                    1 => format!("the slot {}", skipped.first),
+                    count => format!("{count} slots from {} to {}", skipped.first, skipped.last),
+                };
+            }
             EventKind::MasterRemoved(name) => {
                 view.kind = EventType::MasterRemoved;
                 view.node = Some(name.clone());
@@ -372,22 +384,10 @@ mod tests {
     fn a_run_contains_its_state_and_how_it_terminated() {
         let name = JobName::parse("etl").unwrap();
         let mut run = job::Run {
-            id: RunId::of(&name, 5),
-            job: name.clone(),
-            slot: Timestamp(5),
-            cause: job::Cause::Slot,
-            arguments: vec![],
-            env: Default::default(),
             attempt: 1,
-            unexecuted: 0,
-            interrupted: 0,
             state: job::RunState::Active { task: TaskId::of_run(&name, 5, 1) },
-            queued_at: Timestamp(6),
-            started_at: None,
-            ended_at: None,
             host: Some("n1".into()),
-            exit: None,
-            message: String::new(),
+            ..job::Run::new(&name, RunId::of(&name, 5), Timestamp(5), job::Cause::Slot, Timestamp(6))
         };
         let view = Run::from(&run);
         assert_eq!((view.state, view.task.as_deref()), (RunState::Active, Some("ct:5:1:etl:")));

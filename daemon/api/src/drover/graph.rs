@@ -32,6 +32,9 @@ pub struct GraphJob {
     pub name: String,
     /// Status of the job.
     pub state: JobState,
+    /// `failure` or `always`, unless the job runs after the success of its parents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run_on: Option<String>,
     /// Column, from 0.
     pub column: usize,
     /// Row, from 0. No two jobs have the same column and row.

@@ -1,7 +1,8 @@
 //! Jobs in lists, and their runs.
 
 use super::{ApiVersion, ExitStatus, ListCounts, TaskState, Time};
-use drover_core::job;
+use drover_core::repair::RepairKind;
+use drover_core::{job, run_spec, task};
 use serde::{Deserialize, Serialize};
 
 /// Response of `GET /jobs`.
@@ -28,7 +29,7 @@ pub struct Job {
     /// Status.
     #[serde(default)]
     pub state: JobState,
-    /// What the job waits for: `waits for etl-load`.
+    /// What the job waits for (`waits for etl-load`), or why drover has disabled it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The job whose failure keeps this one from running: a parent, or a job before that.
@@ -40,6 +41,9 @@ pub struct Job {
     /// Schedule as its author wrote it; `None` for a dependent job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
+    /// All schedules, if there are several. `schedule` is the first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub schedules: Vec<String>,
     /// Time zone of the schedule; `None` means UTC, or the zone in the schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
@@ -52,7 +56,10 @@ pub struct Job {
     /// Names of the parents.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parents: Vec<String>,
-    /// Parents that must still succeed before the next run.
+    /// `failure` or `always`, unless the job runs after the success of its parents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run_on: Option<String>,
+    /// Parents that must still succeed before the next run; with `runOn` `always`, that must still finish.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub waits_for: Vec<String>,
     /// Whether the schedule and the parents no longer start the job.
@@ -61,6 +68,12 @@ pub struct Job {
     /// The next slot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<Time>,
+    /// When the next slot is due, if `spread` delays it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_due: Option<Time>,
+    /// The newest skipped slots, unless a later one has got a run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub skipped: Option<Skipped>,
     /// Remaining slots, including `next`; `None` means no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining: Option<u32>,
@@ -147,7 +160,7 @@ pub struct Run {
     pub id: String,
     /// Job name.
     pub job: String,
-    /// Slot of the run; for other causes, the time at which it was requested or its parents had succeeded.
+    /// Slot of the run; after parents, that of the root of its chain; on request, the time of the request.
     pub slot: Time,
     /// Why the run was started.
     pub cause: Cause,
@@ -184,6 +197,141 @@ pub struct Run {
     /// Details about the result of the last attempt.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
+    /// How long after it was due its first attempt started, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub late_ms: Option<u64>,
+    /// The attempts that have terminated: the first and the newest, up to 20. Only unfinished runs and the history have them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub attempts: Vec<Attempt>,
+    /// What these attempts have used: the sums, and the highest peak of memory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<RunUsage>,
+    /// The kind of the repair that has started it: `rerun`, `skip` or `backfill`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repair: Option<String>,
+    /// The number of processed elements that its tasks have reported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub elements: Option<u64>,
+    /// Whether its process has succeeded, and it waits for the callback of an `async` job.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_callback: bool,
+    /// With `everyNode`: the id of the first run of the same start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_run: Option<String>,
+    /// With `everyNode`: whether a run of the same start has failed before this one finished. The last run of a start knows it of all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sibling_failed: bool,
+}
+
+/// An attempt of a run that has terminated.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct Attempt {
+    /// Task id.
+    pub task: String,
+    /// Host name of its node.
+    pub node: String,
+    /// When it was started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_at: Option<Time>,
+    /// When it terminated.
+    pub ended_at: Time,
+    /// Final task state; `finished` means success.
+    pub result: TaskState,
+    /// Exit status.
+    #[serde(flatten)]
+    pub exit: ExitStatus,
+    /// Details about the result.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub message: String,
+    /// What it has used.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<RunUsage>,
+}
+
+/// What a run or an attempt has used. A value is missing if its node could not measure it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct RunUsage {
+    /// CPU time in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_ms: Option<u64>,
+    /// The most memory at one time, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_peak_bytes: Option<u64>,
+    /// Bytes read from block devices.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub io_read_bytes: Option<u64>,
+    /// Bytes written to block devices.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub io_write_bytes: Option<u64>,
+}
+
+impl RunUsage {
+    /// The total of these attempts; `None` if nothing was measured.
+    fn of(attempts: &[job::Attempt]) -> Option<Self> {
+        let all = |value: fn(&task::Usage) -> Option<u64>| attempts.iter().filter_map(move |attempt| value(&attempt.usage));
+        let total = Self {
+            cpu_ms: all(|usage| usage.cpu_ms()).reduce(u64::saturating_add),
+            memory_peak_bytes: all(|usage| usage.memory_peak_bytes).max(),
+            io_read_bytes: all(|usage| usage.io_read_bytes).reduce(u64::saturating_add),
+            io_write_bytes: all(|usage| usage.io_write_bytes).reduce(u64::saturating_add),
+        };
+        (total != Self::default()).then_some(total)
+    }
+}
+
+impl From<&job::Attempt> for Attempt {
+    fn from(attempt: &job::Attempt) -> Self {
+        Self {
+            task: attempt.task.to_string(),
+            node: attempt.host.clone(),
+            started_at: attempt.started_at.map(Time::from),
+            ended_at: attempt.ended_at.into(),
+            result: attempt.state.into(),
+            exit: attempt.exit.into(),
+            message: attempt.reason.clone(),
+            usage: RunUsage::of(std::slice::from_ref(attempt)),
+        }
+    }
+}
+
+/// Consecutive slots that got no run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "camelCase")]
+pub struct Skipped {
+    /// The first slot.
+    pub first: Time,
+    /// The last slot.
+    pub last: Time,
+    /// Their number.
+    pub count: u64,
+    /// `missed`, `deadline`, `overlap` or `requested`.
+    pub reason: String,
+}
+
+impl From<&job::Skipped> for Skipped {
+    fn from(skipped: &job::Skipped) -> Self {
+        let reason = match skipped.reason {
+            job::SkipReason::Missed => "missed",
+            job::SkipReason::Deadline => "deadline",
+            job::SkipReason::Overlap => "overlap",
+            job::SkipReason::Requested => "requested",
+        };
+        Self { first: skipped.first.into(), last: skipped.last.into(), count: skipped.count, reason: reason.to_owned() }
+    }
+}
+
+/// The kind of a repair, in JSON and in sentences.
+pub fn repair_word(kind: RepairKind) -> &'static str {
+    match kind {
+        RepairKind::Rerun => "rerun",
+        RepairKind::Skip => "skip",
+        RepairKind::Backfill => "backfill",
+    }
 }
 
 /// Why a run was started.
@@ -206,7 +354,7 @@ pub enum Cause {
 pub enum RunState {
     /// Waits for a node, or for the time of its retry.
     Queued,
-    /// An attempt has been launched.
+    /// An attempt has been launched, or waits for its callback.
     Active,
     /// An attempt has terminated, and the leader has not yet decided about a retry.
     Ending,
@@ -238,8 +386,20 @@ impl From<&job::Run> for Run {
             ended_at: None,
             exit: run.exit.into(),
             message: run.message.clone(),
+            late_ms: run.lateness().map(|late| late.0),
+            attempts: run.attempts.iter().map(Attempt::from).collect(),
+            usage: RunUsage::of(&run.attempts),
+            repair: run.repair.as_ref().map(|tag| repair_word(tag.kind).to_owned()),
+            elements: run.elements,
+            awaits_callback: run.awaits_callback(),
+            first_run: run.siblings.as_ref().map(|siblings| siblings.first.to_string()),
+            sibling_failed: run.siblings.as_ref().is_some_and(|siblings| siblings.worst == Some(job::RunResult::Failed)),
         };
         match &run.state {
+            _ if view.awaits_callback => {
+                (view.state, view.exit) = (RunState::Active, ExitStatus::default());
+                view.task = Some(run_spec::task_id(run).to_string());
+            }
             job::RunState::Queued { not_before } => view.not_before = Some((*not_before).into()),
             job::RunState::Active { task } => {
                 view.state = RunState::Active;

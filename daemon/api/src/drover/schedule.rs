@@ -16,6 +16,9 @@ pub struct Upcoming {
     /// Schedule as its author wrote it; `None` for a dependent job.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
+    /// All schedules, if the job has several. `schedule` is the first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub schedules: Vec<String>,
     /// Schedule in words: `at 03:00 on Monday to Friday`.
     pub meaning: String,
     /// Time zone of the schedule: a name from the IANA database, `UTC` or `UTC+02:00`.
@@ -24,7 +27,7 @@ pub struct Upcoming {
     /// Further remarks about the schedule.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,
-    /// Next times.
+    /// Next times. For a job with `spread` these are the delayed starts.
     #[serde(default)]
     pub next: Vec<Time>,
 }

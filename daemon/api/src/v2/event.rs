@@ -77,6 +77,7 @@ pub fn render(event: &Event) -> Vec<(&'static str, Value)> {
         | EventKind::FrameworkDisconnected(_)
         | EventKind::FrameworkRemoved(_)
         | EventKind::RunChanged(_)
+        | EventKind::SlotsSkipped(_)
         | EventKind::SecretChanged { .. }
         | EventKind::NotifierChanged { .. }
         | EventKind::MasterRemoved(_)

@@ -14,6 +14,7 @@
 //! - A definition that is the current one except for `disabled`, or is sent with `?only=disabled`, changes only that flag. It is not checked
 //!   again, because a job of an earlier release may break today's rules.
 //! - Unknown members of a definition are ignored, as in Chronos, and named in a `Warning` header.
+//! - `DELETE task/all` kills the tasks of the jobs that the caller may change, and leaves queued runs in the queue.
 //! - There is no `Access-Control-Allow-Origin: *`: job definitions contain environment variables, and any web page could read them.
 
 #[cfg(test)]
@@ -30,16 +31,18 @@ use super::response::ApiResponse;
 use super::routing::Match;
 use crate::clock;
 use bytes::Bytes;
-use drover_api::chronos::{self as api, Error, Kind, Leader, Version};
+use drover_api::chronos::{self as api, Callback, Error, Kind, Leader, Progress, Version};
 use drover_api::drover::changed_fields;
 use drover_api::files::Given;
 use drover_api::members::{Search, ignored};
 use drover_api::routes::Chronos;
 use drover_api::v2::ValidationErrors;
-use drover_core::ids::JobName;
-use drover_core::job::{Job, Trigger};
+use drover_core::access::check_all;
+use drover_core::ids::{JobName, TaskId};
+use drover_core::job::{AttemptReport, Job, Trigger};
 use drover_core::job_change::{self, Children, DefinitionRules, JobChangeError};
-use drover_core::runs::{self, PastStart};
+use drover_core::principal::Grant;
+use drover_core::runs::{self, PastStart, ReportError};
 use drover_core::state::{ClusterState, Command, JobEntry};
 use drover_core::time::Timestamp;
 use drover_pki::client::Body;
@@ -47,7 +50,9 @@ use hyper::header::ETAG;
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Handles one request.
@@ -60,7 +65,9 @@ pub(super) async fn handle(
     body: Bytes,
 ) -> Response<Body> {
     let request = ParsedRequest::new(route, found, head, &body, clock::now());
-    let server = ServerInfo { leader: api.leader_address(), jobs_max: api.config.limits.jobs };
+    let durations = |entry: &JobEntry| durations(api, entry);
+    let (leader, jobs_max) = (api.leader_address(), api.config.limits.jobs);
+    let server = ServerInfo { leader, jobs_max, grant: &caller.grant, durations: &durations };
     let decide = |state: &ClusterState| decide(&request, state, &server, clock::now());
     match api.decide_and_propose(caller, &head.method, decide).await {
         Ok((response, warning)) => response.with_warnings(warning).into(),
@@ -73,6 +80,22 @@ pub(super) async fn handle(
     }
 }
 
+/// `GET /metrics` for a client that only accepts JSON.
+pub(super) fn metrics(api: &Api) -> Response<Body> {
+    let registry = api::metrics(&api.consensus.copy().1, api.config.limits.named_metrics, &|entry| durations(api, entry));
+    ApiResponse::json(StatusCode::OK, &registry).into()
+}
+
+fn durations(_api: &Api, entry: &JobEntry) -> Vec<u64> {
+    let duration = |run: &drover_core::job::Run| match run.state {
+        drover_core::job::RunState::Done { state: drover_core::task::TaskState::Finished, at } => {
+            Some(at.since(run.queued_at).0)
+        }
+        _ => None,
+    };
+    entry.record.history.iter().filter_map(duration).collect()
+}
+
 /// For the fuzzer: the response to a request on a given state, and the commands to apply before it is sent.
 pub(super) fn decide_on(
     state: &ClusterState,
@@ -83,7 +106,8 @@ pub(super) fn decide_on(
     jobs_max: usize,
     now: Timestamp,
 ) -> (StatusCode, Vec<u8>, Vec<Command>) {
-    let server = ServerInfo { leader: Some("localhost:7070".into()), jobs_max };
+    let server =
+        ServerInfo { leader: Some("localhost:7070".into()), jobs_max, grant: &Grant::Admin, durations: &|_| Vec::new() };
     let (ApiResponse { status, body, .. }, commands) =
         match decide(&ParsedRequest::new(route, found, head, body, now), state, &server, now) {
             Err(error) => (error_response(&error), Vec::new()),
@@ -99,6 +123,9 @@ struct ParsedRequest<'a> {
     version: Version,
     /// The parameter of the path.
     name: &'a str,
+    /// Its second parameter.
+    task: &'a str,
+    body: &'a [u8],
     query: Vec<(String, String)>,
     preconditions: Preconditions,
     /// The job in the body, if the request defines one. It is parsed before the state is locked, because that can take long.
@@ -135,7 +162,7 @@ impl Definition {
 
 impl<'a> ParsedRequest<'a> {
     /// `now` is the start of a schedule that has none.
-    fn new(route: Chronos, found: &'a Match, head: &Parts, body: &[u8], now: Timestamp) -> Self {
+    fn new(route: Chronos, found: &'a Match, head: &Parts, body: &'a [u8], now: Timestamp) -> Self {
         let version = if found.has_prefix { Version::Three } else { Version::Two };
         let kind = match route {
             Chronos::PutScheduledJob => Some(Kind::Scheduled),
@@ -144,7 +171,8 @@ impl<'a> ParsedRequest<'a> {
         };
         let definition = kind.map(|kind| Definition::read(body, kind, now));
         let preconditions = Preconditions::from_headers(&head.headers);
-        Self { route, version, name: &found.parameters[0], query: query(head), preconditions, definition }
+        let [name, task] = &found.parameters;
+        Self { route, version, name, task, body, query: query(head), preconditions, definition }
     }
 
     /// Checks `If-Match` and `If-None-Match` for a job.
@@ -180,10 +208,13 @@ impl<'a> ParsedRequest<'a> {
 }
 
 /// What a decision may depend on, besides the request and the state.
-struct ServerInfo {
+struct ServerInfo<'a> {
     /// `host:port` of the leader's API.
     leader: Option<String>,
     jobs_max: usize,
+    /// That of the caller.
+    grant: &'a Grant,
+    durations: &'a (dyn Fn(&JobEntry) -> Vec<u64> + Sync),
 }
 
 /// Most unknown parents that get a `Warning` header each. Python accepts 100 headers in a response.
@@ -192,7 +223,7 @@ const PARENT_WARNINGS_MAX: usize = 10;
 type HandlerResult = Result<Decision<ApiResponse>, Error>;
 
 /// Decides about a request that the rule of its route allows.
-fn decide(request: &ParsedRequest<'_>, state: &ClusterState, server: &ServerInfo, now: Timestamp) -> HandlerResult {
+fn decide(request: &ParsedRequest<'_>, state: &ClusterState, server: &ServerInfo<'_>, now: Timestamp) -> HandlerResult {
     let (name, version) = (request.name, request.version);
     match request.route {
         Chronos::PutScheduledJob | Chronos::PutDependentJob => {
@@ -209,7 +240,7 @@ fn decide(request: &ParsedRequest<'_>, state: &ClusterState, server: &ServerInfo
         Chronos::GetJobs => ok(&api::jobs(state, version)),
         Chronos::SearchJobs => ok(&api::search(state, &request.query, version)?),
         Chronos::GetSummary => ok(&api::summary(state)),
-        Chronos::GetJobStat => ok(&api::stat(state, find(state, name)?)),
+        Chronos::GetJobStat => ok(&api::stat(state, find(state, name)?, server.durations)),
         Chronos::MarkSuccess => mark_success(request, state, name, now),
         Chronos::GetJob => {
             let entry = find(state, name)?;
@@ -222,7 +253,13 @@ fn decide(request: &ParsedRequest<'_>, state: &ClusterState, server: &ServerInfo
             let name = &request.find_checked(state, name)?.job.name;
             propose(job_change::plan_kill(state, name, "requested by a client", now)?)
         }
-        Chronos::GetPercentile => ok(&api::percentile(state, name)),
+        Chronos::KillAllJobs => kill_all(state, server.grant, now),
+        Chronos::EndAttempt => {
+            let Callback { status_code } = read_report(request.body, r#"{"statusCode": 0}"#)?;
+            report(state, &TaskId::new(name), AttemptReport::Ended { code: status_code }, now)
+        }
+        Chronos::AddProgress => add_progress(request, state, now),
+        Chronos::GetPercentile => ok(&api::percentile(state, name, server.durations)),
         Chronos::GetGraphDot => ApiResponse::text(StatusCode::OK, api::graph_dot(state)).into(),
         Chronos::GetGraphCsv => ApiResponse::text(StatusCode::OK, api::graph_csv(state)).into(),
         Chronos::GetLeader => match &server.leader {
@@ -267,7 +304,7 @@ fn put(
     request: &ParsedRequest<'_>,
     definition: &Definition,
     state: &ClusterState,
-    server: &ServerInfo,
+    server: &ServerInfo<'_>,
     now: Timestamp,
 ) -> HandlerResult {
     let Definition { document, kind, job, contents, ignored } = definition;
@@ -327,6 +364,37 @@ fn remove(request: &ParsedRequest<'_>, name: &JobName, state: &ClusterState, now
         Some(other) => return Err(Error::BadRequest(format!("children must be inherit or detach, not '{other}'"))),
     };
     propose(vec![job_change::plan_remove(state, name, children, now)?])
+}
+
+/// Kills the tasks of the jobs that the grant allows to change.
+fn kill_all(state: &ClusterState, grant: &Grant, now: Timestamp) -> HandlerResult {
+    let jobs: BTreeSet<&JobName> = state.runs.values().map(|run| &run.job).collect();
+    let kills = jobs.into_iter().filter_map(|job| job_change::plan_kill(state, job, "requested by a client", now).ok());
+    propose(kills.filter(|commands| check_all(grant, commands, state).is_ok()).flatten().collect())
+}
+
+fn add_progress(request: &ParsedRequest<'_>, state: &ClusterState, now: Timestamp) -> HandlerResult {
+    let (job, task) = (&find(state, request.name)?.job, TaskId::new(request.task));
+    let progress: Progress = read_report(request.body, r#"{"numAdditionalElementsProcessed": 5}"#)?;
+    if !job.policies.counts_elements {
+        return Err(Error::BadRequest(format!("job '{}' counts no elements: set dataProcessingJobType to true", job.name)));
+    }
+    if state.run_of_task(&task).is_some_and(|run| run.job != job.name) {
+        return Err(Error::BadRequest(format!("task '{task}' does not belong to job '{}'", job.name)));
+    }
+    report(state, &task, AttemptReport::Progress { elements: progress.num_additional_elements_processed }, now)
+}
+
+fn read_report<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Error> {
+    T::deserialize(api::parse(body)?).map_err(|error| Error::BadRequest(format!("the body must be like {example}: {error}")))
+}
+
+fn report(state: &ClusterState, task: &TaskId, report: AttemptReport, now: Timestamp) -> HandlerResult {
+    match runs::report(state, task, report, now) {
+        Ok(command) => propose(command.into_iter().collect()),
+        Err(error @ ReportError::Contradicts(_)) => Err(Error::Conflict(format!("task '{task}': {error}"))),
+        Err(error) => Err(Error::BadRequest(format!("task '{task}': {error}"))),
+    }
 }
 
 /// For a job that does not exist, the response contains `false` and is no error, as in Chronos.

@@ -47,7 +47,8 @@ fn policies_are_shown_and_can_be_applied_again() {
     assert_eq!(applied(shown(&job)), job);
     let child = applied(document(json!({"parents": ["b"], "runOn": "failure", "overlap": "allow", "concurrent": false})));
     assert_eq!((&shown(&child)["runOn"], &shown(&child)["concurrent"]), (&json!("failure"), &json!(true)));
-    let defaults = json!({"parents": [], "missed": "latest", "overlap": "wait", "retryBackoff": 1, "spread": "0s", "runOn": "success"});
+    let defaults =
+        json!({"parents": [], "missed": "latest", "overlap": "wait", "retryBackoff": 1, "spread": "0s", "runOn": "success"});
     assert_eq!(applied(document(defaults)).policies, Policies::default());
 }
 
@@ -55,12 +56,15 @@ fn policies_are_shown_and_can_be_applied_again() {
 fn all_errors_of_policies_are_reported_together() {
     for (more, expect) in [
         (
-            json!({"parents": ["b"], "missed": "skip", "startDeadline": "1min", "spread": "1min", "missedMax": 3, "name": "a b"}),
+            json!({"parents": ["b"], "missed": "skip", "startDeadline": "1min", "spread": "1min", "name": "a b"}),
             "missed name spread startDeadline",
         ),
         (json!({"runOn": "always", "concurrent": true, "overlap": "skip", "missedMax": 3}), "missedMax overlap runOn"),
         (json!({"missed": "some", "missedMax": 3, "retryBackoff": 11, "retryDelayMax": "1h"}), "missed retryBackoff"),
-        (json!({"missed": "all", "missedMax": 1001, "disableAfter": 0, "startDeadline": "0s"}), "disableAfter missedMax startDeadline"),
+        (
+            json!({"missed": "all", "missedMax": 1001, "disableAfter": 0, "startDeadline": "0s"}),
+            "disableAfter missedMax startDeadline",
+        ),
         (json!({"missed": "skip", "epsilon": "0s", "retryDelayMax": "1h"}), "missed retryDelayMax"),
         (json!({"retryBackoff": 2, "retryDelayMax": "1s", "pools": {"a b": 1, "db": 0}}), "pools/a b pools/db retryDelayMax"),
         (json!({"everyNode": true, "volumes": [{"name": "v", "path": "v"}], "async": "perhaps"}), "async everyNode"),

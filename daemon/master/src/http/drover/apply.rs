@@ -6,6 +6,7 @@
 mod changes;
 mod definitions;
 mod errors;
+mod job_warnings;
 mod partial;
 #[cfg(test)]
 mod tests;
@@ -134,6 +135,7 @@ fn plan(
     plan.commands = plan.commands.into_iter().map(|command| definitions.contents.add_to(command, state)).collect();
     // `POST /plan` proposes nothing, but must report this error, too.
     ProposeError::check_cluster_version(state, &plan.commands)?;
+    plan.warnings.extend(job_warnings::of(state, &plan.commands));
     let response = changes::response(state, definitions, &plan);
     Ok(ApplyPlan { commands: plan.commands, response, fits: plan.fits, owner_scope: plan.owner_scope })
 }

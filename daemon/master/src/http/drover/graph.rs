@@ -2,6 +2,7 @@
 
 use super::views::JobStates;
 use crate::http::problem::ProblemResponse;
+use drover_api::chronos::run_on;
 use drover_api::drover::{ApiVersion, GraphEdge, GraphJob, JobGraph};
 use drover_core::graph_layout::lay_out;
 use drover_core::ids::JobName;
@@ -48,7 +49,12 @@ pub(super) fn find(state: &ClusterState, query: &[(String, String)], now: Timest
         let children = state.children_of(from).filter_map(|child| Some((indexes.get(child)?, jobs.get(child)?)));
         edges.extend(children.map(|(to, child)| (indexes[from], *to, states.is_held_up_by(child, parent))));
     }
-    let job = |entry: &&JobEntry| GraphJob { name: entry.job.name.to_string(), state: states.of(entry), ..GraphJob::default() };
+    let job = |entry: &&JobEntry| GraphJob {
+        name: entry.job.name.to_string(),
+        state: states.of(entry),
+        run_on: run_on(&entry.job).map(str::to_owned),
+        ..GraphJob::default()
+    };
     Ok(Graph { jobs: jobs.values().map(job).collect(), edges, is_truncated })
 }
 

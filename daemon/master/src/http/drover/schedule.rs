@@ -1,12 +1,16 @@
 //! `GET /drover/v1/schedule`: the meaning and the next slots of a job's schedule, or of a schedule that the client sends.
 
 use crate::http::problem::ProblemResponse;
+use drover_api::chronos::several_schedules;
 use drover_api::drover::{self as api, ApiVersion, Upcoming, ValidationError};
 use drover_core::ids::JobName;
-use drover_core::job::Trigger;
+use drover_core::job::{Job, Trigger};
+use drover_core::job_change::parents_of;
+use drover_core::job_policies::RunOn;
 use drover_core::schedule::{self, Part, Schedule};
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
+use std::iter::successors;
 
 /// Default and maximum number of slots in the response.
 const COUNT: usize = 5;
@@ -32,10 +36,8 @@ pub(super) fn upcoming(state: &ClusterState, query: &[(String, String)], now: Ti
                     errors.into_iter().map(|e| ValidationError { path: path(e.part).into(), message: e.reason }).collect(),
                 )
             })?;
-            Ok(Upcoming {
-                next: slots(&schedule, schedule.slot_at_or_after(now), schedule.repeats(), count),
-                ..meaning(&schedule)
-            })
+            let slots = successors(schedule.slot_at_or_after(now), |slot| schedule.slot_after(*slot));
+            Ok(Upcoming { next: first(slots, schedule.repeats(), count), ..meaning(&schedule) })
         }
         _ => Err(ProblemResponse::bad_request("give either a job or a schedule")),
     }
@@ -43,29 +45,36 @@ pub(super) fn upcoming(state: &ClusterState, query: &[(String, String)], now: Ti
 
 fn upcoming_of_job(entry: &JobEntry, count: usize) -> Upcoming {
     let JobEntry { job, record } = entry;
-    let mut upcoming = match &job.trigger {
-        Trigger::Schedule(schedule) => {
-            Upcoming { next: slots(schedule, record.next, record.remaining, count), ..meaning(schedule) }
+    let mut upcoming = job.schedules().next().map(meaning).unwrap_or_default();
+    for remark in job.schedules().skip(1).flat_map(Schedule::remarks) {
+        if !upcoming.remarks.contains(&remark) {
+            upcoming.remarks.push(remark);
         }
-        Trigger::Parents(_) => Upcoming { meaning: in_words(&job.trigger), ..Upcoming::default() },
-    };
+    }
+    if job.policies.spread.is_some() {
+        upcoming.remarks.push(format!("`spread` delays each start by {:.1} s", job.start_delay().0 as f64 / 1000.0));
+    }
     if job.disabled {
         upcoming.remarks.insert(0, "the job is disabled: it only runs manually".into());
-        upcoming.next.clear();
+    } else {
+        let slots = successors(record.next, |slot| job.slot_after(*slot));
+        upcoming.next = first(slots.map(|slot| job.due_at(slot)), record.remaining, count);
     }
-    Upcoming { job: Some(job.name.to_string()), ..upcoming }
+    let schedules = several_schedules(job).into_iter().map(str::to_owned).collect();
+    Upcoming { job: Some(job.name.to_string()), meaning: in_words(job), schedules, ..upcoming }
 }
 
 /// Describes when a job runs.
-pub(super) fn in_words(trigger: &Trigger) -> String {
-    match trigger {
-        Trigger::Schedule(schedule) => schedule.in_words(),
-        Trigger::Parents(parents) if parents.is_empty() => "only on request".to_owned(),
-        Trigger::Parents(parents) => {
-            let parents: Vec<&str> = parents.iter().map(JobName::as_str).collect();
-            format!("when {} succeeded since they last started", parents.join(" and "))
-        }
-    }
+pub(super) fn in_words(job: &Job) -> String {
+    let parents: Vec<&str> = parents_of(job).into_iter().map(JobName::as_str).collect();
+    let when = match (&job.trigger, job.policies.run_on) {
+        (Trigger::Schedule(_), _) => job.schedules().map(Schedule::in_words).collect::<Vec<_>>().join(", and "),
+        _ if parents.is_empty() => "only on request".to_owned(),
+        (_, RunOn::Success) => format!("when {} succeeded since they last started", parents.join(" and ")),
+        (_, RunOn::Failure) => format!("when {} failed", parents.join(" or ")),
+        (_, RunOn::Always) => format!("when {} finished, with any result", parents.join(" and ")),
+    };
+    if job.policies.every_node { format!("{when}, on every node") } else { when }
 }
 
 fn meaning(schedule: &Schedule) -> Upcoming {
@@ -79,10 +88,9 @@ fn meaning(schedule: &Schedule) -> Upcoming {
     }
 }
 
-/// The next slots from `first` on. `left` is how many the schedule still has; `None`: any number.
-fn slots(schedule: &Schedule, first: Option<Timestamp>, left: Option<u32>, count: usize) -> Vec<api::Time> {
-    let left = left.map_or(count, |left| count.min(left as usize));
-    std::iter::successors(first, |slot| schedule.slot_after(*slot)).take(left).map(Into::into).collect()
+/// The first `count` slots. `left` is how many the schedule still has; `None`: any number.
+fn first(slots: impl Iterator<Item = Timestamp>, left: Option<u32>, count: usize) -> Vec<api::Time> {
+    slots.take(left.map_or(count, |left| count.min(left as usize))).map(Into::into).collect()
 }
 
 #[cfg(test)]
@@ -154,6 +162,17 @@ mod tests {
             assert_eq!((response.meaning.as_str(), response.zone.as_deref(), next_slots), (meaning, zone, next), "{query:?}");
         }
         assert_eq!(request(&[("job", "off")]).unwrap().remarks[0], "the job is disabled: it only runs manually");
+    }
+
+    #[test]
+    fn the_next_times_are_those_of_all_schedules_with_the_spread() {
+        let mut state = state();
+        let job = serde_json::json!([{"name": "a", "cmd": "true", "schedule": ["0 13 * * *", "0 1 * * *"], "spread": "10min"}]);
+        crate::http::drover::tests::apply(&mut state, job);
+        let (upcoming, delay) = (upcoming_of_job(&state.jobs["a"], 3), state.jobs["a"].job.start_delay());
+        assert_eq!(upcoming.meaning, "at 13:00 every day, and at 01:00 every day");
+        assert_ne!(delay.0, 0);
+        assert_eq!(upcoming.next, [1, 13, 25].map(|hours| api::Time::from(Timestamp(NOW.0 + hours * 3_600_000) + delay)));
     }
 
     #[test]

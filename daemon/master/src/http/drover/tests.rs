@@ -43,3 +43,11 @@ pub(super) fn fail(state: &mut ClusterState, name: &str) -> Timestamp {
     (record.errors_since_success, record.last_error) = (1, Some(at));
     at
 }
+
+/// Applies a list of jobs as `drover apply` does.
+pub(super) fn apply(state: &mut ClusterState, jobs: Value) {
+    let body = Value::from_iter([("jobs", jobs)]).to_string();
+    for command in super::apply::plan_on(state, body.as_bytes(), NOW).unwrap().commands {
+        assert_eq!(state.apply(&command).result, Ok(()));
+    }
+}

@@ -2,7 +2,9 @@
 //! node that cannot take it, with all reasons, and every node where it failed lately. They are computed for the request, with
 //! the free resources at the leader's last decision.
 
-use super::views::{ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, last_termination, routing_errors, way_out_of};
+use super::views::{
+    ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, job_notes, last_termination, routing_errors, way_out_of,
+};
 use super::{images, secrets};
 use crate::clock;
 use crate::http::api::Api;
@@ -12,12 +14,15 @@ use drover_api::drover::{ApiVersion, NodeReason, NodeReasons, Subject, SubjectKi
 use drover_core::app::{App, Failures};
 use drover_core::health::Verdict;
 use drover_core::ids::{AgentId, AppId, JobName, TaskId};
-use drover_core::job::{Job, Run};
+use drover_core::job::{Cause, Job, Run, RunState};
+use drover_core::job_change::parents_of;
+use drover_core::job_policies::RunOn;
 use drover_core::leader::{self, LaunchKey, LaunchQueue, recent_failures};
 use drover_core::matcher::NoMatchReason;
 use drover_core::quota::QuotaReason;
 use drover_core::resources::Scalars;
 use drover_core::run_spec;
+use drover_core::runs::{self, Wait};
 use drover_core::scaling;
 use drover_core::settling;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
@@ -27,6 +32,9 @@ use std::collections::BTreeMap;
 
 /// An older failure does not explain why an instance is starting.
 const RECENT: Millis = Millis::from_secs(60);
+
+/// Most queued runs of a job that are explained. Each has reasons for all nodes, and a job may have a run for each node.
+const LAUNCHES_MAX: usize = 20;
 
 pub(super) async fn app(api: &Api, path: &str) -> Result<Why, ProblemResponse> {
     let missing = || ProblemResponse::not_found(format!("app {path}")).remedy("drover apps list");
@@ -139,33 +147,46 @@ pub(super) async fn job(api: &Api, name: &str) -> Result<Why, ProblemResponse> {
     let id = JobName::parse(name).map_err(|_| missing())?;
     let queue = api.launch_queue.borrow().clone();
     let mut staging_task = None;
-    let why = api.read(|state| {
-        let entry = state.jobs.get(&id)?;
-        let job = &entry.job;
-        let live: Vec<&Run> = state.runs_of_job(&id).collect();
-        let now = clock::now();
-        let find = |run: &&Run| ExplainedLaunch::find(state, &queue, LaunchKey::Run(run.id.clone()), now);
-        let launches: Vec<ExplainedLaunch<'_>> = live.iter().filter_map(find).collect();
-        let requirements = requirements(&job.template().room(), 0, &job.constraints);
-        let summary = launches
-            .first()
-            .map_or_else(|| job_summary(state, entry, &live, now, &mut staging_task), ExplainedLaunch::explanation);
-        let summary = [Some(summary), live.is_empty().then(|| fits_nowhere(state, job)).flatten()];
-        let summary = summary.into_iter().flatten().collect::<Vec<_>>().join("; ");
-        let has_failed = live.is_empty() && entry.record.errors_since_success > 0;
-        let summary = if has_failed { format!("its last run failed; {summary}") } else { summary };
-        Some(Why {
-            api_version: ApiVersion,
-            subject: Subject { kind: SubjectKind::Job, name: id.to_string() },
-            wanted: count(live.iter()),
-            running: count(live.iter().filter(|run| run.started_at.is_some())),
-            up: 0,
-            waiting: launches.iter().map(|launch| launch.to_api(requirements.clone())).collect(),
-            not_served: Vec::new(),
-            summary,
-        })
-    });
+    let why = api.read(|state| Some(of_job(state, &queue, state.jobs.get(&id)?, clock::now(), &mut staging_task)));
     Ok(with_progress(api, why.ok_or_else(missing)?, staging_task).await)
+}
+
+/// `named`: as for [`staging`].
+fn of_job(state: &ClusterState, queue: &LaunchQueue, entry: &JobEntry, now: Timestamp, named: &mut Option<TaskId>) -> Why {
+    let (job, name) = (&entry.job, &entry.job.name);
+    let live: Vec<&Run> = state.runs_of_job(name).collect();
+    let find = |run: &&Run| ExplainedLaunch::find(state, queue, LaunchKey::Run(run.id.clone()), now);
+    let launches: Vec<ExplainedLaunch<'_>> = live.iter().filter_map(find).take(LAUNCHES_MAX).collect();
+    let requirements = requirements(&job.template().room(), 0, &job.constraints);
+    let has_failed = live.is_empty() && entry.record.errors_since_success > 0;
+    let on_nodes = live.iter().filter(|run| run.node.is_some()).count();
+    let queued = live.iter().find(|run| matches!(run.state, RunState::Queued { .. }));
+    let deadline = queued.filter(|run| run.cause == Cause::Slot && run.attempt == 0).zip(job.policies.start_deadline);
+    let parts = [
+        has_failed.then(|| "its last run failed".to_owned()),
+        (on_nodes > 0).then(|| format!("it runs on every node, and {on_nodes} of these runs are not over")),
+        Some(launches.first().map_or_else(|| job_summary(state, entry, &live, now, named), ExplainedLaunch::explanation)),
+        deadline.map(|(run, deadline)| format!("its slot is skipped unless it is launched by {}", run.due() + deadline)),
+        live.is_empty().then(|| fits_nowhere(state, job)).flatten(),
+        job_notes::skipped(entry).map(job_notes::describe_skipped),
+    ];
+    let rerun = has_failed.then(|| continue_chain(state, name)).flatten();
+    let parts: Vec<String> = parts.into_iter().flatten().chain(job_notes::repairs(state, name)).chain(rerun).collect();
+    let (last, others) = parts.split_last().expect("one part is always there");
+    Why {
+        api_version: ApiVersion,
+        subject: Subject { kind: SubjectKind::Job, name: name.to_string() },
+        wanted: count(live.iter()),
+        running: count(live.iter().filter(|run| run.started_at.is_some())),
+        up: 0,
+        waiting: launches.iter().map(|launch| launch.to_api(requirements.clone())).collect(),
+        not_served: Vec::new(),
+        summary: others.iter().map(|part| part.trim_end_matches('.')).chain([last.as_str()]).collect::<Vec<_>>().join("; "),
+    }
+}
+
+fn continue_chain(state: &ClusterState, failed: &JobName) -> Option<String> {
+    Some(format!("`{}` continues the chain", job_notes::rerun_command(state, failed)?))
 }
 
 /// Why the next run of a job will wait however empty the nodes are.
@@ -190,19 +211,31 @@ fn job_summary(state: &ClusterState, entry: &JobEntry, live: &[&Run], now: Times
         let tasks = live.iter().filter_map(|run| state.tasks.get(&run_spec::task_id(run)));
         unreachable_volume(state, tasks.clone())
             .or_else(|| staging(tasks, named))
+            .or_else(|| live.iter().find_map(|run| runs::wait_of(state, run)).map(|wait| wait.to_string()))
             .unwrap_or_else(|| "a run is in progress".to_owned())
+    } else if let Some(disabled) = job_notes::disabled_after(entry) {
+        format!("it is {disabled} (`disableAfter`); `drover jobs enable {}` enables it", entry.job.name)
     } else if entry.job.disabled {
         "the job is disabled".to_owned()
     } else if let Some(next) = entry.record.next {
-        format!("the next run is due at {next}")
+        format!("the next run is due at {}", entry.job.due_at(next))
     } else if entry.job.is_on_request() {
         "it only runs on request".to_owned()
     } else if entry.record.parent_successes.is_empty() {
         "its schedule has no more slots".to_owned()
+    } else if entry.job.policies.run_on == RunOn::Failure {
+        let parents: Vec<&str> = parents_of(&entry.job).into_iter().map(JobName::as_str).collect();
+        format!("it has nothing to do: it runs when {} fails", parents.join(" or "))
     } else {
-        let parents = entry.record.parents_awaited().map(JobName::as_str);
-        let failed = JobStates::new(state, now).failed_ancestor(&entry.job.name).map(|job| format!("; {job} has failed"));
-        format!("waits for the success of {}{}", parents.collect::<Vec<_>>().join(", "), failed.unwrap_or_default())
+        let result = if entry.job.policies.run_on == RunOn::Always { "end" } else { "success" };
+        let parents: Vec<&str> = entry.record.parents_awaited().map(JobName::as_str).collect();
+        let failed = JobStates::new(state, now).failed_ancestor(&entry.job.name);
+        let parts = [
+            Some(format!("waits for the {result} of {}", parents.join(", "))),
+            failed.map(|job| format!("{job} has failed")),
+            failed.filter(|_| entry.record.errors_since_success == 0).and_then(|job| continue_chain(state, job)),
+        ];
+        parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
     }
 }
 
@@ -293,6 +326,8 @@ fn requirements(scalars: &Scalars, ports: usize, constraints: &[drover_core::app
 struct ExplainedLaunch<'a> {
     state: &'a ClusterState,
     entry: &'a leader::QueuedLaunch,
+    /// What a policy lets a run wait for.
+    wait: Option<Wait>,
     quota_reason: Option<QuotaReason>,
     no_match_reasons: BTreeMap<AgentId, Vec<NoMatchReason>>,
     recent_failures: BTreeMap<AgentId, Failures>,
@@ -306,13 +341,16 @@ impl<'a> ExplainedLaunch<'a> {
         let is_bound =
             matches!(&key, LaunchKey::App(id) if state.apps.get(id).is_some_and(|record| record.app.stays_on_its_nodes()));
         let recent_failures = if is_bound { BTreeMap::new() } else { recent_failures(state, &key, now) };
-        Some(Self { state, entry, quota_reason, no_match_reasons, recent_failures })
+        let run = if let LaunchKey::Run(id) = &key { state.runs.get(id) } else { None };
+        let wait = run.and_then(|run| runs::wait_of(state, run)).filter(|wait| !matches!(wait, Wait::Run(_)));
+        Some(Self { state, entry, wait, quota_reason, no_match_reasons, recent_failures })
     }
 
     /// Why the leader does not look for a node yet.
     fn delay_reason(&self) -> Option<String> {
         match self.entry.delayed_until {
             Some(until) => Some(format!("back-off after failures: the next attempt is made at {until}")),
+            None if self.wait.is_some() => self.wait.as_ref().map(ToString::to_string),
             None if self.entry.is_blocked => Some("another run of the job is not over yet".to_owned()),
             None if self.state.agents.is_empty() => Some("no node has joined the cluster".to_owned()),
             // No quota helps if the constraints exclude every node.
@@ -416,7 +454,39 @@ mod tests {
         let mut state = cluster(&[("dump", ""), ("upload", "dump"), ("check", "upload")]);
         fail(&mut state, "dump");
         let summary = job_summary(&state, &state.jobs["check"], &[], NOW, &mut None);
-        assert_eq!(summary, "waits for the success of upload; dump has failed");
+        assert_eq!(summary, "waits for the success of upload; dump has failed; `drover jobs rerun dump` continues the chain");
+    }
+
+    #[test]
+    fn policies_and_repairs_are_explained() {
+        use drover_core::job::{SkipReason, Skipped};
+        use drover_core::repair::{Repair, RepairEnd, RepairKind, RepairSlot, RepairTag};
+        let mut state = cluster(&[("dump", ""), ("alarm", "dump"), ("off", ""), ("late", "")]);
+        let [dump, late] = ["dump", "late"].map(|name| JobName::parse(name).unwrap());
+        state.jobs.get_mut("alarm").unwrap().job.policies.run_on = RunOn::Failure;
+        fail(&mut state, "dump");
+        let off = state.jobs.get_mut("off").unwrap();
+        (off.job.disabled, off.record.disabled_after) = (true, Some(3));
+        let skipped = Skipped { job: late, first: NOW, last: NOW, count: 1, reason: SkipReason::Deadline };
+        state.jobs.get_mut("late").unwrap().record.last_skipped = Some(skipped);
+        let repair = Repair {
+            tag: RepairTag { kind: RepairKind::Backfill, job: dump.clone(), at: NOW },
+            chain: [(dump.clone(), [].into())].into(),
+            slots: vec![RepairSlot { at: NOW, horizon: NOW, steps: BTreeMap::new() }],
+            slots_planned: 5,
+            slots_done: 2,
+            end: Some((RepairEnd::Failed(dump.clone()), NOW)),
+        };
+        state.repairs.insert(dump, repair);
+        for (job, end) in [
+            ("alarm", "it has nothing to do: it runs when dump fails"),
+            ("off", "it is disabled after 3 failed runs in a row (`disableAfter`); `drover jobs enable off` enables it"),
+            ("late", "; the slot 2024-05-01T12:00:00.000Z was skipped after `startDeadline`"),
+            ("dump", "has stopped at the slot 2024-05-01T12:00:00.000Z, after 2 of 5 slots: dump did not succeed"),
+        ] {
+            let summary = of_job(&state, &LaunchQueue::default(), &state.jobs[job], NOW, &mut None).summary;
+            assert!(summary.ends_with(end), "{summary}");
+        }
     }
 
     #[test]

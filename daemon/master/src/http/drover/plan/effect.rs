@@ -145,8 +145,10 @@ impl<'a> Effects<'a> {
         let mut effect = Vec::new();
         if job.disabled {
             effect.push("it is disabled: it only runs manually".to_owned());
-        } else if before.is_none_or(|before| before.disabled || before.trigger != job.trigger) {
-            effect.push(format!("it runs {}", in_words(&job.trigger)));
+        } else if before.is_none_or(|before| {
+            before.disabled || !before.schedules().eq(job.schedules()) || in_words(before) != in_words(job)
+        }) {
+            effect.push(format!("it runs {}", in_words(job)));
         }
         if self.state.runs_of_job(&job.name).next().is_some() {
             effect.push("its current runs continue unchanged".to_owned());

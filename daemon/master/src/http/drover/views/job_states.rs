@@ -1,8 +1,11 @@
 //! The state of each job, and since when a failed parent keeps it from running.
 
+use super::job_notes;
 use drover_api::drover::JobState;
 use drover_core::ids::JobName;
 use drover_core::job::{Run, RunState};
+use drover_core::job_policies::RunOn;
+use drover_core::runs;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::{Millis, Timestamp};
 use std::cmp::Reverse;
@@ -43,8 +46,16 @@ impl<'a> JobStates<'a> {
         let name = &entry.job.name;
         match self.of(entry) {
             JobState::Failed => (None, entry.record.failing_since()),
-            JobState::Waiting => match self.live(name).iter().map(|run| run.queued_at).min() {
-                Some(since) => (Some("waits for a node with free resources".to_owned()), Some(since)),
+            JobState::Disabled => {
+                let reason = job_notes::disabled_after(entry);
+                let since = entry.record.last_error.filter(|_| reason.is_some());
+                (reason, since)
+            }
+            JobState::Running if self.live(name).iter().all(|run| run.awaits_callback()) => {
+                (Some("waits for its callback".to_owned()), self.live(name).iter().filter_map(|run| run.ended_at).min())
+            }
+            JobState::Waiting => match self.live(name).iter().min_by_key(|run| run.queued_at) {
+                Some(run) => (Some(format!("waits for {}", awaited(runs::wait_of(state, run).as_ref()))), Some(run.queued_at)),
                 None => {
                     let awaited = entry.record.parents_awaited().filter_map(|parent| state.jobs.get(parent));
                     let blocking = awaited.filter(|parent| self.is_held_up_by(entry, parent));
@@ -63,7 +74,19 @@ impl<'a> JobStates<'a> {
 
     /// Whether a job waits for `parent` because that has failed, or waits for a failed parent itself.
     pub(in crate::http::drover) fn is_held_up_by(&self, job: &JobEntry, parent: &JobEntry) -> bool {
-        awaits(job, &parent.job.name) && (holds_up(parent).is_some() || self.held_up.contains_key(&parent.job.name))
+        let name = &parent.job.name;
+        (holds_up(parent).is_some() && awaits(job, name, true)) || (self.held_up.contains_key(name) && awaits(job, name, false))
+    }
+}
+
+/// What a queued run waits for, in a few words.
+pub(super) fn awaited(wait: Option<&runs::Wait>) -> String {
+    match wait {
+        Some(runs::Wait::Pool { name, .. }) => format!("the pool {name}"),
+        Some(runs::Wait::Run(_) | runs::Wait::Replaced(_)) => "the run before it to end".to_owned(),
+        Some(runs::Wait::Nodes) => "a node that fits its constraints".to_owned(),
+        Some(runs::Wait::Callback { .. }) => "its callback".to_owned(),
+        None => "a node with free resources".to_owned(),
     }
 }
 
@@ -93,7 +116,9 @@ fn held_up(state: &ClusterState) -> BTreeMap<&JobName, (Timestamp, &JobName)> {
     let mut held_up = BTreeMap::new();
     while let Some(Reverse((since, parent, failed))) = open.pop() {
         for child in state.children_of(parent) {
-            if state.jobs.get(child).is_some_and(|entry| awaits(entry, parent)) && !held_up.contains_key(child) {
+            if state.jobs.get(child).is_some_and(|entry| awaits(entry, parent, parent == failed))
+                && !held_up.contains_key(child)
+            {
                 held_up.insert(child, (since, failed));
                 open.push(Reverse((since, child, failed)));
             }
@@ -107,9 +132,14 @@ fn holds_up(entry: &JobEntry) -> Option<Timestamp> {
     entry.record.failing_since().filter(|_| !entry.job.soft_error)
 }
 
-/// Whether a job waits for the success of `parent`.
-fn awaits(entry: &JobEntry, parent: &JobName) -> bool {
-    !entry.job.disabled && entry.record.parent_successes.get(parent) == Some(&0)
+/// Whether a job waits for `parent`, which `has_failed` or else cannot start.
+fn awaits(entry: &JobEntry, parent: &JobName, has_failed: bool) -> bool {
+    let needs_more = match entry.job.policies.run_on {
+        RunOn::Success => true,
+        RunOn::Always => !has_failed,
+        RunOn::Failure => false,
+    };
+    needs_more && !entry.job.disabled && entry.record.parent_successes.get(parent) == Some(&0)
 }
 
 #[cfg(test)]
@@ -155,6 +185,19 @@ mod tests {
             let is = state_of(&entry, &live, is_held_up, NOW);
             assert_eq!(is, expect, "{live:?} disabled {disabled} held up {is_held_up} {record:?}");
         }
+    }
+
+    #[test]
+    fn a_job_that_follows_failures_does_not_wait_for_a_failed_parent() {
+        let mut state =
+            cluster(&[("load", ""), ("report", "load"), ("alarm", "load,report"), ("tidy", "load"), ("end", "report")]);
+        for (name, run_on) in [("alarm", RunOn::Failure), ("tidy", RunOn::Always), ("end", RunOn::Always)] {
+            state.jobs.get_mut(name).unwrap().job.policies.run_on = run_on;
+        }
+        fail(&mut state, "load");
+        let states = JobStates::new(&state, NOW);
+        let labels = ["alarm", "tidy", "report", "end"].map(|name| states.of(&state.jobs[name]).label());
+        assert_eq!(labels, ["idle", "idle", "waiting", "waiting"]);
     }
 
     #[test]

@@ -1,14 +1,17 @@
 //! `GET /jobs` and `GET /jobs/NAME`: one job has its runs, too.
 
+use super::job_notes;
 use super::job_states::JobStates;
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::drover::schedule::in_words;
 use crate::http::listing::{ListQuery, Listed, contains};
 use crate::http::problem::ProblemResponse;
+use drover_api::chronos::{run_on, several_schedules};
 use drover_api::drover::{ApiVersion, Job, JobDetail, Jobs, Run};
 use drover_core::ids::JobName;
 use drover_core::job::{self, Trigger};
+use drover_core::job_policies::RunOn;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
 use std::cmp::Ordering;
@@ -99,13 +102,21 @@ fn to_api(state: &ClusterState, entry: &JobEntry, states: &JobStates<'_>) -> Job
         blocked_by: states.failed_ancestor(&job.name).map(ToString::to_string),
         since: since.map(Into::into),
         schedule,
+        schedules: several_schedules(job).into_iter().map(str::to_owned).collect(),
         zone,
-        meaning: in_words(&job.trigger),
+        meaning: in_words(job),
         usual_ms: record.usual_duration().map(|usual| usual.0),
         parents,
-        waits_for: record.parents_awaited().map(ToString::to_string).collect(),
+        run_on: run_on(job).map(str::to_owned),
+        waits_for: record
+            .parents_awaited()
+            .filter(|_| job.policies.run_on != RunOn::Failure)
+            .map(ToString::to_string)
+            .collect(),
         disabled: job.disabled,
         next: record.next.map(Into::into),
+        next_due: record.next.filter(|_| job.policies.spread.is_some()).map(|slot| job.due_at(slot).into()),
+        skipped: job_notes::skipped(entry).map(Into::into),
         remaining: record.remaining,
         live: live.into_iter().map(Run::from).collect(),
         last: record.history.last().map(Run::from),

@@ -3,9 +3,10 @@
 use super::app_states::{AppRow, AppStates};
 use super::job_states::JobStates;
 use super::warnings::{self, Warnings};
-use super::{grants, key_warnings, masters, nodes, notifier_warnings};
+use super::{grants, job_warnings, key_warnings, masters, nodes, notifier_warnings};
 use crate::clock;
 use crate::http::api::Api;
+use crate::http::drover::schedule::in_words;
 use crate::http::listing::{ListQuery, Listed, count};
 use crate::http::task_index::TaskIndex;
 use drover_api::drover::{
@@ -15,6 +16,7 @@ use drover_api::drover::{
 use drover_core::agent::Reachability;
 use drover_core::ids::JobName;
 use drover_core::job::Trigger;
+use drover_core::job_policies::RunOn;
 use drover_core::leader::LaunchQueue;
 use drover_core::leader::edges::Edges;
 use drover_core::resources::Scalars;
@@ -75,7 +77,8 @@ pub(super) fn summary(
         let children = state.children_of(parent).filter_map(|child| state.jobs.get(child));
         state.jobs.get(parent).map_or(0, |parent| children.filter(|child| jobs.is_held_up_by(child, parent)).count())
     };
-    warnings::add_jobs(&all_jobs, waiting_dependents, now, &mut warnings);
+    warnings::add_jobs(state, &all_jobs, waiting_dependents, now, &mut warnings);
+    job_warnings::add(state, now, &mut warnings);
     warnings::add_nodes(state, now, &mut warnings);
     warnings::add_loopback_nodes(state, &mut warnings);
     warnings::add_cordoned_nodes(state, now, &mut warnings);
@@ -198,22 +201,22 @@ fn job_counts(state: &ClusterState, jobs: &[(&JobEntry, JobState)]) -> JobCounts
 /// The next scheduled runs, at most `per_job` of one job, each with the jobs that run after it.
 fn upcoming(state: &ClusterState, per_job: u32) -> Vec<NextRun> {
     let scheduled = state.jobs.values().filter(|entry| !entry.job.disabled);
-    // A slot, its job, and the number of earlier slots of the job in the list.
+    // When a slot is due, its job, and the number of earlier slots of the job in the list.
     let mut due: BinaryHeap<Reverse<(Timestamp, &JobName, u32)>> =
-        scheduled.filter_map(|entry| Some(Reverse((entry.record.next?, &entry.job.name, 0)))).collect();
+        scheduled.filter_map(|entry| Some(Reverse((entry.job.due_at(entry.record.next?), &entry.job.name, 0)))).collect();
     let mut upcoming = Vec::new();
     while let Some(Reverse((at, name, before))) = due.pop().filter(|_| upcoming.len() < UPCOMING_MAX) {
         let JobEntry { job, record } = &state.jobs[name];
         let Trigger::Schedule(schedule) = &job.trigger else { continue };
-        let (meaning, zone) = (Some(schedule.in_words()), Some(schedule.zone_in_words()));
+        let (meaning, zone) = (Some(in_words(job)), Some(schedule.zone_in_words()));
         upcoming.push(NextRun { job: name.to_string(), at: at.into(), meaning, zone, after: Vec::new() });
         if before == 0 {
             upcoming.extend(dependents(state, name, at));
         }
         if before + 1 < record.remaining.unwrap_or(u32::MAX).min(per_job)
-            && let Some(next) = schedule.slot_after(at)
+            && let Some(next) = job.slot_after(at - job.start_delay())
         {
-            due.push(Reverse((next, name, before + 1)));
+            due.push(Reverse((job.due_at(next), name, before + 1)));
         }
     }
     upcoming.truncate(UPCOMING_MAX);
@@ -223,6 +226,7 @@ fn upcoming(state: &ClusterState, per_job: u32) -> Vec<NextRun> {
 /// The jobs that run after `parent`, because they wait for no other job.
 fn dependents(state: &ClusterState, parent: &JobName, at: Timestamp) -> impl Iterator<Item = NextRun> {
     let children = state.children_of(parent).filter_map(|child| state.jobs.get(child));
+    let children = children.filter(|entry| entry.job.policies.run_on != RunOn::Failure);
     let ready =
         children.filter(move |entry| !entry.job.disabled && entry.record.parents_awaited().all(|awaited| awaited == parent));
     ready.take(UPCOMING_MAX).map(move |JobEntry { job, record }| NextRun {

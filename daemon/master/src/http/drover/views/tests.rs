@@ -610,7 +610,7 @@ fn failed_jobs_lead_to_warnings() {
     assert_eq!(
         failed,
         "load failed\nOne dependent job is waiting.\n\
-         Due again in 1 s. Run it now once the cause is gone.\ndrover jobs run load\n"
+         Due again in 1 s. Continue its chain once the cause is gone.\ndrover jobs rerun load\n"
     );
 }
 

@@ -3,6 +3,8 @@
 
 use super::app_states::{AppRow, AppStates, last_termination};
 use super::closest_match::{ClosestMatch, DATA_WAY_OUT, way_out_of};
+use super::job_notes;
+use super::job_states::awaited;
 use super::words::{self, sentence};
 use drover_api::drover::{AppState, JobState, Master, NotServed, Severity, Subject, SubjectKind, Warning, health_cause};
 use drover_core::agent::{Agent, Reachability};
@@ -12,6 +14,7 @@ use drover_core::ids::{AppId, JobName};
 use drover_core::job::{Run, RunState};
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch, drains};
+use drover_core::runs::{self, Wait};
 use drover_core::scaling;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
 use drover_core::task::{Task, TaskState, Workload};
@@ -393,6 +396,7 @@ fn failing_app(states: &AppStates<'_>, row: &AppRow<'_>) -> Warning {
 /// Jobs whose last run failed, the latest failure first. `waiting_dependents` returns the number of dependent jobs that wait
 /// for one.
 pub(super) fn add_jobs(
+    state: &ClusterState,
     jobs: &[(&JobEntry, JobState)],
     waiting_dependents: impl Fn(&JobName) -> usize,
     now: Timestamp,
@@ -401,10 +405,10 @@ pub(super) fn add_jobs(
     let mut failed: Vec<&JobEntry> =
         jobs.iter().filter(|(_, state)| *state == JobState::Failed).map(|(entry, _)| *entry).collect();
     failed.sort_by_key(|entry| Reverse(entry.record.last_error));
-    warnings.add(failed, |entry| Some(job_warning(entry, waiting_dependents(&entry.job.name), now)));
+    warnings.add(failed, |entry| Some(job_warning(state, entry, waiting_dependents(&entry.job.name), now)));
 }
 
-fn job_warning(JobEntry { job, record }: &JobEntry, waiting: usize, now: Timestamp) -> Warning {
+fn job_warning(state: &ClusterState, JobEntry { job, record }: &JobEntry, waiting: usize, now: Timestamp) -> Warning {
     let name = job.name.as_str();
     // Other runs may have been cancelled at the same time or later.
     let is_last_failure = |run: &&Run| matches!(run.state, RunState::Done { at, state } if Some(at) == record.last_error && state != TaskState::Killed);
@@ -419,13 +423,15 @@ fn job_warning(JobEntry { job, record }: &JobEntry, waiting: usize, now: Timesta
         0 | 1 => failed.map(|run| format!("after {}", words::count(u64::from(run.attempt) + 1, "attempt"))),
         n => Some(format!("{n} runs in a row")),
     };
-    let again = record.next.map(|at| format!("Due again in {}. ", words::span(at.since(now))));
+    let again = record.next.map(|at| format!("Due again in {}. ", words::span(job.due_at(at).since(now))));
+    let rerun = job_notes::rerun_command(state, &job.name);
+    let action = if rerun.is_some() { "Continue its chain" } else { "Run it now" };
     Warning {
         since: record.failing_since().map(Into::into),
         detail: runs,
         because: Some(format!("{cause}{others}").trim().to_owned()).filter(|text| !text.is_empty()),
-        next: Some(format!("{}Run it now once the cause is gone.", again.unwrap_or_default())),
-        remedy: Some(format!("drover jobs run {name}")),
+        next: Some(format!("{}{action} once the cause is gone.", again.unwrap_or_default())),
+        remedy: Some(rerun.unwrap_or_else(|| format!("drover jobs run {name}"))),
         ..warning(SubjectKind::Job, name, Severity::Error, format!("{name} failed"))
     }
 }
@@ -446,7 +452,13 @@ pub(super) fn add_runs(state: &ClusterState, queue: &LaunchQueue, now: Timestamp
     warnings.add(waiting, |(job, key, queued)| {
         let reasons = queue.no_match_reasons(state, key);
         let closest = ClosestMatch::new(state, &reasons);
+        let LaunchKey::Run(run) = key else { return None };
+        let wait = state.runs.get(run).and_then(|run| runs::wait_of(state, run));
+        let by_policy = awaited(wait.as_ref());
         let (what, because, next) = match (&closest, queued.is_blocked) {
+            _ if matches!(wait, Some(Wait::Pool { .. } | Wait::Nodes)) => {
+                (by_policy.as_str(), wait.as_ref().map(|wait| sentence(&wait.to_string())), None)
+            }
             (_, true) => {
                 let because = "Its runs must not overlap.".to_owned();
                 ("the run before it to end", Some(because), Some("Starts when that is over.".to_owned()))

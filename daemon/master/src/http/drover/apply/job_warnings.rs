@@ -1,0 +1,77 @@
+//! Warnings about the policies of the jobs that a request changes.
+
+use drover_core::ids::JobName;
+use drover_core::job::Job;
+use drover_core::job_policies::PoolId;
+use drover_core::state::{ClusterState, Command};
+use std::collections::BTreeMap;
+
+pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
+    let changes = commands.iter().flat_map(Command::members).filter_map(|command| match command {
+        Command::PutJob { job, .. } => Some((&job.name, Some(job.as_ref()))),
+        Command::RemoveJob { name, .. } => Some((name, None)),
+        _ => None,
+    });
+    let changes: BTreeMap<&JobName, Option<&Job>> = changes.collect();
+    let enabled = changes.values().flatten().filter(|job| !job.disabled).filter_map(|job| {
+        let (name, failures) = (&job.name, state.jobs.get(&job.name)?.record.disabled_after?);
+        Some(format!(
+            "job {name}: this enables it, but `disableAfter` has disabled it (failed runs in a row: {failures}); leave `disabled` out \
+             to keep it so"
+        ))
+    });
+    enabled.chain(unequal_limits(state, &changes)).collect()
+}
+
+/// A warning for each pool of a changed job whose jobs have different limits.
+fn unequal_limits(state: &ClusterState, changes: &BTreeMap<&JobName, Option<&Job>>) -> Vec<String> {
+    let changed = changes.values().flatten().copied();
+    let mut pools: BTreeMap<PoolId, BTreeMap<u32, &JobName>> =
+        changed.clone().flat_map(Job::pools).map(|(pool, _)| (pool, BTreeMap::new())).collect();
+    if pools.is_empty() {
+        return Vec::new();
+    }
+    let unchanged = state.jobs.values().map(|entry| &entry.job).filter(|job| !changes.contains_key(&job.name));
+    for job in changed.chain(unchanged) {
+        for (pool, limit) in job.pools() {
+            if let Some(limits) = pools.get_mut(&pool) {
+                limits.entry(limit).or_insert(&job.name);
+            }
+        }
+    }
+    let warnings = pools.iter().filter(|(_, limits)| limits.len() > 1).filter_map(|(pool, limits)| {
+        let ((low, of_low), (high, of_high)) = (limits.first_key_value()?, limits.last_key_value()?);
+        Some(format!(
+            "pool {}: job {of_low} limits it to {low} and job {of_high} to {high}, so up to {high} runs are active, and each job \
+             waits by its own limit; give all its jobs the same",
+            pool.name
+        ))
+    });
+    warnings.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::http::drover::apply::plan_on;
+    use crate::http::drover::tests::{NOW, apply, cluster};
+    use serde_json::json;
+
+    #[test]
+    fn unequal_limits_of_a_pool_and_enabling_after_failures_get_warnings() {
+        let job = |name: &str, group: &str, limit: u32| json!({"name": name, "cmd": "true", "schedule": "@daily", "group": group, "pools": {"db": limit}, "disabled": false});
+        let mut state = cluster(&[]);
+        apply(&mut state, json!([job("a", "/shop", 1), job("off", "/other", 9)]));
+        let off = state.jobs.get_mut("off").unwrap();
+        (off.job.disabled, off.record.disabled_after) = (true, Some(3));
+        for (jobs, expect) in [
+            (vec![job("b", "/shop", 1), job("c", "/mail", 2)], None),
+            (vec![job("a", "/shop", 2), job("b", "/shop", 2)], None),
+            (vec![job("b", "/shop", 2)], Some("pool db: job a limits it to 1 and job b to 2")),
+            (vec![job("off", "/other", 9)], Some("job off: this enables it, but `disableAfter` has disabled it")),
+        ] {
+            let warnings = plan_on(&state, json!({"jobs": jobs}).to_string().as_bytes(), NOW).unwrap().response.warnings;
+            assert_eq!(warnings.len(), usize::from(expect.is_some()), "{warnings:?}");
+            assert!(expect.is_none_or(|start| warnings[0].starts_with(start)), "{warnings:?}");
+        }
+    }
+}

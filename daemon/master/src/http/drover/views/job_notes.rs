@@ -1,0 +1,82 @@
+//! What the policies and repairs of a job have done, in the words that `why`, the list of jobs and the warnings share.
+
+use super::words;
+use drover_core::ids::JobName;
+use drover_core::job::{Job, SkipReason, Skipped};
+use drover_core::job_change::parents_of;
+use drover_core::job_policies::{Missed, RunOn};
+use drover_core::repair::{Repair, RepairEnd};
+use drover_core::state::{ClusterState, JobEntry};
+
+/// The command that continues the chain of a failed job. `None` if it is in no chain.
+pub(crate) fn rerun_command(state: &ClusterState, name: &JobName) -> Option<String> {
+    let job = &state.jobs.get(name)?.job;
+    let follows = |job: &Job| job.policies.run_on == RunOn::Success && !parents_of(job).is_empty();
+    let mut children = state.children_of(name).filter_map(|child| state.jobs.get(child));
+    let is_in_chain = follows(job) || (!job.soft_error && children.any(|child| follows(&child.job)));
+    is_in_chain.then(|| format!("drover jobs rerun {name}"))
+}
+
+/// `disabled after 3 failed runs in a row`.
+pub(crate) fn disabled_after(entry: &JobEntry) -> Option<String> {
+    Some(match entry.record.disabled_after.filter(|_| entry.job.disabled)? {
+        1 => "disabled after a failed run".to_owned(),
+        count => format!("disabled after {count} failed runs in a row"),
+    })
+}
+
+/// The newest skipped slots, unless a later slot has got a run.
+pub(crate) fn skipped(entry: &JobEntry) -> Option<&Skipped> {
+    entry.record.last_skipped.as_ref().filter(|skipped| entry.record.last_slot.is_none_or(|slot| slot <= skipped.last))
+}
+
+/// Whether the slots were lost, and not skipped on request or as a matter of course.
+pub(super) fn is_lost(job: &Job, skipped: &Skipped) -> bool {
+    match skipped.reason {
+        SkipReason::Deadline => true,
+        SkipReason::Missed => job.policies.missed != Missed::Latest,
+        SkipReason::Overlap | SkipReason::Requested => false,
+    }
+}
+
+/// `the slot 2024-05-01T12:00:00.000Z was skipped on request`.
+pub(crate) fn describe_skipped(Skipped { first, last, count, reason, .. }: &Skipped) -> String {
+    let reason = match reason {
+        SkipReason::Missed => "for being more than `epsilon` late",
+        SkipReason::Deadline => "after `startDeadline`",
+        SkipReason::Overlap => "because another run was not over",
+        SkipReason::Requested => "on request",
+    };
+    match count {
+        1 => format!("the slot {first} was skipped {reason}"),
+        _ => format!("{count} slots from {first} to {last} were skipped {reason}"),
+    }
+}
+
+/// The job at which a repair has stopped, while that has not succeeded since.
+pub(super) fn stopped_at<'a>(state: &ClusterState, repair: &'a Repair) -> Option<&'a JobName> {
+    let (RepairEnd::Failed(job), at) = repair.end.as_ref()? else { return None };
+    state.jobs.get(job)?.record.last_success.is_none_or(|success| success < *at).then_some(job)
+}
+
+/// The progress of a repair, or where it has stopped. `None` if it is of no interest any more.
+pub(super) fn describe_repair(state: &ClusterState, repair: &Repair) -> Option<String> {
+    let (kind, job) = (drover_api::drover::repair_word(repair.tag.kind), &repair.tag.job);
+    let slot = repair.slots.first()?.at;
+    let done = match repair.slots_planned {
+        0 | 1 => String::new(),
+        all => format!(", after {} of {}", repair.slots_done, words::count(all.into(), "slot")),
+    };
+    Some(match repair.end {
+        None => format!("a {kind} of {job} is at the slot {slot}{done}"),
+        Some(_) => {
+            format!("a {kind} of {job} has stopped at the slot {slot}{done}: {} did not succeed", stopped_at(state, repair)?)
+        }
+    })
+}
+
+/// The repairs of the chains that contain a job.
+pub(crate) fn repairs<'a>(state: &'a ClusterState, job: &'a JobName) -> impl Iterator<Item = String> {
+    let of_job = state.repairs.values().filter(move |repair| repair.chain.contains_key(job));
+    of_job.filter_map(move |repair| describe_repair(state, repair))
+}

@@ -1,0 +1,62 @@
+//! Warnings about what the policies and repairs of jobs have done.
+
+use super::job_notes;
+use super::warnings::{Warnings, warning};
+use super::words::sentence;
+use drover_api::drover::{Severity, SubjectKind, Warning};
+use drover_core::job::RunState;
+use drover_core::state::ClusterState;
+use drover_core::time::{Millis, Timestamp};
+
+/// A run without `maxCompletionTime` leads to a warning if it has waited this long for its callback.
+const CALLBACK_WARNING: Millis = Millis::from_secs(3600);
+
+pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings) {
+    let about = |name: &str, severity, message| warning(SubjectKind::Job, name, severity, message);
+    let disabled = state.jobs.values().filter_map(|entry| Some((entry, job_notes::disabled_after(entry)?)));
+    warnings.add(disabled.collect(), |(entry, disabled)| {
+        let name = entry.job.name.as_str();
+        Some(Warning {
+            since: entry.record.last_error.map(Into::into),
+            because: entry.record.history.last().map(|run| sentence(&run.message)).filter(|text| !text.is_empty()),
+            next: Some("It only runs on request until it is enabled.".to_owned()),
+            remedy: Some(format!("drover jobs enable {name}")),
+            ..about(name, Severity::Error, format!("{name} is {disabled}"))
+        })
+    });
+    let enabled = state.jobs.values().filter(|entry| !entry.job.disabled);
+    let lost = enabled.filter_map(|entry| job_notes::skipped(entry).filter(|skipped| job_notes::is_lost(&entry.job, skipped)));
+    warnings.add(lost.collect(), |skipped| {
+        let name = skipped.job.as_str();
+        Some(Warning {
+            since: Some(skipped.first.into()),
+            because: Some(sentence(&job_notes::describe_skipped(skipped))),
+            next: Some("A backfill runs skipped slots.".to_owned()),
+            remedy: Some(format!("drover jobs backfill {name} --from {} --to {}", skipped.first, skipped.last)),
+            ..about(name, Severity::Warning, format!("{name} did not start"))
+        })
+    });
+    let stopped = state.repairs.values().filter_map(|repair| Some((repair, job_notes::stopped_at(state, repair)?)));
+    warnings.add(stopped.collect(), |(repair, failed)| {
+        let name = repair.tag.job.as_str();
+        Some(Warning {
+            since: repair.end.as_ref().map(|(_, at)| (*at).into()),
+            because: job_notes::describe_repair(state, repair).map(|text| sentence(&text)),
+            remedy: Some(format!("drover jobs rerun {failed}")),
+            ..about(name, Severity::Warning, format!("the repair of {name} has stopped"))
+        })
+    });
+    let overdue = state.runs.values().filter(|run| run.awaits_callback()).filter_map(|run| {
+        let RunState::AttemptEnded { at, .. } = run.state else { return None };
+        (state.jobs.get(&run.job)?.job.run_time_max.is_none() && now.since(at) >= CALLBACK_WARNING).then_some((run, at))
+    });
+    warnings.add(overdue.collect(), |(run, at)| {
+        let name = run.job.as_str();
+        Some(Warning {
+            since: Some(at.into()),
+            next: Some("It waits without limit, because the job has no `maxCompletionTime`.".to_owned()),
+            remedy: Some(format!("drover why job:{name}")),
+            ..about(name, Severity::Warning, format!("{name} waits for its callback"))
+        })
+    });
+}
