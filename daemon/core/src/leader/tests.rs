@@ -31,6 +31,7 @@ mod notices;
 mod one_writer;
 mod placement;
 mod placement_preview;
+mod policies;
 mod ports;
 mod quotas;
 mod replacing;

@@ -17,6 +17,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 mod definitions;
+mod policies;
 mod volumes;
 
 const START: &str = "2024-05-01T12:00:00Z";
@@ -60,11 +61,12 @@ fn decide(state: &ClusterState, now: Timestamp) -> RunDecision<'_> {
 struct TestCluster {
     state: ClusterState,
     now: Timestamp,
+    events: Vec<crate::event::EventKind>,
 }
 
 impl TestCluster {
     fn new() -> Self {
-        let mut cluster = Self { state: ClusterState::at_newest_version(), now: at(START) };
+        let mut cluster = Self { state: ClusterState::at_newest_version(), now: at(START), events: Vec::new() };
         let unlimited = Scalars { cpus_milli: 1 << 40, mem_bytes: 1 << 60, disk_bytes: 1 << 60, ..Scalars::default() };
         let info = AgentInfo {
             resources: unreserved(unlimited, Ports::default()),
@@ -86,6 +88,7 @@ impl TestCluster {
     fn apply(&mut self, command: Command) {
         let applied = self.state.apply(&command);
         assert_eq!(applied.result, Ok(()), "{command:?}");
+        self.events.extend(applied.events.into_iter().map(|event| event.kind));
         let mut rebuilt = self.state.clone();
         rebuilt.rebuild_indexes();
         assert!(rebuilt == self.state, "the indexes are wrong after {command:?}");
@@ -780,22 +783,24 @@ impl Trial {
     /// Applies a command that may be stale. If it starts a run, checks the invariants.
     fn submit(&mut self, command: &Command) {
         let (first, live) = (self.job().record.next, self.cluster.state.runs_of_job(&name("job")).count());
-        let is_applied = self.cluster.state.apply(command).result.is_ok();
+        let applied = self.cluster.state.apply(command);
+        let is_applied = applied.result.is_ok();
+        self.cluster.events.extend(applied.events.into_iter().map(|event| event.kind));
+        if let Command::SkipSlots { skipped, at, .. } = command
+            && skipped.reason == crate::job::SkipReason::Missed
+        {
+            assert!(self.job().job.due_at(skipped.last) < *at - self.job().job.epsilon, "{skipped:?} at {at}");
+        }
         let Command::StartRun { run, at, .. } = command else { return };
         if !is_applied || run.cause != Cause::Slot {
             return;
         }
         let JobEntry { job, .. } = self.job();
-        let Trigger::Schedule(schedule) = &job.trigger else { unreachable!("the job has a schedule") };
-        assert_eq!(schedule.slot_at_or_after(run.slot), Some(run.slot), "the time is not a slot");
-        assert!(run.slot <= *at, "the slot ran too early");
+        assert_eq!(job.slot_at_or_after(run.slot), Some(run.slot), "the time is not a slot");
+        assert!(job.due_at(run.slot) <= *at, "the slot ran too early");
         assert!(self.started.last().is_none_or(|last| *last < run.slot), "the slot ran twice");
         assert!(job.concurrent || live == 0, "two runs overlap");
-        // Only slots that were too late when a newer one ran may be skipped.
-        let passed = std::iter::successors(first, |slot| schedule.slot_after(*slot)).take_while(|slot| *slot < run.slot);
-        for slot in passed {
-            assert!(slot < *at - job.epsilon, "{slot} was skipped at {at}");
-        }
+        assert_eq!(first, Some(run.slot), "slots were passed without a record");
         self.started.push(run.slot);
     }
 

@@ -6,12 +6,12 @@ use crate::job_change::{DefinitionRules, plan_put};
 use crate::notifier::{Channel, Format, Notifier, Notify, Setting};
 use crate::notifier_change;
 
-fn ops() -> Notify {
+pub(super) fn ops() -> Notify {
     Notify { notifiers: [NotifierName::parse("ops").unwrap()].into(), after: Some(Millis::from_secs(10)), ping: None }
 }
 
 impl Sim {
-    fn with_webhook(hosts: &[&str]) -> Self {
+    pub(super) fn with_webhook(hosts: &[&str]) -> Self {
         let mut sim = Self::new(hosts);
         sim.put_notifier(Channel::Webhook { url: Setting::Plain("http://chat".into()), format: Format::Json });
         sim
@@ -24,13 +24,13 @@ impl Sim {
         assert_eq!(self.apply(command).result, Ok(()));
     }
 
-    fn define(&mut self, job: Job) {
+    pub(super) fn define(&mut self, job: Job) {
         let command = plan_put(&self.state, job, DefinitionRules::chronos(10), self.now).unwrap();
         assert_eq!(self.apply(command).result, Ok(()));
     }
 
     /// All notices so far: nothing delivers them.
-    fn headlines(&self) -> Vec<String> {
+    pub(super) fn headlines(&self) -> Vec<String> {
         self.state.outbox.queues.values().flat_map(|queue| queue.notices.values()).map(|notice| notice.headline()).collect()
     }
 }

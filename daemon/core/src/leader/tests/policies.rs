@@ -1,0 +1,196 @@
+//! The policies of jobs that depend on placement: pools, `everyNode`, and deadlines in the queue.
+
+use super::*;
+use crate::agent::Cordon;
+use crate::ids::JobName;
+use crate::job::Run;
+use crate::job_policies::{NODE_WAIT_MAX, Overlap, Policies};
+use crate::runs::{Wait, wait_of};
+
+fn name(text: &str) -> JobName {
+    JobName::parse(text).unwrap()
+}
+
+fn after(text: &str, parents: &[&str], policies: Policies) -> Job {
+    let trigger = Trigger::Parents(parents.iter().map(|parent| name(parent)).collect());
+    Job { policies, ..Job::new(name(text), trigger, Program::Shell("true".into())) }
+}
+
+fn pools(sizes: &[(&str, u32)]) -> Policies {
+    Policies { pools: sizes.iter().map(|(pool, size)| ((*pool).to_owned(), *size)).collect(), ..Policies::default() }
+}
+
+fn every_node() -> Policies {
+    Policies { every_node: true, ..Policies::default() }
+}
+
+fn with_cpus(cpus: u64, job: Job) -> Job {
+    Job { resources: Scalars { cpus_milli: cpus * 1000, ..Scalars::default() }, ..job }
+}
+
+impl Sim {
+    /// Defines a job that runs now and every ten seconds.
+    fn define_ticking(&mut self, job: Job) {
+        let schedule = schedule::parse("R//PT10S", "", self.now).unwrap();
+        self.define(Job { trigger: Trigger::Schedule(schedule), ..job });
+        self.settle();
+    }
+
+    fn request_run(&mut self, job: &str) {
+        self.now = self.now + Millis(1);
+        let start = runs::manual_run(&self.state, &name(job), vec![], self.now).unwrap();
+        assert_eq!(self.apply(start).result, Ok(()));
+    }
+
+    /// The tasks as `job@host`.
+    fn placed(&self) -> String {
+        let placed = self.state.tasks.values().map(|task| format!("{}@{}", task.spec.workload.name(), task.host));
+        let mut placed: Vec<String> = placed.collect();
+        placed.sort();
+        placed.join(" ")
+    }
+
+    fn end_on(&mut self, job: &str, host: &str, state: TaskState) {
+        let task = self.state.tasks_of_job(&name(job)).find(|task| task.host == host).expect("it runs there").clone();
+        self.report(&task.agent, &task.id, task.seq + 1, state);
+        self.settle();
+    }
+
+    fn run_of(&self, job: &str) -> &Run {
+        self.state.runs_of_job(&name(job)).next().expect("it has a run")
+    }
+}
+
+#[test]
+fn a_pool_admits_the_longest_waiting_run_that_fits() {
+    let mut sim = Sim::new(&["a1"]);
+    sim.define(with_cpus(99, after("huge", &[], pools(&[("db", 2)]))));
+    for job in ["d", "c", "b", "a"] {
+        sim.define(after(job, &[], pools(&[("db", 2)])));
+    }
+    let mut foreign = after("foreign", &[], pools(&[("db", 1)]));
+    foreign.options.group = Some(crate::ids::GroupId::parse("/shop").unwrap());
+    sim.define(foreign);
+    ["huge", "d", "c", "b", "a", "foreign"].into_iter().for_each(|job| sim.request_run(job));
+    sim.settle();
+    assert_eq!(sim.placed(), "c@a1 d@a1 foreign@a1");
+    let holders = vec![sim.run_of("c").id.clone(), sim.run_of("d").id.clone()];
+    assert_eq!(wait_of(&sim.state, sim.run_of("a")), Some(Wait::Pool { name: "db".into(), size: 2, holders }));
+    sim.end_on("c", "a1", TaskState::Failed);
+    assert_eq!(sim.placed(), "b@a1 d@a1 foreign@a1");
+    // An active run leaves the pool with its job.
+    sim.define(after("d", &[], Policies::default()));
+    sim.settle();
+    assert_eq!(sim.placed(), "a@a1 b@a1 d@a1 foreign@a1");
+}
+
+#[test]
+fn a_deposed_leader_cannot_exceed_a_pool() {
+    let mut sim = Sim::new(&["a1"]);
+    ["a", "b"].into_iter().for_each(|job| sim.define(after(job, &[], pools(&[("db", 1)]))));
+    sim.request_run("a");
+    let delayed = sim.decide(&mut sim.scheduler.clone(), sim.clock()).0.commands.remove(0);
+    sim.define(Job { high_priority: true, ..after("b", &[], pools(&[("db", 1)])) });
+    sim.request_run("b");
+    sim.settle();
+    assert_eq!(sim.placed(), "b@a1");
+    assert_eq!(sim.apply(delayed).result.unwrap_err().to_string(), "pool db is full");
+}
+
+#[test]
+fn a_queued_run_is_skipped_at_its_deadline_with_a_notice() {
+    let mut sim = Sim::with_webhook(&["a1"]);
+    let policies = Policies { start_deadline: Some(Millis::from_secs(3)), ..Policies::default() };
+    sim.define_ticking(Job { notify: notices::ops(), ..with_cpus(99, after("huge", &[], policies)) });
+    sim.pass_with_decisions(2);
+    assert_eq!(sim.state.runs.len(), 1);
+    sim.pass_with_decisions(2);
+    assert_eq!((sim.state.runs.len(), sim.headlines()), (0, vec!["job huge did not start".to_owned()]));
+    let record = &sim.state.jobs["huge"].record;
+    assert!(record.history[0].is_skipped() && record.last_skipped.is_some() && record.error_count == 0, "{record:?}");
+}
+
+#[test]
+fn every_fitting_node_gets_a_run_and_children_follow_the_last() {
+    for (first, child) in [(TaskState::Finished, "next@a1"), (TaskState::Failed, "")] {
+        let mut sim = Sim::with_webhook(&["a1", "a2", "a3", "b1"]);
+        sim.state.bounds.runs_live = 2;
+        let constraints = vec![Constraint { field: "rack".into(), operator: Operator::Like, value: Some("a".into()) }];
+        sim.define(Job { constraints, notify: notices::ops(), ..after("all", &[], every_node()) });
+        sim.define(after("next", &["all"], Policies::default()));
+        sim.request_run("all");
+        sim.settle();
+        assert_eq!(sim.placed(), "all@a1 all@a2 all@a3");
+        sim.end_on("all", "a2", first);
+        sim.end_on("all", "a1", TaskState::Finished);
+        assert_eq!(sim.placed(), "all@a3");
+        sim.end_on("all", "a3", TaskState::Finished);
+        let (record, failures) = (&sim.state.jobs["all"].record, usize::from(first == TaskState::Failed));
+        assert_eq!((&*sim.placed(), record.success_count + record.error_count), (child, 1));
+        assert_eq!((record.error_count as usize, sim.headlines().len()), (failures, failures));
+    }
+}
+
+#[test]
+fn overlap_counts_by_node() {
+    // The run on a1 hangs during three slots. Then it ends, unless it was replaced.
+    for (overlap, starts, unfinished) in [(Overlap::Wait, 6, 1), (Overlap::Skip, 5, 0), (Overlap::Replace, 8, 0)] {
+        let mut sim = Sim::new(&["a1", "a2"]);
+        sim.define_ticking(after("all", &[], Policies { overlap, ..every_node() }));
+        for _ in 0..3 {
+            sim.end_on("all", "a2", TaskState::Finished);
+            sim.pass_with_decisions(10);
+            assert_eq!(sim.placed(), "all@a1 all@a2", "{overlap:?}");
+        }
+        sim.end_on("all", "a2", TaskState::Finished);
+        sim.end_on("all", "a1", TaskState::Finished);
+        let ids: BTreeSet<&TaskId> = sim.run_starts.iter().collect();
+        assert_eq!((ids.len(), sim.run_starts.len(), sim.state.runs.len()), (starts, starts, unfinished), "{overlap:?}");
+    }
+}
+
+#[test]
+fn a_pool_rolls_a_job_through_the_nodes_and_one_that_is_cordoned_is_left_out() {
+    let mut sim = Sim::new(&["a1", "a2", "a3"]);
+    sim.define(after("all", &[], Policies { every_node: true, ..pools(&[("one", 1)]) }));
+    sim.request_run("all");
+    sim.settle();
+    assert_eq!(sim.placed(), "all@a1");
+    let (agent, cordon) = (test_agent("a2").id, Some(Box::new(Cordon { since: sim.now, drain: None })));
+    assert_eq!(sim.apply(Command::CordonAgent { agent, cordon, at: sim.now }).result, Ok(()));
+    // The time in the queue of a pool is no wait for room.
+    sim.pass_with_decisions(1);
+    sim.now = sim.now + NODE_WAIT_MAX;
+    sim.end_on("all", "a1", TaskState::Finished);
+    assert_eq!(sim.placed(), "all@a3");
+    sim.end_on("all", "a3", TaskState::Finished);
+    assert_eq!((sim.state.runs.len(), sim.state.jobs["all"].record.success_count), (0, 1));
+}
+
+#[test]
+fn a_run_waits_for_a_first_node_but_not_for_ever_for_a_full_one() {
+    let mut sim = Sim::new(&[]);
+    sim.define(with_cpus(99, after("all", &[], every_node())));
+    sim.request_run("all");
+    sim.settle();
+    assert_eq!(wait_of(&sim.state, sim.run_of("all")), Some(Wait::Nodes));
+    sim.connect("a1");
+    sim.settle();
+    assert_eq!(sim.run_of("all").host.as_deref(), Some("a1"));
+    sim.now = sim.now + NODE_WAIT_MAX;
+    sim.settle();
+    let record = &sim.state.jobs["all"].record;
+    assert_eq!((record.error_count, &*record.history[0].message), (1, "it did not fit on its node in time"));
+}
+
+#[test]
+fn the_notice_of_the_last_failure_says_that_the_job_is_disabled() {
+    let mut sim = Sim::with_webhook(&["a1"]);
+    sim.crashing = true;
+    let policies = Policies { disable_after: Some(2), ..Policies::default() };
+    sim.define_ticking(Job { notify: notices::ops(), ..after("etl", &[], policies) });
+    sim.pass_with_decisions(30);
+    let notices = sim.state.outbox.queues.values().flat_map(|queue| queue.notices.values());
+    let says_so: Vec<bool> = notices.map(|notice| notice.detail.contains("disabled after 2 consecutive failures")).collect();
+    assert_eq!(says_so, [false, true]);
+}
