@@ -1,5 +1,6 @@
 //! `drover jobs`: reads and changes jobs through Chronos' API, and their runs through drover's own.
 
+mod history;
 mod policies;
 mod view;
 
@@ -18,7 +19,7 @@ use drover_api::routes;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use view::{duration, has_failed, is_blocked, outcome, page, run_dot, runs_table, table};
+use view::{duration, has_failed, is_blocked, outcome, page, run_dot, table};
 
 /// Interval between two reads of a run without events.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -68,17 +69,7 @@ Examples:
         arguments: Vec<String>,
     },
     /// List the runs of a job, newest first
-    #[command(after_help = "\
-Examples:
-  drover jobs history etl
-  drover jobs history etl -n 3")]
-    History {
-        /// Its name, or the start of it
-        job: String,
-        /// Number of runs
-        #[arg(short = 'n', long, value_name = "N")]
-        lines: Option<usize>,
-    },
+    History(history::HistoryArgs),
     /// Show when a job runs next, or when a schedule would
     #[command(after_help = "\
 Examples:
@@ -157,7 +148,7 @@ pub(crate) async fn run(context: &CommandContext, command: JobsCommand) -> Resul
             show(context, &detail).await.map(|_| Exit::Ok)
         }
         JobsCommand::Run { job, wait, timeout, arguments } => start(context, &job, wait, timeout, arguments).await,
-        JobsCommand::History { job, lines } => history(context, &job, lines).await,
+        JobsCommand::History(args) => history::run(context, args).await,
         JobsCommand::Next(args) => schedule::next(context, &args).await,
         JobsCommand::Explain(args) => schedule::explain(context, &args).await,
         JobsCommand::Graph { job } => graph::run(context, job.as_deref()).await,
@@ -216,26 +207,6 @@ pub(crate) async fn show(context: &CommandContext, detail: &JobDetail) -> Result
         screen.hint(&format!("next: drover jobs rerun {failed}"));
     }
     Ok(())
-}
-
-async fn history(context: &CommandContext, name: &str, lines: Option<usize>) -> Result<Exit, Failure> {
-    let mut detail = names::job(context, name).await?;
-    detail.runs.truncate(lines.unwrap_or(usize::MAX));
-    let items: Vec<Value> = detail.runs.iter().map(|run| serde_json::to_value(run).expect("a run is plain data")).collect();
-    let screen = &context.screen;
-    let empty = format!("{} has not run yet. Run it: drover jobs run {}", detail.job.name, detail.job.name);
-    let listing = Listing {
-        kind: "runs",
-        names: detail.runs.iter().map(|run| run.id.clone()).collect(),
-        table: runs_table(&detail.runs, &screen.zone, screen.now()),
-        items: &items,
-        empty: &empty,
-    };
-    screen.list(&listing)?;
-    if let Some(run) = detail.runs.first() {
-        screen.hint(&format!("next: drover logs {}", run.id));
-    }
-    Ok(Exit::Ok)
 }
 
 async fn start(

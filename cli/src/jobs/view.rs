@@ -4,7 +4,7 @@ use super::policies;
 use crate::screen::{KeyValueList, StatusDot, Style, Table};
 use crate::termination::describe;
 use crate::text;
-use drover_api::drover::{Cause, Job, JobDetail, JobState, Run, RunState, TaskState};
+use drover_api::drover::{Cause, Job, JobDetail, JobState, RepairKind, Run, RunState, TaskState};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::Value;
@@ -59,15 +59,16 @@ pub(super) fn table(jobs: &[&Job], wide: bool, style: Style, zone: &TimeZone, no
     table
 }
 
-pub(crate) fn runs_table(runs: &[Run], zone: &TimeZone, now: Timestamp) -> Table {
+fn runs_table(runs: &[Run], zone: &TimeZone, now: Timestamp) -> Table {
     let mut table = Table::new(&["RUN", "STARTED", "PASSED", "DURATION", "RESULT", "NODE", "CAUSE", "TRY", "MESSAGE"]);
     for run in runs {
         let started_at = run.started_at.unwrap_or(run.queued_at);
-        let cause = match run.cause {
-            _ if run.repair.is_some() => run.repair.as_deref().unwrap_or_default(),
-            Cause::Slot => "schedule",
-            Cause::Manual => "manual",
-            Cause::Parents => "parents",
+        let cause = match (run.repair, run.cause) {
+            (Some(RepairKind::Rerun | RepairKind::Skip), _) => "rerun",
+            (Some(RepairKind::Backfill), _) => "backfill",
+            (None, Cause::Slot) => "schedule",
+            (None, Cause::Manual) => "manual",
+            (None, Cause::Parents) => "parents",
         };
         table.row(
             Some(run_dot(run)),
@@ -132,6 +133,7 @@ pub(super) fn page(detail: &JobDetail, definition: &Value, style: Style, zone: &
         let (slots, last) = (text::count(skipped.count, "slot"), text::instant(skipped.last, zone));
         list.line("Skipped", format!("{slots} up to {last} ({})", skipped.reason));
     }
+    list.line("Repair", job.repair.as_ref().map(|repair| repair.summary.clone()).unwrap_or_default());
     let number = |key: &str| definition[key].as_f64().unwrap_or(0.0);
     // Chronos counts memory in MiB.
     let (mem, disk) = (text::size((number("mem") * 1048576.0) as u64), crate::attached::disk(definition));
@@ -196,7 +198,7 @@ pub(super) fn has_failed(run: &Run) -> bool {
         && !matches!(run.result, Some(TaskState::Finished | TaskState::Killed | TaskState::Dropped) | None)
 }
 
-pub(crate) fn duration(run: &Run, now: Timestamp) -> String {
+pub(super) fn duration(run: &Run, now: Timestamp) -> String {
     // Between two attempts there is no task.
     if run.state == RunState::Queued {
         return String::new();
@@ -217,7 +219,7 @@ pub(super) fn status_dot(job: &Job) -> StatusDot {
     }
 }
 
-pub(crate) fn run_dot(run: &Run) -> StatusDot {
+pub(super) fn run_dot(run: &Run) -> StatusDot {
     match (run.state, run.result) {
         (RunState::Queued | RunState::Active, _) => StatusDot::Busy,
         (_, Some(TaskState::Finished)) => StatusDot::Good,

@@ -28,6 +28,7 @@ mod event;
 mod file;
 mod framework;
 mod graph;
+mod history;
 mod image;
 mod job;
 mod list;
@@ -63,10 +64,12 @@ pub use event::{Event, EventType};
 pub use file::{DefinedFile, DefinedFiles, FileChange};
 pub use framework::{Framework, FrameworkState, FrameworkWhy, Frameworks, NodesWithoutOffer, Offer, Offers};
 pub use graph::{GraphEdge, GraphJob, JobGraph};
-pub use image::{Image, ImageOperation, Images, PullProgress, PullRequest};
-pub use job::{
-    Attempt, Cause, Job, JobDetail, JobState, Jobs, Run, RunRequest, RunStarted, RunState, RunUsage, Skipped, repair_word,
+pub use history::{
+    HISTORY_LIMIT_MAX, HistoryBucket, JobHistory, Percentiles, RecordedChange, RecordedChanges, RunCounts, RunStatistics,
+    SkippedSlots,
 };
+pub use image::{Image, ImageOperation, Images, PullProgress, PullRequest};
+pub use job::{Attempt, Cause, Job, JobDetail, JobState, Jobs, Run, RunRequest, RunStarted, RunState, RunUsage, Skipped};
 pub use list::ListCounts;
 pub use log::{Ended, LogEntry, LogItem, LogPosition, Missing};
 pub use notification::{Notification, NotificationItem};

@@ -13,8 +13,8 @@ mod tests;
 
 pub use terms::{BodyLimit, Kind, Parameter, Rule, ValueType};
 
-use crate::{chronos, drover as d};
 use crate::v2::{self, DeploymentResult, envelope};
+use crate::{chronos, drover as d};
 use http::Method;
 use serde_json::Value;
 use std::fmt;
@@ -292,6 +292,26 @@ table! {
         ListJobs GET "/drover/v1/jobs" Read, () () => d::Jobs { kind: Kind::SharedList, query: &[SEARCH, STATE, ORDER, OFFSET, LIMIT] };
         /// A job with its runs.
         ShowJob GET "/drover/v1/jobs/{name}" Read, (name) () => d::JobDetail;
+        /// The finished runs and skipped slots of a job, with statistics.
+        ShowHistory GET "/drover/v1/jobs/{name}/history" Read, (name) () => d::JobHistory { query: &[
+            one("since", Text, "Only what has finished at this time or later (RFC 3339)."),
+            one("until", Text, "Only what has finished before this time (RFC 3339)."),
+            many("result", "Only with this result: succeeded, failed, cancelled or skipped."),
+            one("node", Text, "Only runs whose last attempt was on this node."),
+            one("limit", Number, "Number of finished runs in a page: 100, at most 1000."),
+            one("before", Text, "The `next` of the previous page."),
+            one("step", Text, "Adds a bucket for each such time span from `since` on, such as `1d`."),
+        ] };
+        /// Who has changed what.
+        ListChanges GET "/drover/v1/changes" Read, () () => d::RecordedChanges { kind: Kind::Local, query: &[
+            one("since", Text, "Only changes at this time or later (RFC 3339)."),
+            one("until", Text, "Only changes before this time (RFC 3339)."),
+            one("app", Text, "Only changes of this app."),
+            one("job", Text, "Only changes of this job."),
+            one("by", Text, "Only changes by this principal."),
+            one("limit", Number, "Number of changes in a page: 100, at most 1000."),
+            one("before", Text, "The `next` of the previous page."),
+        ] };
         /// Starts a run of a job.
         RunJob POST "/drover/v1/jobs/{name}/run" WriteJobs, (name) d::RunRequest => d::RunStarted { statuses: &[201], is_body_optional: true };
         /// A schedule in words, and its next times.

@@ -156,6 +156,8 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /drover/v1/files", " dra"),
     ("GET /drover/v1/jobs", "vdra"),
     ("GET /drover/v1/jobs/*", "vdra"),
+    ("GET /drover/v1/jobs/*/history", "vdra"),
+    ("GET /drover/v1/changes", "vdra"),
     ("POST /drover/v1/jobs/*/run", " dra"),
     ("GET /drover/v1/schedule", "vdra"),
     ("GET /drover/v1/runs", "vdra"),

@@ -182,8 +182,12 @@ impl<'a> Reader<'a, '_> {
             ["disabled", "concurrent", "softError", "highPriority"].map(|name| self.boolean(name));
         let policies = Policies { more_schedules, ..policies::read(&self.document, &mut concurrent, self.errors) };
         let (has_schedule, has_parents) = (kind == Kind::Scheduled, kind == Kind::Dependent);
-        let has_volumes = !options.volumes.is_empty();
-        policies::check(&policies, &policies::Context { has_schedule, has_parents, has_volumes, epsilon, retry_delay }, self.errors);
+        let (has_volumes, constraints) = (!options.volumes.is_empty(), constraints.unwrap_or_default());
+        policies::check(
+            &policies,
+            &policies::Context { has_schedule, has_parents, has_volumes, constraints: &constraints, epsilon, retry_delay },
+            self.errors,
+        );
         let run_time_max = self.run_time_max();
         let [owner, owner_name, description] =
             ["owner", "ownerName", "description"].map(|name| self.text(name).unwrap_or_default());
@@ -205,7 +209,7 @@ impl<'a> Reader<'a, '_> {
             user,
             container,
             env: env.unwrap_or_default(),
-            constraints: constraints.unwrap_or_default(),
+            constraints,
             run_time_max,
             properties,
             contact: owner,
@@ -302,7 +306,8 @@ impl<'a> Reader<'a, '_> {
                 Err(all) => {
                     for error in all {
                         match error.part {
-                            Part::Zone if self.errors.iter().any(|known| known == ("/scheduleTimeZone", error.reason.as_str())) => {}
+                            Part::Zone
+                                if self.errors.iter().any(|known| known == ("/scheduleTimeZone", error.reason.as_str())) => {}
                             Part::Zone => self.errors.push("/scheduleTimeZone", error.reason),
                             Part::Format => self.errors.push(path, error.reason),
                             part => self.errors.push(path, format!("{part}: {}", error.reason)),

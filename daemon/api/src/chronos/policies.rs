@@ -4,6 +4,7 @@
 use crate::read::JsonField;
 use crate::units::period;
 use crate::validation::ValidationErrors;
+use drover_core::app::Constraint;
 use drover_core::ids::JobName;
 use drover_core::job::{Job, Trigger};
 use drover_core::job_policies::{
@@ -124,19 +125,21 @@ pub(super) fn read(at: &JsonField<'_>, concurrent: &mut bool, errors: &mut Valid
 }
 
 /// What the policies of a job must fit. It is known even if the job has other errors.
-pub(super) struct Context {
+pub(super) struct Context<'a> {
     pub(super) has_schedule: bool,
     pub(super) has_parents: bool,
     pub(super) has_volumes: bool,
+    pub(super) constraints: &'a [Constraint],
     pub(super) epsilon: Millis,
     pub(super) retry_delay: Millis,
 }
 
 /// Rejects policies that would have no effect, or would keep the job from running.
-pub(super) fn check(policies: &Policies, job: &Context, errors: &mut ValidationErrors) {
+pub(super) fn check(policies: &Policies, job: &Context<'_>, errors: &mut ValidationErrors) {
     const NO_SLOTS: &str = "needs a `schedule`: without one the job has no slots. Remove it";
     let is_unscheduled = !job.has_schedule;
     let has_backoff = policies.retry_backoff_milli.is_some();
+    let counts_tasks = job.constraints.iter().any(|constraint| constraint.operator.counts_tasks());
     #[rustfmt::skip]
     let rules = [
         ("/missed", is_unscheduled && policies.missed != Missed::Latest, NO_SLOTS),
@@ -147,6 +150,9 @@ pub(super) fn check(policies: &Policies, job: &Context, errors: &mut ValidationE
         ("/runOn", !job.has_parents && policies.run_on != RunOn::Success, "needs `parents`: name the jobs that it follows, or remove it"),
         ("/retryDelayMax", policies.retry_delay_max.is_some() && !has_backoff, "needs a `retryBackoff` above 1: add that, or remove it"),
         ("/retryDelayMax", policies.retry_delay_max.is_some_and(|max| max < job.retry_delay), "must be at least `retryDelay`"),
+        ("/retryBackoff", has_backoff && job.retry_delay.0 == 0, "needs a `retryDelay` above 0: raise that, or remove it"),
+        ("/overlap", is_unscheduled && !job.has_parents && policies.overlap != Overlap::Wait, "needs a `schedule` or `parents`: runs on request always wait for each other. Remove it"),
+        ("/everyNode", policies.every_node && counts_tasks, "cannot be combined with constraints that count tasks: select nodes with IS, LIKE or UNLIKE"),
         ("/everyNode", policies.every_node && job.has_volumes, "cannot be combined with `volumes`, which are on one node: use a path of the nodes"),
     ];
     for (path, _, why) in rules.into_iter().filter(|(_, is_broken, _)| *is_broken) {

@@ -57,7 +57,7 @@ pub struct Stat {
     task_stat_history: Vec<TaskStat>,
 }
 
-/// Durations of the successful runs in the history, from queueing to exit, in milliseconds.
+/// Durations of the successful runs that are kept, from queueing to exit, in milliseconds.
 #[derive(Debug, Serialize)]
 struct Histogram {
     #[serde(rename = "75thPercentile")]

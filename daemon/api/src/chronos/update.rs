@@ -71,6 +71,7 @@ pub fn keep_own_members(
         has_schedule: matches!(job.trigger, Trigger::Schedule(_)),
         has_parents: kind == Kind::Dependent,
         has_volumes: !options.volumes.is_empty(),
+        constraints: &job.constraints,
         epsilon: job.epsilon,
         retry_delay: job.retry_delay,
     };

@@ -1,7 +1,6 @@
 //! Jobs in lists, and their runs.
 
-use super::{ApiVersion, ExitStatus, ListCounts, TaskState, Time};
-use drover_core::repair::RepairKind;
+use super::{ApiVersion, ExitStatus, ListCounts, Repair, RepairKind, TaskState, Time};
 use drover_core::{job, run_spec, task};
 use serde::{Deserialize, Serialize};
 
@@ -77,6 +76,9 @@ pub struct Job {
     /// Remaining slots, including `next`; `None` means no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining: Option<u32>,
+    /// The repair in progress that has the job in its chain, or else the last one that was requested for it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repair: Option<Repair>,
     /// Unfinished runs, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub live: Vec<Run>,
@@ -206,9 +208,9 @@ pub struct Run {
     /// What these attempts have used: the sums, and the highest peak of memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<RunUsage>,
-    /// The kind of the repair that has started it: `rerun`, `skip` or `backfill`.
+    /// The kind of the repair that has started it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub repair: Option<String>,
+    pub repair: Option<RepairKind>,
     /// The number of processed elements that its tasks have reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub elements: Option<u64>,
@@ -325,15 +327,6 @@ impl From<&job::Skipped> for Skipped {
     }
 }
 
-/// The kind of a repair, in JSON and in sentences.
-pub fn repair_word(kind: RepairKind) -> &'static str {
-    match kind {
-        RepairKind::Rerun => "rerun",
-        RepairKind::Skip => "skip",
-        RepairKind::Backfill => "backfill",
-    }
-}
-
 /// Why a run was started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -389,7 +382,7 @@ impl From<&job::Run> for Run {
             late_ms: run.lateness().map(|late| late.0),
             attempts: run.attempts.iter().map(Attempt::from).collect(),
             usage: RunUsage::of(&run.attempts),
-            repair: run.repair.as_ref().map(|tag| repair_word(tag.kind).to_owned()),
+            repair: run.repair.as_ref().map(|tag| tag.kind.into()),
             elements: run.elements,
             awaits_callback: run.awaits_callback(),
             first_run: run.siblings.as_ref().map(|siblings| siblings.first.to_string()),

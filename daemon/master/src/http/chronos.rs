@@ -37,6 +37,7 @@ use drover_api::files::Given;
 use drover_api::members::{Search, ignored};
 use drover_api::routes::Chronos;
 use drover_api::v2::ValidationErrors;
+use drover_consensus::computing;
 use drover_core::access::check_all;
 use drover_core::ids::{JobName, TaskId};
 use drover_core::job::{AttemptReport, Job, Trigger};
@@ -53,7 +54,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// Handles one request.
 pub(super) async fn handle(
@@ -65,10 +66,13 @@ pub(super) async fn handle(
     body: Bytes,
 ) -> Response<Body> {
     let request = ParsedRequest::new(route, found, head, &body, clock::now());
-    let durations = |entry: &JobEntry| durations(api, entry);
+    let history = OnceLock::new();
+    let durations = |entry: &JobEntry| history.get_or_init(|| api.history.reader()).success_times(entry);
     let (leader, jobs_max) = (api.leader_address(), api.config.limits.jobs);
     let server = ServerInfo { leader, jobs_max, grant: &caller.grant, durations: &durations };
-    let decide = |state: &ClusterState| decide(&request, state, &server, clock::now());
+    // Statistics are read from the disk.
+    let work = if matches!(route, Chronos::GetJobStat | Chronos::GetPercentile) { usize::MAX } else { 0 };
+    let decide = |state: &ClusterState| computing(work, || decide(&request, state, &server, clock::now()));
     match api.decide_and_propose(caller, &head.method, decide).await {
         Ok((response, warning)) => response.with_warnings(warning).into(),
         Err(DecisionError::Request(error)) => error_response(&error).into(),
@@ -82,18 +86,11 @@ pub(super) async fn handle(
 
 /// `GET /metrics` for a client that only accepts JSON.
 pub(super) fn metrics(api: &Api) -> Response<Body> {
-    let registry = api::metrics(&api.consensus.copy().1, api.config.limits.named_metrics, &|entry| durations(api, entry));
+    let registry = computing(usize::MAX, || {
+        let ((_, state), history) = (api.consensus.copy(), api.history.reader());
+        api::metrics(&state, api.config.limits.named_metrics, &|entry| history.success_times(entry))
+    });
     ApiResponse::json(StatusCode::OK, &registry).into()
-}
-
-fn durations(_api: &Api, entry: &JobEntry) -> Vec<u64> {
-    let duration = |run: &drover_core::job::Run| match run.state {
-        drover_core::job::RunState::Done { state: drover_core::task::TaskState::Finished, at } => {
-            Some(at.since(run.queued_at).0)
-        }
-        _ => None,
-    };
-    entry.record.history.iter().filter_map(duration).collect()
 }
 
 /// For the fuzzer: the response to a request on a given state, and the commands to apply before it is sent.

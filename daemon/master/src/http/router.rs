@@ -210,8 +210,7 @@ impl Api {
     fn metrics(&self, request: &Request<Incoming>) -> Response<Body> {
         let accept = request.headers().get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or("*/*");
         if accept.contains("json") && !accept.contains("text/") && !accept.contains("*/*") && !accept.contains("openmetrics") {
-            let jobs = self.consensus.read(|state| state.jobs.len());
-            return computing(jobs * NAMED_METRICS_BYTES, || chronos::metrics(self));
+            return chronos::metrics(self);
         }
         let format = Format::accepted(accept);
         let ((_, state), is_leader) = (self.consensus.copy(), self.consensus.leadership().borrow().is_me);

@@ -71,6 +71,8 @@ fn all_errors_of_policies_are_reported_together() {
         (json!({"schedule": ["R2//PT1H", "61 * * * *", "@daily", "@daily"]}), "schedule/0 schedule/1 schedule/3"),
         (json!({"schedule": ["@daily", "@hourly"], "scheduleTimeZone": "Mars"}), "scheduleTimeZone"),
         (json!({"schedule": vec!["@daily"; 17]}), "schedule"),
+        (json!({"parents": [], "overlap": "skip", "retryBackoff": 2, "retryDelay": "0s"}), "overlap retryBackoff"),
+        (json!({"everyNode": true, "constraints": [["hostname", "UNIQUE"]], "spread": "32d"}), "everyNode spread"),
         (json!({"schedule": []}), "schedule"),
         (json!({"schedule": "@weekly", "schedules": ["@daily", "@hourly"]}), "schedule"),
         (json!({"parents": ["b"], "schedules": ["@daily"]}), "schedules"),

@@ -45,7 +45,8 @@ impl Cluster {
         let body = body.map(|body| body.to_string()).unwrap_or_default();
         let (route, found) = route_of(&head);
         let request = ParsedRequest::new(route, &found, &head, body.as_bytes(), self.now);
-        let server = ServerInfo { leader: Some("n1:7070".into()), jobs_max: 5 };
+        let server =
+            ServerInfo { leader: Some("n1:7070".into()), jobs_max: 5, grant: &Grant::Admin, durations: &|_| Vec::new() };
         let response = match decide(&request, &self.state, &server, self.now) {
             Err(error) => error_response(&error),
             Ok(Decision::Respond(response)) => response,
@@ -253,7 +254,7 @@ fn a_job_changes_only_if_the_client_has_read_its_current_version() {
     let mut cluster = Cluster::with(&[tick("a"), tick("b")]);
     let etag = |cluster: &Cluster, job: &str| {
         let head = hyper::Request::get(format!("/v1/scheduler/job/{job}")).body(()).unwrap().into_parts().0;
-        let server = ServerInfo { leader: None, jobs_max: 5 };
+        let server = ServerInfo { leader: None, jobs_max: 5, grant: &Grant::Admin, durations: &|_| Vec::new() };
         let (route, found) = route_of(&head);
         let request = ParsedRequest::new(route, &found, &head, b"", cluster.now);
         let Ok(Decision::Respond(response)) = decide(&request, &cluster.state, &server, cluster.now) else { panic!() };

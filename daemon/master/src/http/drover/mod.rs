@@ -5,6 +5,7 @@ mod apply;
 mod drains;
 mod files;
 mod graph;
+mod history;
 mod images;
 mod join_tokens;
 mod logs;

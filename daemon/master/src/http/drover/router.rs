@@ -2,8 +2,8 @@
 
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
-    agent_details, apply, drains, files, graph, images, join_tokens, logs, notifiers, plan, principals, roles, runs, schedule,
-    secrets, services, state, views, volumes, why, why_framework,
+    agent_details, apply, drains, files, graph, history, images, join_tokens, logs, notifiers, plan, principals, roles, runs,
+    schedule, secrets, services, state, views, volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -86,12 +86,25 @@ async fn respond(
         Drover::Plan => ok::<r::Plan>(&computing(body.len(), || plan::plan(api, caller, &body))?),
         Drover::ListJobs => ok::<r::ListJobs>(&run_blocking(api, move |api| views::jobs(api, &parameters)).await?),
         Drover::ShowJob => ok::<r::ShowJob>(&views::job(api, id)?),
+        Drover::ShowHistory => {
+            let (id, filter) = (id.clone(), history::run_filter(&parameters, clock::now())?);
+            ok::<r::ShowHistory>(&query_jobs(api, move |api| history::of_job(api, &id, &filter)).await?)
+        }
+        Drover::ListChanges => {
+            let filter = history::change_filter(&parameters)?;
+            ok::<r::ListChanges>(&run_blocking(api, move |api| api.history.reader().changes(&filter, clock::now())).await)
+        }
         Drover::RunJob => ok::<r::RunJob>(&run_job(api, caller, id, &body).await?),
         Drover::ShowSchedule => ok::<r::ShowSchedule>(&api.read(|state| schedule::upcoming(state, &parameters, clock::now()))?),
         Drover::ListRuns => {
             let timeline = runs::TimelineQuery::new(&parameters, clock::now())?;
             // Each batch of jobs is read from a new copy of the state.
-            ok::<r::ListRuns>(&query_jobs(api, move |api| timeline.run(|read_batch| api.read(|state| read_batch(state)))).await)
+            ok::<r::ListRuns>(
+                &query_jobs(api, move |api| {
+                    timeline.run(&api.history.reader(), |read_batch| api.read(|state| read_batch(state)))
+                })
+                .await,
+            )
         }
         Drover::ShowGraph => {
             let graph = move |api: &Api| graph::find(&api.consensus.copy().1, &parameters, clock::now());
@@ -217,8 +230,10 @@ pub(in crate::http) fn decide_on(
         Drover::ShowSchedule => schedule::upcoming(state, &query(head), now).map(|_| Vec::new()),
         Drover::ListRuns => {
             let timeline = runs::TimelineQuery::new(&query(head), now);
-            timeline.map(|timeline| timeline.run(|read_batch| read_batch(state))).map(|_| Vec::new())
+            timeline.map(|timeline| timeline.run(&drover_history::Reader::default(), |read_batch| read_batch(state))).map(|_| Vec::new())
         }
+        Drover::ShowHistory => history::run_filter(&query(head), now).map(|_| Vec::new()),
+        Drover::ListChanges => history::change_filter(&query(head)).map(|_| Vec::new()),
         Drover::ShowGraph => graph::find(state, &query(head), now).map(graph::Graph::lay_out).map(|_| Vec::new()),
         Drover::Logs | Drover::ResumeLogs => logs::parse(&query(head), body).map(|_| Vec::new()),
         // Their handlers need a running master.

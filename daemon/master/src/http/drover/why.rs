@@ -482,7 +482,7 @@ mod tests {
             ("alarm", "it has nothing to do: it runs when dump fails"),
             ("off", "it is disabled after 3 failed runs in a row (`disableAfter`); `drover jobs enable off` enables it"),
             ("late", "; the slot 2024-05-01T12:00:00.000Z was skipped after `startDeadline`"),
-            ("dump", "has stopped at the slot 2024-05-01T12:00:00.000Z, after 2 of 5 slots: dump did not succeed"),
+            ("dump", "with 2 of 5 slots complete: dump has not succeeded"),
         ] {
             let summary = of_job(&state, &LaunchQueue::default(), &state.jobs[job], NOW, &mut None).summary;
             assert!(summary.ends_with(end), "{summary}");

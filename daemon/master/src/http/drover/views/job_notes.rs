@@ -1,6 +1,5 @@
 //! What the policies and repairs of a job have done, in the words that `why`, the list of jobs and the warnings share.
 
-use super::words;
 use drover_core::ids::JobName;
 use drover_core::job::{Job, SkipReason, Skipped};
 use drover_core::job_change::parents_of;
@@ -59,24 +58,9 @@ pub(super) fn stopped_at<'a>(state: &ClusterState, repair: &'a Repair) -> Option
     state.jobs.get(job)?.record.last_success.is_none_or(|success| success < *at).then_some(job)
 }
 
-/// The progress of a repair, or where it has stopped. `None` if it is of no interest any more.
-pub(super) fn describe_repair(state: &ClusterState, repair: &Repair) -> Option<String> {
-    let (kind, job) = (drover_api::drover::repair_word(repair.tag.kind), &repair.tag.job);
-    let slot = repair.slots.first()?.at;
-    let done = match repair.slots_planned {
-        0 | 1 => String::new(),
-        all => format!(", after {} of {}", repair.slots_done, words::count(all.into(), "slot")),
-    };
-    Some(match repair.end {
-        None => format!("a {kind} of {job} is at the slot {slot}{done}"),
-        Some(_) => {
-            format!("a {kind} of {job} has stopped at the slot {slot}{done}: {} did not succeed", stopped_at(state, repair)?)
-        }
-    })
-}
-
-/// The repairs of the chains that contain a job.
+/// The repairs with a job in their chain that are in progress, or have stopped at a job that still fails.
 pub(crate) fn repairs<'a>(state: &'a ClusterState, job: &'a JobName) -> impl Iterator<Item = String> {
     let of_job = state.repairs.values().filter(move |repair| repair.chain.contains_key(job));
-    of_job.filter_map(move |repair| describe_repair(state, repair))
+    let open = of_job.filter(move |repair| repair.end.is_none() || stopped_at(state, repair).is_some());
+    open.map(move |repair| drover_api::drover::Repair::new(state, repair).summary)
 }

@@ -3,7 +3,7 @@
 use super::job_notes;
 use super::warnings::{Warnings, warning};
 use super::words::sentence;
-use drover_api::drover::{Severity, SubjectKind, Warning};
+use drover_api::drover::{Repair, Severity, SubjectKind, Warning};
 use drover_core::job::RunState;
 use drover_core::state::ClusterState;
 use drover_core::time::{Millis, Timestamp};
@@ -41,7 +41,7 @@ pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings)
         let name = repair.tag.job.as_str();
         Some(Warning {
             since: repair.end.as_ref().map(|(_, at)| (*at).into()),
-            because: job_notes::describe_repair(state, repair).map(|text| sentence(&text)),
+            because: Some(sentence(&Repair::new(state, repair).summary)),
             remedy: Some(format!("drover jobs rerun {failed}")),
             ..about(name, Severity::Warning, format!("the repair of {name} has stopped"))
         })

@@ -8,7 +8,7 @@ use crate::http::drover::schedule::in_words;
 use crate::http::listing::{ListQuery, Listed, contains};
 use crate::http::problem::ProblemResponse;
 use drover_api::chronos::{run_on, several_schedules};
-use drover_api::drover::{ApiVersion, Job, JobDetail, Jobs, Run};
+use drover_api::drover::{ApiVersion, Job, JobDetail, Jobs, Repair, Run};
 use drover_core::ids::JobName;
 use drover_core::job::{self, Trigger};
 use drover_core::job_policies::RunOn;
@@ -118,6 +118,7 @@ fn to_api(state: &ClusterState, entry: &JobEntry, states: &JobStates<'_>) -> Job
         next_due: record.next.filter(|_| job.policies.spread.is_some()).map(|slot| job.due_at(slot).into()),
         skipped: job_notes::skipped(entry).map(Into::into),
         remaining: record.remaining,
+        repair: Repair::of_job(state, &job.name),
         live: live.into_iter().map(Run::from).collect(),
         last: record.history.last().map(Run::from),
         success_count: record.success_count,
