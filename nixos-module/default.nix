@@ -211,6 +211,26 @@ in
               default = null;
               description = "Number of jobs, and of apps, that have series of their own in the metrics. If `null`, it is 1000.";
             };
+
+            history = {
+              max_age = lib.mkOption {
+                type = types.nullOr types.str;
+                default = null;
+                example = "90d";
+                description = "How long this master keeps finished runs, skipped slots and changes. If `null`, it is 30 days.";
+              };
+              runs_per_job = lib.mkOption {
+                type = types.nullOr (types.ints.between 20 1000000);
+                default = null;
+                description = "Number of records that it keeps of each job. If `null`, it is 50000.";
+              };
+              size = lib.mkOption {
+                type = types.nullOr types.str;
+                default = null;
+                example = "4G";
+                description = "Size of all records, beyond which it removes the oldest. If `null`, it is 1 GiB.";
+              };
+            };
           };
 
           agent = {

@@ -2,6 +2,12 @@
 {
   imports = [ ./one-machine.nix ];
 
+  services.drover.settings.master.history = {
+    max_age = "90d";
+    runs_per_job = 10000;
+    size = "4G";
+  };
+
   services.drover.jobs = {
     export = {
       command = ''exec export --day "$DROVER_JOB_SLOT"'';
