@@ -5,12 +5,14 @@
 
 The token needs the role `deployer` with the path `/`. It is the password for HTTP Basic.
 
-The test only uses jobs whose names start with `client-test-`, and removes all of them at the end.
+The test only uses jobs whose names start with `client-test-`, and removes all of them at the end. It kills the runs of all jobs.
 """
 
+import json
 import pathlib
 import sys
 import time
+import urllib.request
 from urllib.parse import urlsplit
 
 import chronos
@@ -61,6 +63,41 @@ def is_rejected(call):
     return False
 
 
+def check_async(address, login):
+    """The library has no calls for the callback, the progress and `task/all`."""
+
+    def send(method, path, body=None):
+        headers = {"Authorization": f"Bearer {login['password']}"} if login else {}
+        data = json.dumps(body).encode() if body else None
+        with urllib.request.urlopen(urllib.request.Request(f"{address}/scheduler/{path}", data, headers, method=method)) as reply:
+            assert reply.status == 204, (path, reply.status)
+
+    def runs():
+        return client.job_stat(name)["taskStatHistory"]
+
+    def start():
+        client.run(name)
+        return wait_for("the run is launched", lambda: runs()[0]["status"] == "Running" and runs()[0]["taskId"])
+
+    name = PREFIX + "async"
+    client = chronos.connect([urlsplit(address).netloc], scheduler_api_version=None, **login)
+    client.add(job("async", retries=0, dataProcessingJobType=True, **{"async": True}))
+    for code, status in ((0, "Success"), (3, "Fail")):
+        task = start()
+        for _ in range(2):
+            send("POST", f"job/{name}/task/{task}/progress", {"numAdditionalElementsProcessed": 5})
+        send("PUT", f"task/{task}", {"statusCode": code})
+        wait_for("the callback decides the result", lambda status=status: runs()[0]["status"] == status)
+        assert runs()[0]["numElementsProcessed"] == 10, runs()
+    start()
+    send("DELETE", "task/all")
+    wait_for("the run is killed", lambda: runs()[0]["status"] == "Fail")
+    assert client.job_stat(name)["histogram"]["count"] == 1
+    metrics = chronos.connect([urlsplit(address).netloc], extra_headers={"Accept": "application/json"}, **login).metrics()
+    assert metrics["counters"][f"jobs.run.failure.{name}"] == {"count": 1}, metrics
+    client.delete(name)
+
+
 def main(address, token_file=None):
     login = {}
     if token_file:
@@ -108,6 +145,8 @@ def main(address, token_file=None):
     assert is_rejected(lambda: client.add(child("x", "x")))
     assert is_rejected(lambda: client.run(PREFIX + "unknown"))
     assert names(client) == [PREFIX + "a", PREFIX + "b"], "a rejected request must not create a job"
+
+    check_async(address, login)
 
     client.delete(PREFIX + "b")
     client.delete(PREFIX + "a")

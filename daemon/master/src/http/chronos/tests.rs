@@ -17,11 +17,12 @@ fn route_of(head: &Parts) -> (Chronos, Match) {
 struct Cluster {
     state: ClusterState,
     now: Timestamp,
+    grant: Grant,
 }
 
 impl Cluster {
     fn new() -> Self {
-        Self { state: ClusterState::at_newest_version(), now: NOW }
+        Self { state: ClusterState::at_newest_version(), now: NOW, grant: Grant::Admin }
     }
 
     fn with(jobs: &[Value]) -> Self {
@@ -45,11 +46,13 @@ impl Cluster {
         let body = body.map(|body| body.to_string()).unwrap_or_default();
         let (route, found) = route_of(&head);
         let request = ParsedRequest::new(route, &found, &head, body.as_bytes(), self.now);
-        let server =
-            ServerInfo { leader: Some("n1:7070".into()), jobs_max: 5, grant: &Grant::Admin, durations: &|_| Vec::new() };
+        let server = ServerInfo { leader: Some("n1:7070".into()), jobs_max: 5, grant: &self.grant, durations: &|_| Vec::new() };
         let response = match decide(&request, &self.state, &server, self.now) {
             Err(error) => error_response(&error),
             Ok(Decision::Respond(response)) => response,
+            Ok(Decision::Propose { commands, .. }) if check_all(&self.grant, &commands, &self.state).is_err() => {
+                return (403, String::new());
+            }
             Ok(Decision::Propose { commands, response }) => {
                 for command in commands {
                     assert_eq!(self.state.apply(&command).result, Ok(()));
@@ -393,4 +396,47 @@ fn an_old_job_keeps_its_command_line_until_its_command_is_changed() {
     definition["arguments"] = json!(["$USER"]);
     assert_eq!(cluster.send("PUT", "/v1/scheduler/iso8601", Some(&definition)).0, 204);
     assert!(matches!(stored(&cluster).program, drover_core::task::Program::Argv(words) if words.ends_with(&["$USER".into()])));
+}
+
+#[test]
+fn a_deployer_only_reports_and_kills_the_attempts_of_its_jobs() {
+    use drover_core::ids::GroupId;
+    use drover_core::job::Callback;
+    let job = |name: &str, counts: bool| json!({"name": name, "command": "true", "schedule": "R0//PT1H", "async": true, "dataProcessingJobType": counts});
+    let mut cluster = Cluster::with(&[job("own", true), job("idle", false), job("other", true)]);
+    let shop = GroupId::parse("/shop").unwrap();
+    let run_of =
+        |cluster: &Cluster, name: &str| cluster.state.runs.values().find(|run| run.job.as_str() == name).unwrap().clone();
+    for name in ["own", "idle", "other"] {
+        cluster.state.jobs.get_mut(name).unwrap().job.options.group = (name != "other").then(|| shop.clone());
+        assert_eq!(cluster.send("PUT", &format!("/scheduler/job/{name}"), None).0, 204);
+        let mut run = run_of(&cluster, name);
+        run.state = RunState::AttemptEnded { state: drover_core::task::TaskState::Finished, at: NOW };
+        run.callback = Some(Callback::Awaited);
+        cluster.state.runs.insert(run.id.clone(), run);
+    }
+    cluster.grant = Grant::Deployer { path: shop, resource_roles: Default::default() };
+    let task = |job: &str| format!("task/ct:{}:0:{job}:", NOW.0);
+    let (five, code) = (|| json!({"numAdditionalElementsProcessed": 5}), |code: i32| json!({"statusCode": code}));
+    for (method, path, body, expect) in [
+        ("POST", format!("job/own/{}/progress", task("own")), five(), 204),
+        ("POST", format!("job/own/{}/progress", task("own")), five(), 204),
+        ("POST", format!("job/own/{}/progress", task("own")), json!({"numAdditionalElementsProcessed": -1}), 400),
+        ("POST", format!("job/own/{}/progress", task("idle")), five(), 400),
+        ("POST", format!("job/idle/{}/progress", task("idle")), five(), 400),
+        ("POST", format!("job/other/{}/progress", task("other")), five(), 403),
+        ("PUT", task("other"), code(0), 403),
+        ("PUT", task("none"), code(0), 400),
+        ("PUT", task("own"), json!({}), 400),
+        ("PUT", task("own"), code(3), 204),
+        ("PUT", task("own"), code(3), 204),
+        ("PUT", task("own"), code(0), 409),
+        ("DELETE", "task/all".to_owned(), Value::Null, 204),
+    ] {
+        let (status, text) = cluster.send(method, &format!("/scheduler/{path}"), Some(&body));
+        assert_eq!(status, expect, "{method} {path} {body}: {text}");
+    }
+    assert_eq!(cluster.get("/scheduler/job/stat/own")["taskStatHistory"][0]["numElementsProcessed"], 10);
+    assert_eq!(run_of(&cluster, "own").callback, Some(Callback::Code(3)));
+    assert_eq!(["idle", "other"].map(|name| run_of(&cluster, name).stopped.is_some()), [true, false]);
 }
