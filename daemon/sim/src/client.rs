@@ -16,6 +16,8 @@ use drover_core::job_change::{self, Children};
 use drover_core::notifier::{Channel, Format, Notifier, Notify, Setting};
 use drover_core::notifier_change;
 use drover_core::quota::{Limit, Quota};
+use drover_core::repair::{RepairChange, RepairKind};
+use drover_core::repair_plan;
 use drover_core::resources::Scalars;
 use drover_core::runs;
 use drover_core::schedule;
@@ -24,6 +26,7 @@ use drover_core::task;
 use drover_core::time::{Millis, Timestamp};
 use drover_core::written_paths::SHARED_LABEL;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 /// A client with one request.
 #[derive(Debug, Clone)]
@@ -102,14 +105,17 @@ fn plan(state: &ClusterState, request: &Request, now: Timestamp, id: u64, mutant
                 .into_iter()
                 .collect()
         }
-        Request::PutJob { .. } => job_change::plan_put(
-            state,
-            Job { notify, ..define_job(request, now) },
-            job_change::DefinitionRules::chronos(100),
-            now,
-        )
-        .into_iter()
-        .collect(),
+        Request::PutJob { .. } => {
+            let job = Job { notify, ..define_job(request, now) };
+            job_change::plan_put(state, job, job_change::DefinitionRules::chronos(100), now).into_iter().collect()
+        }
+        Request::PutJobs(jobs) => {
+            let commands = job_change::plan_set(state, jobs.clone(), &BTreeSet::new(), 100, now);
+            commands.expect("a plan has valid jobs").into_iter().flatten().collect()
+        }
+        Request::SkipSlot { job } => runs::skip_next(state, job, None, now).into_iter().collect(),
+        Request::Rerun { job } => repair(state, RepairKind::Rerun, job, None, now),
+        Request::Backfill { job, span } => repair(state, RepairKind::Backfill, job, Some(now - Millis(*span)..=now), now),
         Request::PutNotifier => {
             let name = NotifierName::parse("ops").expect("the name is valid");
             let channel = Channel::Webhook { url: Setting::Plain("http://receiver".to_owned()), format: Format::Json };
@@ -136,6 +142,19 @@ fn plan(state: &ClusterState, request: &Request, now: Timestamp, id: u64, mutant
         Request::Resume { agent } => cordon(state, *agent, None, now),
         Request::Volume { nth, action } => volumes::plan(state, *nth, *action, now, id).into_iter().collect(),
     }
+}
+
+/// Plans a repair from the runs in the state: simulated masters have no other history.
+fn repair(
+    state: &ClusterState,
+    kind: RepairKind,
+    job: &JobName,
+    times: Option<RangeInclusive<Timestamp>>,
+    at: Timestamp,
+) -> Vec<Command> {
+    let request = repair_plan::Request { kind, job: job.clone(), times, only: false, all: false };
+    let repair = repair_plan::plan(state, &request, repair_plan::Results::default(), at).ok().and_then(|plan| plan.repair);
+    repair.map(|repair| Command::ChangeRepair { change: Box::new(RepairChange::Start(repair)), at }).into_iter().collect()
 }
 
 fn cordon(state: &ClusterState, agent: usize, cordon: Option<Cordon>, at: Timestamp) -> Vec<Command> {
@@ -207,6 +226,9 @@ pub(crate) const KILL_GRACE: Millis = Millis::from_secs(5);
 /// Delay before a failed run is retried.
 pub(crate) const RETRY_DELAY: Millis = Millis::from_secs(8);
 
+/// The longest delay with a back-off.
+pub(crate) const RETRY_DELAY_MAX: Millis = Millis::from_secs(15);
+
 /// How long a run continues while its node has no contact to the masters.
 pub(crate) const LEASE: Millis = Millis::from_secs(30);
 
@@ -221,7 +243,8 @@ pub(crate) fn task_program(program: Program) -> task::Program {
 }
 
 fn define_job(request: &Request, now: Timestamp) -> Job {
-    let Request::PutJob { job, times, every_s, parents, program, retries, epsilon_s, concurrent, disabled, mounts } = request
+    let Request::PutJob { job, times, every_s, parents, program, retries, epsilon_s, concurrent, disabled, mounts, policies } =
+        request
     else {
         unreachable!("called only for jobs")
     };
@@ -241,6 +264,9 @@ fn define_job(request: &Request, now: Timestamp) -> Job {
         concurrent: *concurrent,
         env: store_path_of(*job),
         lease: Some(LEASE),
+        // No client sends a callback.
+        run_time_max: policies.is_async.then_some(Millis::from_secs(20)),
+        policies: (**policies).clone(),
         options: volumes::options(mounts),
         changed_at: now,
         ..Job::new(job_name(*job), trigger, task_program(*program))

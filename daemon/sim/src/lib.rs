@@ -27,7 +27,9 @@ mod world;
 
 pub use plan::{Crash, Fault, FrameworkAction, FrameworkBehaviour, Mount, Ms, Place, Plan, Program, Request, VolumeAction};
 pub use shrink::shrink;
+pub use world::EPOCH;
 
+use drover_core::event::Event;
 use drover_core::state::STATE_VERSION;
 use std::collections::BTreeMap;
 use world::World;
@@ -101,6 +103,8 @@ pub struct Options {
     pub trace: bool,
     /// Error to build in.
     pub mutant: Option<Mutant>,
+    /// End the run with its faults, and report its events, so that a test can compare them with what it expects.
+    pub is_scripted: bool,
 }
 
 /// An invariant that did not hold.
@@ -132,6 +136,9 @@ pub struct Coverage {
     pub acknowledged: u64,
     pub reads: u64,
     pub fired_slots: u64,
+    pub skipped_slots: u64,
+    pub stopped_runs: u64,
+    pub repaired_runs: u64,
     pub agent_starts: u64,
     pub goodbyes: u64,
     pub crashes_during_writes: u64,
@@ -174,7 +181,7 @@ impl Coverage {
         sum!(unsupported_versions version_raises rejected_raises fired_slots agent_starts goodbyes crashes_during_writes);
         sum!(disk_failures stale_assignments starts executed left_processes stops journal_queries fetches lost_messages);
         sum!(recovered_node_losses kept_instances probes notices unhealthy drained_tasks);
-        sum!(returns_to_volumes moved_volumes deleted_volumes);
+        sum!(returns_to_volumes moved_volumes deleted_volumes skipped_slots stopped_runs repaired_runs);
         sum!(offers rescinds framework_tasks not_launched group_kills updates removed_frameworks);
         self.longest_recovery_ms = self.longest_recovery_ms.max(other.longest_recovery_ms);
         for (name, count) in &other.faults {
@@ -194,6 +201,8 @@ pub struct Report {
     pub hash: u64,
     /// The trace, if [`Options::trace`] is set.
     pub trace: Vec<String>,
+    /// The events of all committed commands, if [`Options::is_scripted`] is set.
+    pub events: Vec<Event>,
 }
 
 /// Runs a plan until it is complete or an invariant is violated.
@@ -209,10 +218,12 @@ pub fn run(plan: &Plan, options: Options) -> Report {
     (coverage.virtual_ms, coverage.entries) = (world.now, world.reference.index());
     (coverage.returns_to_volumes, coverage.moved_volumes, coverage.deleted_volumes) = world.reference.volumes.counts;
     (coverage.fired_slots, coverage.kept_instances) = (world.reference.slots_fired, world.reference.kept_instances);
+    (coverage.skipped_slots, coverage.stopped_runs, coverage.repaired_runs) = world.reference.policy_counts;
     coverage.group_kills = world.reference.group_kills;
     coverage.version_raises = u64::from(world.reference.state.version.0 > STATE_VERSION);
     coverage.removed_frameworks = world.reference.state.removed_frameworks.len() as u64;
     let text = serde_json::to_string(&world.reference.state).expect("the state is plain data");
     let hash = text.bytes().fold(world.hash, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3));
-    Report { failure: world.failure, coverage, hash, trace: world.trace.unwrap_or_default() }
+    let events = world.reference.events.unwrap_or_default();
+    Report { failure: world.failure, coverage, hash, trace: world.trace.unwrap_or_default(), events }
 }

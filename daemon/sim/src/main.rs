@@ -48,7 +48,7 @@ fn main() -> ExitCode {
             }
         },
     };
-    let options = Options { trace: false, mutant };
+    let options = Options { mutant, ..Options::default() };
     // `run` reports a panic as a violated invariant.
     std::panic::set_hook(Box::new(|_| {}));
     if let Some(path) = &arguments.plan {

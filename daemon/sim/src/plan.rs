@@ -3,12 +3,16 @@
 
 mod frameworks;
 mod operators;
+mod policies;
 mod random;
 mod volumes;
 
 pub(crate) use operators::QUOTA_ROLES;
 
 use crate::rng::Rng;
+use drover_core::ids::JobName;
+use drover_core::job::Job;
+use drover_core::job_policies::Policies;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -173,7 +177,17 @@ pub enum Request {
         disabled: bool,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         mounts: Vec<Mount>,
+        #[serde(default)]
+        policies: Box<Policies>,
     },
+    /// Defines or redefines these jobs together. Only for [scripted](crate::Options::is_scripted) runs: nothing deletes them.
+    PutJobs(Vec<Job>),
+    /// Continues the chain of a job from what has failed.
+    Rerun { job: JobName },
+    /// Runs the slots of a job in the last `span` milliseconds again, with its chain.
+    Backfill { job: JobName, span: Ms },
+    /// Skips the next slot of a job.
+    SkipSlot { job: JobName },
     /// Starts a run of a job.
     Trigger { job: u8 },
     /// Deletes a job.
@@ -272,6 +286,8 @@ pub enum Fault {
     Disconnect { agent: usize },
     /// A process is killed, and started again after `down`.
     Kill { place: Place, crash: Crash, down: Ms },
+    /// The master that leads is killed, and started again after `down`.
+    KillLeader { down: Ms },
     /// An agent is stopped, alone or with its machine. It reports that to the leader before it exits.
     StopAgent { agent: usize, is_shutdown: bool, down: Ms },
     /// A machine loses power, and with it all unsynced data.

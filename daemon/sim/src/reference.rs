@@ -4,6 +4,7 @@
 
 mod frameworks;
 mod notices;
+mod policies;
 mod violation;
 mod volumes;
 mod writers;
@@ -11,21 +12,23 @@ mod writers;
 pub(crate) use frameworks::{
     FrameworkRecords, frameworks_launch_only_with_valid_offers, offers_and_tasks_fit_together, offers_stay_within_limits,
 };
+pub(crate) use policies::runs_follow_their_policies;
 pub(crate) use violation::Violation;
 
-use crate::{Mutant, mutated_apply};
+use crate::{Mutant, Options, mutated_apply};
 use drover_core::agent::Agent;
 use drover_core::app::App;
+use drover_core::event::Event;
 use drover_core::ids::{AgentId, AppId, JobName, Role, TaskId};
 use drover_core::instance::Instance;
-use drover_core::job::{Cause, Trigger};
+use drover_core::job::Cause;
 use drover_core::leader::drains::IMMOVABLE;
 use drover_core::leader::{Decision, LaunchKey};
 use drover_core::resources::Scalars;
 use drover_core::settling::Settling;
 use drover_core::state::{Applied, ClusterState, Command};
 use drover_core::task::{Task, TaskState, Workload};
-use drover_core::time::{Millis, Timestamp};
+use drover_core::time::Timestamp;
 use drover_core::unit::{Ledger, Phase, unit_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -63,8 +66,8 @@ pub(crate) struct Reference {
     started: BTreeSet<TaskId>,
     /// Slots that have fired: name and creation time of the job, and time of the slot.
     slots: BTreeSet<(JobName, Timestamp, Timestamp)>,
-    /// Attempts of jobs whose runs must not overlap, with the name and creation time of the job.
-    leased: BTreeMap<TaskId, (JobName, Timestamp)>,
+    /// Attempts of jobs whose runs must not overlap, with the name and creation time of the job, and the node of a run for one node.
+    leased: BTreeMap<TaskId, (JobName, Timestamp, Option<AgentId>)>,
     /// Acknowledged proposals, by the index of their entry.
     acknowledged: BTreeMap<u64, u64>,
     /// The generation in the ledger of each agent.
@@ -74,12 +77,17 @@ pub(crate) struct Reference {
     pub(crate) notices: Notices,
     pub(crate) volumes: Volumes,
     pub(crate) slots_fired: u64,
+    /// Numbers of skipped slots, stopped runs, and runs of repairs.
+    pub(crate) policy_counts: (u64, u64, u64),
+    /// All events, in a scripted run.
+    pub(crate) events: Option<Vec<Event>>,
     mutant: Option<Mutant>,
 }
 
 impl Reference {
-    pub(crate) fn new(mutant: Option<Mutant>) -> Self {
-        Self { state: ClusterState::at_newest_version(), mutant, ..Self::default() }
+    pub(crate) fn new(options: Options) -> Self {
+        let events = options.is_scripted.then(Vec::new);
+        Self { state: ClusterState::at_newest_version(), mutant: options.mutant, events, ..Self::default() }
     }
 
     pub(crate) fn index(&self) -> u64 {
@@ -136,10 +144,6 @@ impl Reference {
             }
             _ => (None, false),
         };
-        let next_before = match command {
-            Command::StartRun { run, .. } => self.state.jobs.get(&run.job).map(|entry| entry.record.next),
-            _ => None,
-        };
         let before: BTreeSet<TaskId> =
             if may_remove_tasks(command) { self.state.tasks.keys().cloned().collect() } else { BTreeSet::new() };
         let state_before = self.state.clone();
@@ -152,6 +156,7 @@ impl Reference {
             return Ok(applied);
         }
         command.members().iter().try_for_each(|command| self.writers.committed(command, &self.state))?;
+        self.events.iter_mut().for_each(|events| events.extend_from_slice(&applied.events));
         self.notices.committed(command, &state_before);
         self.volumes.committed(command, &state_before, &self.state)?;
         let rest = self.frameworks.rest_of_failed_groups(&self.state, &applied.events)?;
@@ -161,9 +166,10 @@ impl Reference {
             if self.launched.insert(launch.task.clone(), launch.agent.clone()).is_some() {
                 return Err(("a task is launched once", launch.task.to_string()));
             }
-            if let (Workload::Run { job, .. }, Some(_)) = (&launch.spec.workload, launch.spec.lease) {
-                let since = self.state.jobs[job].record.created_at;
-                self.leased.insert(launch.task.clone(), (job.clone(), since));
+            if let Workload::Run { job, run, .. } = &launch.spec.workload {
+                policies::no_pool_exceeds_its_size(&state_before, job)?;
+                let key = (job.clone(), self.state.jobs[job].record.created_at, self.state.runs[run].node.clone());
+                self.leased.extend(launch.spec.lease.map(|_| (launch.task.clone(), key)));
             }
             if let Workload::App { app, .. } = &launch.spec.workload {
                 self.definitions.insert(launch.task.clone(), self.state.apps[app].app.clone());
@@ -211,16 +217,19 @@ impl Reference {
                         return Err(("a terminal status is final", format!("{} is back", status.task)));
                     }
                 }
-                Command::StartRun { run, at, .. } if run.cause == Cause::Slot => {
+                Command::StartRun { run, .. } if run.cause == Cause::Slot => {
                     let entry = &self.state.jobs[&run.job];
                     let key = (run.job.clone(), entry.record.created_at, run.slot);
                     if !self.slots.insert(key) {
                         return Err(("no slot fires twice", format!("{} of {}", run.slot, run.job)));
                     }
                     self.slots_fired += 1;
-                    if let (Some(Some(next)), Trigger::Schedule(schedule)) = (next_before, &entry.job.trigger) {
-                        a_slot_is_skipped_only_when_it_is_too_late(schedule, next, run.slot, entry.job.epsilon, *at)?;
-                    }
+                }
+                Command::StartRun { run, .. } => self.policy_counts.2 += u64::from(run.repair.is_some()),
+                Command::SkipSlots { skipped, .. } => self.policy_counts.0 += skipped.count,
+                Command::StopRun { .. } => {
+                    self.policy_counts.1 += 1;
+                    self.record_kills();
                 }
                 _ => {}
             }
@@ -516,29 +525,6 @@ fn sequence_numbers_increase(before: Option<(u64, bool)>, received: u64, after: 
         let is_in_order = after > before || after == before && (was_unreachable || received <= before);
         if !is_in_order {
             return Err(("the sequence numbers of a task's statuses increase", format!("{before}, then {after}")));
-        }
-    }
-    Ok(())
-}
-
-fn a_slot_is_skipped_only_when_it_is_too_late(
-    schedule: &drover_core::schedule::Schedule,
-    next: Timestamp,
-    slot: Timestamp,
-    epsilon: Millis,
-    now: Timestamp,
-) -> Result<(), Violation> {
-    let mut skipped = next;
-    while skipped < slot {
-        if skipped + epsilon >= now {
-            return Err((
-                "a slot is skipped only when it is too late",
-                format!("slot {skipped} was skipped for {slot} at {now}"),
-            ));
-        }
-        match schedule.slot_after(skipped) {
-            Some(following) => skipped = following,
-            None => break,
         }
     }
     Ok(())

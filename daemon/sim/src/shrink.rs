@@ -64,7 +64,11 @@ fn faults_have_their_machines(plan: &Plan) -> bool {
         Place::Agent(agent) => *agent < plan.agents,
     };
     plan.faults.iter().all(|(_, fault)| match fault {
-        Fault::BadNetwork { .. } | Fault::Partition { .. } | Fault::Blackout { .. } | Fault::Deposed { .. } => true,
+        Fault::BadNetwork { .. }
+        | Fault::Partition { .. }
+        | Fault::Blackout { .. }
+        | Fault::Deposed { .. }
+        | Fault::KillLeader { .. } => true,
         Fault::Cut { from, to, .. } => exists(from) && exists(to),
         Fault::Isolate { place, .. }
         | Fault::Kill { place, .. }

@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::time::Duration;
 
 /// Wall clock at the start of each run: 2024-05-01T12:00:00Z, in milliseconds.
-pub(crate) const EPOCH: i64 = 1_714_564_800_000;
+pub const EPOCH: i64 = 1_714_564_800_000;
 
 /// Time without a message after which an agent is marked unreachable, in milliseconds.
 pub(crate) const AGENT_TIMEOUT: u64 = 15_000;
@@ -271,7 +271,7 @@ impl World {
             conns_made: 0,
             proposals: 0,
             ids: 0,
-            reference: Reference::new(options.mutant),
+            reference: Reference::new(options),
             coverage: Coverage::default(),
             failure: None,
             mutant: options.mutant,

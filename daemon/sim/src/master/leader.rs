@@ -6,7 +6,7 @@ use crate::Mutant;
 use crate::plan::millis;
 use crate::reference::{
     every_queued_launch_has_reasons, frameworks_launch_only_with_valid_offers, health_checks_kill_no_more_than_allowed,
-    no_app_falls_below_its_minimum, offers_and_tasks_fit_together, offers_stay_within_limits,
+    no_app_falls_below_its_minimum, offers_and_tasks_fit_together, offers_stay_within_limits, runs_follow_their_policies,
 };
 use crate::world::{AGENT_TIMEOUT, RESTART_PAUSE, World, note};
 use drover_core::ids::{AgentId, OfferId};
@@ -85,6 +85,7 @@ impl World {
             .and_then(|()| offers_stay_within_limits(&proc.state, &scheduler))
             .and_then(|()| frameworks_launch_only_with_valid_offers(&ended, &decision))
             .and_then(|()| no_app_falls_below_its_minimum(&proc.state, &decision, now.time))
+            .and_then(|()| runs_follow_their_policies(&proc.state, &decision, now.time))
             .and_then(|()| health_checks_kill_no_more_than_allowed(&proc.state, &decision))
             .and_then(|()| match proc.applied == self.reference.index() {
                 true => self.reference.no_instance_is_replaced_by_the_same(&decision),
@@ -204,6 +205,8 @@ fn describe(command: &Command) -> String {
         Command::AdmitAgent { info, .. } => format!("admit {}", info.id),
         Command::AdvanceDeployment { id, from_step, .. } => format!("advance {id} from {from_step}"),
         Command::StartRun { run, .. } => format!("start run {}", run.id),
+        Command::SkipSlots { skipped, .. } => format!("skip {} slots of {}: {:?}", skipped.count, skipped.job, skipped.reason),
+        Command::StopRun { run, reason, .. } => format!("stop run {run}: {reason:?}"),
         Command::RetryRun { run, attempt, .. } => format!("retry {run} #{attempt}"),
         Command::FinishRun { run, outcome, .. } => format!("finish {run}: {outcome:?}"),
         Command::RecordStatus { status, .. } => format!("{} is {:?} #{}", status.task, status.state, status.seq),

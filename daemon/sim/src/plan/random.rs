@@ -1,6 +1,6 @@
 //! Generates the plan of a seed.
 
-use super::{Checker, Crash, Fault, Ms, Place, Plan, Program, Request, frameworks, operators, volumes};
+use super::{Checker, Crash, Fault, Ms, Place, Plan, Program, Request, frameworks, operators, policies, volumes};
 use crate::rng::Rng;
 
 impl Plan {
@@ -49,6 +49,7 @@ impl Plan {
         add_writer(&mut requests, &mut Rng::new(seed ^ 0x0da7_a0f1_10de));
         operators::add_requests(agents, faults_end_at, &mut requests, &mut Rng::new(seed ^ 0x009e_4a70_25aa));
         volumes::add_requests(agents, faults_end_at, &mut requests, &mut Rng::new(seed ^ 0x0f01_0e55_da7a));
+        policies::add_requests(faults_end_at, &mut requests, &mut Rng::new(seed ^ 0x0090_11c1_e536));
         if Rng::new(seed ^ 0x0007_1f1e_45ed).chance(300) {
             requests.push((2_900, Request::PutNotifier));
         }
@@ -153,6 +154,7 @@ fn isolate_during_long_run(
             concurrent: false,
             disabled: false,
             mounts: Vec::new(),
+            policies: Box::default(),
         },
     ));
     let (at, span) = (rng.range(10_000, 20_000), rng.range(120_000, 160_000));
@@ -197,6 +199,7 @@ fn put_job(job: u8, rng: &mut Rng) -> Request {
         concurrent: rng.chance(300),
         disabled: rng.chance(100),
         mounts: Vec::new(),
+        policies: Box::default(),
     }
 }
 

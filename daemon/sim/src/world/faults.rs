@@ -11,6 +11,7 @@ impl World {
         note!(self, "FAULT {fault:?}");
         *self.coverage.faults.entry(fault_name(&fault)).or_default() += 1;
         let until = |span: Ms| self.now + span;
+        let leads = |master: &Master| master.proc.as_ref().is_some_and(|proc| proc.leads);
         match fault {
             Fault::BadNetwork { loss, duplication, delay, span } => {
                 (self.network.loss, self.network.duplication, self.network.delay) = (loss, duplication, delay);
@@ -37,13 +38,17 @@ impl World {
             }
             Fault::Disconnect { agent } => self.break_connections(agent),
             Fault::Deposed { span } => {
-                let leads = |master: &Master| master.proc.as_ref().is_some_and(|proc| proc.leads);
                 if let Some(leader) = self.masters.iter().position(leads) {
                     self.pause_master(leader, span);
                     self.after(span, Event::DisconnectAll);
                 }
             }
             Fault::Kill { place: Place::Master(master), down, .. } => self.terminate_master(master, false, down),
+            Fault::KillLeader { down } => {
+                if let Some(leader) = self.masters.iter().position(leads) {
+                    self.terminate_master(leader, false, down);
+                }
+            }
             Fault::StopAgent { agent, is_shutdown, down } => self.stop_agent(agent, is_shutdown, down),
             Fault::PowerCut { place: Place::Master(master), down, .. } => self.terminate_master(master, true, down),
             Fault::Kill { place: Place::Agent(agent), crash, down } => self.crash_agent(agent, crash, false, down),
@@ -138,7 +143,7 @@ fn fault_name(fault: &Fault) -> &'static str {
         Fault::Isolate { .. } => "isolation",
         Fault::Partition { .. } => "partition",
         Fault::Disconnect { .. } => "broken connection",
-        Fault::Kill { place: Place::Master(_), .. } => "master killed",
+        Fault::Kill { place: Place::Master(_), .. } | Fault::KillLeader { .. } => "master killed",
         Fault::Kill { .. } => "agent killed",
         Fault::StopAgent { is_shutdown: false, .. } => "agent stopped",
         Fault::StopAgent { is_shutdown: true, .. } => "agent's machine shut down",

@@ -2,7 +2,7 @@
 //! become idle.
 
 use super::{AGENT_TIMEOUT, EPOCH, Event, Stage, World, note};
-use crate::client::{self, BACKOFF_MAX, Client, KILL_GRACE, RETRY_DELAY};
+use crate::client::{self, BACKOFF_MAX, Client, KILL_GRACE, RETRY_DELAY, RETRY_DELAY_MAX};
 use crate::plan::{Ms, QUOTA_ROLES, Request, VolumeAction};
 use drover_core::agent::Agent;
 use drover_core::alarms::{self, AlarmDecision};
@@ -10,7 +10,7 @@ use drover_core::app::App;
 use drover_core::data_nodes::DataNodes;
 use drover_core::ids::{AppId, Role, TaskId};
 use drover_core::instance::Instance;
-use drover_core::job::{Job, Run, RunState, Trigger};
+use drover_core::job::{Run, RunState, Trigger};
 use drover_core::leader::holds::held_for_others;
 use drover_core::leader::{LaunchKey, role_of_app, role_of_jobs};
 use drover_core::resources::{Ports, Scalars};
@@ -72,6 +72,10 @@ impl World {
             self.check_drained_agents();
         }
         match stage {
+            Stage::Faults if self.reference.events.is_some() => {
+                self.is_over = true;
+                return;
+            }
             Stage::Faults => {
                 note!(self, "END OF FAULTS");
                 self.end_faults();
@@ -161,10 +165,7 @@ impl World {
         let state = &leader.state;
         let fits = |key: &LaunchKey| match key {
             LaunchKey::App(id) => state.apps.get(id).is_some_and(|record| fits_one_more(state, &record.app)),
-            LaunchKey::Run(id) => {
-                let entry = state.runs.get(id).and_then(|run| state.jobs.get(&run.job));
-                entry.is_some_and(|entry| fits_a_run(state, &entry.job))
-            }
+            LaunchKey::Run(id) => state.runs.get(id).is_some_and(|run| fits_a_run(state, run)),
         };
         let queue = leader.launch_queue.iter();
         let waiting = queue.filter(|(key, entry)| entry.delayed_until.is_none() && !entry.is_blocked && fits(key));
@@ -299,18 +300,17 @@ impl World {
             }
         }
         for (name, entry) in &state.jobs {
-            let is_due = entry.record.next.is_some_and(|next| next + Millis(5_000) <= now);
+            let is_due = entry.record.next.is_some_and(|next| entry.job.due_at(next) + Millis(5_000) <= now);
             let is_busy = state.runs_of_job(name).next().is_some();
             if matches!(entry.job.trigger, Trigger::Schedule(_)) && !entry.job.disabled && is_due && !is_busy {
                 return Some(format!("a slot of {name} has not fired"));
             }
         }
-        let latest = now + RETRY_DELAY;
+        let latest = now + RETRY_DELAY_MAX;
         // A run may wait longer if no agent has enough resources for it.
-        let fits = |job: &Job| fits_a_run(state, job);
         let waits_too_long = |run: &&Run| {
             let is_delayed = matches!(run.state, RunState::Queued { not_before } if not_before > latest);
-            is_delayed && state.jobs.get(&run.job).is_some_and(|entry| fits(&entry.job))
+            is_delayed && fits_a_run(state, run)
         };
         if let Some(run) = state.runs.values().find(waits_too_long) {
             return Some(format!("run {} waits for a time that a wrong clock has set", run.id));
@@ -464,11 +464,14 @@ fn fits_one_more(state: &ClusterState, app: &App) -> bool {
     is_within_limit(state, &role_of_app(app), &app.resources) && state.agents.values().any(is_free)
 }
 
-/// Whether there are resources for a run of a job, where its volumes allow it.
-fn fits_a_run(state: &ClusterState, job: &Job) -> bool {
+/// Whether there are resources for a run, where its node and its volumes allow it.
+fn fits_a_run(state: &ClusterState, run: &Run) -> bool {
+    let job = &state.jobs[&run.job].job;
     let places = VolumePlaces::of(state, &VolumeOwner::of_job(job), job.template(), 1, &|_| false);
     let is_free = |agent: &Agent| {
-        places.as_ref().is_none_or(|places| places.allows(&agent.info.id)) && has_capacity(state, agent, "", &job.resources)
+        run.node.as_ref().is_none_or(|node| *node == agent.info.id)
+            && places.as_ref().is_none_or(|places| places.allows(&agent.info.id))
+            && has_capacity(state, agent, "", &job.resources)
     };
     is_within_limit(state, &role_of_jobs(), &job.resources) && state.agents.values().any(is_free)
 }
