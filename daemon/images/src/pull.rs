@@ -7,7 +7,6 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use oci_client::manifest::OciManifest;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::task::{JoinError, spawn_blocking};
@@ -16,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::client::Client;
 use crate::error::{At, printable, within};
 use crate::layer::Unpacker;
-use crate::manifest::{self, Descriptor};
+use crate::manifest::{self, Descriptor, Manifest};
 use crate::store::{Origin, Work, check_room};
 use crate::{Config, Digest, Error, Image, Reference, Settings, Store};
 
@@ -36,7 +35,7 @@ pub struct Progress {
 /// The manifest for this node.
 struct Resolved {
     digest: Digest,
-    manifest: OciManifest,
+    manifest: Manifest,
     origin: Origin,
     /// Whether an index has named its platform.
     has_platform: bool,
@@ -150,9 +149,9 @@ impl Pull<'_> {
         let mut bytes = client.manifest(&name).await?;
         let origin = Origin { digest: Digest::of(&bytes), architecture: self.settings.architecture.clone() };
         let mut has_platform = false;
-        if let OciManifest::ImageIndex(index) = manifest::read(&bytes)? {
+        if let Manifest::Index { manifests } = manifest::read(&bytes)? {
             let selected;
-            (selected, has_platform) = manifest::select(&index.manifests, &self.settings.architecture)?;
+            (selected, has_platform) = manifest::select(&manifests, &self.settings.architecture)?;
             bytes = client.manifest(&selected.to_string()).await?;
         }
         Ok(Resolved { digest: Digest::of(&bytes), manifest: manifest::read(&bytes)?, origin, has_platform })
