@@ -26,6 +26,7 @@ mod snapshot;
 
 mod batch;
 mod events;
+mod progress;
 mod state_machine;
 
 mod network;
@@ -72,6 +73,7 @@ pub use leadership::{Leader, Leadership};
 pub use members::{Member, MemberRole};
 pub use membership::MembershipError;
 pub use metrics::CONSENSUS as METRICS;
+pub use progress::{Observer, Progress};
 pub use propose::{Proposal, ProposeError};
 pub use raise::RaiseError;
 pub use read_index::ReadIndexError;

@@ -14,6 +14,7 @@ use tokio_util::task::TaskTracker;
 use crate::files::{self, LogIdentity, StoreError};
 use crate::handle::{Consensus, Inner};
 use crate::network::Network;
+use crate::progress::Observer;
 use crate::propose::Proposer;
 use crate::read_index::{ReadIndex, ResumedTerm};
 use crate::removal::{self, VoterMarker};
@@ -52,7 +53,7 @@ impl Consensus {
     ///
     /// The master that creates the cluster bootstraps it with itself as the only member. Every other master waits until the leader has
     /// added it, so its cluster listener has to run. `credentials` records that this identity has a log.
-    pub async fn start(settings: Settings, credentials: &mut Credentials, dir: &Path) -> Result<Self, StartError> {
+    pub async fn start(settings: Settings, credentials: &mut Credentials, dir: &Path, observer: Observer) -> Result<Self, StartError> {
         let config = raft_config(&settings, credentials)?;
         let identity = &credentials.identity;
         let (Some(id), Some(address)) = (identity.master_id(), identity.advertise.clone()) else {
@@ -73,7 +74,7 @@ impl Consensus {
         if log_state.last_purged_log_id > snapshot_end {
             return Err(StoreError::Gap { dir: dir.to_owned() }.into());
         }
-        let (state_machine, shared) = StateMachine::new(snapshots.clone(), newest, settings.events_buffered);
+        let (state_machine, shared) = StateMachine::new(snapshots.clone(), newest, settings.events_buffered, observer);
         let vote = log.read_vote().await.map_err(core_error)?;
         let resumed = ResumedTerm::from_log(vote, log_state.last_log_id, id);
         let network = Network::new(id, credentials.clone(), settings.heartbeat_interval);

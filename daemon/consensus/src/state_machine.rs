@@ -6,7 +6,7 @@
 use std::io;
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
-use drover_core::state::{ClusterState, check_supported};
+use drover_core::state::{ClusterState, Command, check_supported};
 use openraft::storage::RaftStateMachine;
 use openraft::{EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder, StorageIOError};
 use tokio::sync::watch;
@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use crate::computing::{LARGE, computing};
 use crate::events::EventLog;
 use crate::files::StoreError;
+use crate::progress::{Observer, Progress};
 use crate::snapshot::{Content, SnapshotDir};
 use crate::types::{
     Entry, EntryCommands, EntryResults, LogId, SnapshotFile, SnapshotMeta, StorageError, StoredMembership, Types,
@@ -51,19 +52,21 @@ pub(crate) struct StateMachine {
     snapshots: SnapshotDir,
     applied: Option<LogId>,
     membership: StoredMembership,
+    observer: Observer,
 }
 
 impl StateMachine {
     /// Starts with the state of a snapshot, or an empty one.
-    pub(crate) fn new(snapshots: SnapshotDir, newest: Option<Content>, events_max: usize) -> (Self, Arc<SharedState>) {
+    pub(crate) fn new(snapshots: SnapshotDir, newest: Option<Content>, events_max: usize, observer: Observer) -> (Self, Arc<SharedState>) {
         let (meta, state) = newest.map(|content| (content.meta, content.state)).unwrap_or_default();
         let index = meta.last_log_id.map_or(0, |last| last.index);
+        observer(Progress::Restored { index, state: &state });
         let shared = Arc::new(SharedState {
             state: RwLock::new(state),
             events: EventLog::new(events_max, index),
             applied: watch::Sender::new(index),
         });
-        (Self { shared: shared.clone(), snapshots, applied: meta.last_log_id, membership: meta.last_membership }, shared)
+        (Self { shared: shared.clone(), snapshots, applied: meta.last_log_id, membership: meta.last_membership, observer }, shared)
     }
 
     fn apply_entry(&mut self, entry: Entry) -> Result<EntryResults, StorageError> {
@@ -83,6 +86,7 @@ impl StateMachine {
     /// Applies an entry without commands.
     fn skip(&self, index: u64) -> EntryResults {
         let _state = self.shared.state.write().expect("apply is total: it does not panic");
+        (self.observer)(Progress::Entry(index));
         self.shared.events.publish(index, Vec::new());
         self.shared.applied.send_replace(index);
         EntryResults::default()
@@ -99,7 +103,10 @@ impl StateMachine {
         let mut results = Vec::with_capacity(payload.batch.commands().len());
         let mut apply = |state: &mut ClusterState| {
             for command in payload.batch.commands() {
+                let before = matches!(command, Command::By { .. }).then(|| state.clone());
                 let applied = state.apply(command);
+                let (index, before) = (log_id.index, before.as_ref());
+                (self.observer)(Progress::Command { index, before, after: state, events: &applied.events });
                 events.extend(applied.events);
                 results.push(applied.result);
             }
@@ -116,6 +123,7 @@ impl StateMachine {
             Some(changed) => *state = changed,
             None => apply(&mut state),
         }
+        (self.observer)(Progress::Entry(log_id.index));
         self.shared.events.publish(log_id.index, events);
         self.shared.applied.send_replace(log_id.index);
         drop(state);
@@ -163,6 +171,7 @@ impl RaftStateMachine<Types> for StateMachine {
                 snapshot_id: self.applied.map_or_else(|| "empty".to_owned(), |applied| applied.to_string()),
             },
             snapshots: self.snapshots.clone(),
+            observer: Arc::clone(&self.observer),
         }
     }
 
@@ -184,6 +193,7 @@ impl RaftStateMachine<Types> for StateMachine {
         self.membership = meta.last_membership.clone();
         let mut current = self.shared.state.write().expect("apply is total: it does not panic");
         let before = std::mem::replace(&mut *current, *state);
+        (self.observer)(Progress::Restored { index, state: &current });
         self.shared.events.reset(index);
         self.shared.applied.send_replace(index);
         drop(current);
@@ -202,14 +212,19 @@ pub(crate) struct Builder {
     state: ClusterState,
     meta: SnapshotMeta,
     snapshots: SnapshotDir,
+    observer: Observer,
 }
 
 impl RaftSnapshotBuilder<Types> for Builder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
         let state = std::mem::take(&mut self.state);
-        let (meta, snapshots) = (self.meta.clone(), self.snapshots.clone());
-        let written = tokio::task::spawn_blocking(move || snapshots.write(&meta, &state)).await;
-        written
+        let (meta, snapshots, observer) = (self.meta.clone(), self.snapshots.clone(), Arc::clone(&self.observer));
+        let write = move || {
+            observer(Progress::BeforeSnapshot);
+            snapshots.write(&meta, &state)
+        };
+        tokio::task::spawn_blocking(write)
+            .await
             .map_err(|error| StorageIOError::write_snapshot(Some(self.meta.signature()), &error))?
             .map_err(snapshot_error(ErrorVerb::Write))?;
         let newest = newest(&self.snapshots)?.ok_or_else(|| {

@@ -19,7 +19,7 @@ impl StoreBuilder<Types, LogStore, StateMachine, tempfile::TempDir> for Stores {
         let lock = wal::lock(dir.path()).unwrap();
         let (log, _ended) = log::open(dir.path(), identity, lock, 1000).unwrap();
         let (snapshots, newest) = SnapshotDir::open(dir.path(), identity.cluster).unwrap();
-        let (machine, _shared) = StateMachine::new(snapshots, newest, 100);
+        let (machine, _shared) = StateMachine::new(snapshots, newest, 100, Arc::new(|_| ()));
         Ok((dir, log, machine))
     }
 }

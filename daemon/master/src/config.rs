@@ -4,6 +4,7 @@ use drover_core::ids::Role;
 use drover_core::leader::frameworks::OFFER_TIMEOUT;
 use drover_core::state::Bounds;
 use drover_core::time::Millis;
+use drover_history::Retention;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -19,7 +20,7 @@ pub struct MasterConfig {
     pub name: String,
     /// Name of the cluster, for people.
     pub cluster_name: Option<String>,
-    /// Directory with `master/pki` and `master/raft`.
+    /// Directory with `master/pki`, `master/raft` and `master/history`.
     pub data_dir: PathBuf,
     /// Unix socket of the HTTP API. Root and the members of the group `drover` have full access through it.
     pub api_socket: Option<PathBuf>,
@@ -45,6 +46,8 @@ pub struct MasterConfig {
     pub offer_timeout: Duration,
     /// Weights of the roles, in thousandths.
     pub weights_milli: BTreeMap<Role, u64>,
+    /// Which runs and changes are kept outside the replicated state.
+    pub history: Retention,
     /// Limits for clients and other nodes.
     pub limits: Limits,
 }
@@ -225,6 +228,7 @@ impl MasterConfig {
             agent_heartbeat: Millis::from_secs(3),
             offer_timeout: OFFER_TIMEOUT,
             weights_milli: BTreeMap::new(),
+            history: Retention::default(),
             limits: Limits::default(),
         }
     }

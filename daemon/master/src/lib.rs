@@ -29,6 +29,7 @@ mod command_log;
 mod connections;
 mod delivery;
 mod frameworks;
+mod history;
 mod http;
 mod leader_loop;
 mod membership_status;
@@ -40,5 +41,6 @@ mod task_contents;
 mod volume_transfers;
 
 pub use config::{Anonymous, ApiAccess, Limits, MasterConfig, Protection};
+pub use drover_history::Retention;
 pub use metrics::MASTER as METRICS;
 pub use run::run;

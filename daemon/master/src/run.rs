@@ -7,6 +7,7 @@ use crate::cluster_listener::{ClientHandler, ClusterListener, Handler};
 use crate::config::{MasterConfig, Protection};
 use crate::connections::{BACKLOG, ConnectionLimiter};
 use crate::delivery::Explain;
+use crate::history::{self, HISTORY_PATH};
 use crate::http::forward::FORWARD_PREFIX;
 use crate::http::{self, Api, Origin};
 use crate::leader_loop::LeaderLoop;
@@ -20,6 +21,7 @@ use drover_api::agent::{CONTENTS_PATH, SESSION_PATH, STREAMS_PATH, TRANSFERS_PAT
 use drover_consensus::{Consensus, Settings};
 use drover_core::ids::AgentId;
 use drover_core::leader::LaunchQueue;
+use drover_history::History;
 use drover_pki::client::Body;
 use drover_pki::{Credentials, PeerIdentity, Role, tls};
 use futures_util::future::BoxFuture;
@@ -60,9 +62,12 @@ async fn run_master(config: MasterConfig, ready: watch::Sender<bool>, shutdown: 
         proposal_bytes: config.limits.proposal_bytes,
         ..Settings::default()
     };
-    let consensus = Consensus::start(settings, &mut credentials, &config.data_dir.join("master/raft")).await?;
-    let served = serve(config, credentials, consensus.clone(), ready, shutdown).await;
+    let (history, observer) = history::start(&config.data_dir, &credentials, config.history);
+    let consensus = Consensus::start(settings, &mut credentials, &config.data_dir.join("master/raft"), observer).await?;
+    let served = serve(config, credentials, consensus.clone(), Arc::clone(&history), ready, shutdown).await;
     consensus.shutdown().await;
+    // Requests in progress may keep the history open until the process exits.
+    tokio::task::spawn_blocking(move || history.sync()).await?;
     served
 }
 
@@ -87,6 +92,7 @@ async fn serve(
     config: MasterConfig,
     mut credentials: Credentials,
     consensus: Consensus,
+    history: Arc<History>,
     ready: watch::Sender<bool>,
     shutdown: CancellationToken,
 ) -> anyhow::Result<()> {
@@ -103,6 +109,7 @@ async fn serve(
         launch_queue_reader,
         Arc::clone(&config),
         credentials.clone(),
+        Arc::clone(&history),
     ));
     let frameworks = Arc::clone(&api.frameworks);
     let socket = config.api_socket.as_deref().map(api_socket::open).transpose()?;
@@ -124,6 +131,7 @@ async fn serve(
         let limiter = ConnectionLimiter::new("node", config.limits.connections, config.limits.connections_per_peer);
         Arc::new(move |stream| Box::pin(api_listener::serve_on_node(stream, Arc::clone(&api), limiter.clone(), stop.clone())))
     };
+    tasks.spawn(stop.clone().run_until_cancelled_owned(history::fill_gaps(history, consensus.clone(), credentials.clone())));
     let limits = config.limits;
     let limiter = ConnectionLimiter::new("cluster", limits.cluster_connections, limits.cluster_connections_per_peer);
     let cluster_listener =
@@ -237,6 +245,7 @@ async fn route(
             Some(stream) => agents.accept_stream(&AgentId::new(peer.id), stream, request.into_body()).await,
             None => http::empty(StatusCode::NOT_FOUND),
         },
+        Role::Master if path == HISTORY_PATH => history::serve(Arc::clone(&api.history), request).await,
         Role::Master if path == KEYS_PATH => api.secret_keys.serve(request).await,
         Role::Master => match without_prefix(request.uri()) {
             Some(uri) => {

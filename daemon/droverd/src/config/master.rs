@@ -6,7 +6,7 @@ use super::values::{
 };
 use drover_core::ids::Role;
 use drover_core::state::Bounds;
-use drover_master::{Anonymous, ApiAccess, Limits, MasterConfig, Protection};
+use drover_master::{Anonymous, ApiAccess, Limits, MasterConfig, Protection, Retention};
 use std::convert::identity;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -47,6 +47,7 @@ pub(super) fn master(reader: &mut Reader<'_>, name: &str, advertised: Option<&st
         agent_timeout: reader.value("agent_timeout", default.agent_timeout, duration),
         agent_heartbeat: reader.value("agent_heartbeat", default.agent_heartbeat, duration),
         offer_timeout: reader.value("offer_timeout", default.offer_timeout, span),
+        history: reader.table("history", |reader| retention(reader, default.history)),
         limits: reader.table("limits", |reader| limits(reader, default.limits)),
         weights_milli: reader
             .tables("roles", |reader| reader.value("weight", 1000, weight))
@@ -103,6 +104,19 @@ fn api_access(reader: &mut Reader<'_>) -> ApiAccess {
         None => Protection::Default,
     };
     ApiAccess { anonymous, names, protection }
+}
+
+fn retention(reader: &mut Reader<'_>, default: Retention) -> Retention {
+    // A number counts as seconds, so `30` would delete nearly everything.
+    let age = |value: &toml::Value| {
+        let age = duration(value).ok().filter(|age| age.0 >= 3_600_000);
+        age.ok_or_else(|| "must be a duration of at least an hour, such as \"30d\"".to_owned())
+    };
+    Retention {
+        max_age: reader.value("max_age", default.max_age, age),
+        runs_per_job: reader.value("runs_per_job", default.runs_per_job, count(20..=1_000_000)),
+        bytes: reader.value("size", default.bytes, size_within(1 << 20, 1 << 40, "1M", "1T")),
+    }
 }
 
 fn weight(value: &toml::Value) -> Result<u64, String> {

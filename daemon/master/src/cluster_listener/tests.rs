@@ -73,6 +73,7 @@ pub(crate) struct Machine {
 }
 
 struct Running {
+    history: Arc<drover_history::History>,
     consensus: Consensus,
     shutdown: CancellationToken,
     listening: JoinHandle<()>,
@@ -136,7 +137,8 @@ impl Machine {
 
     pub(crate) async fn start(&mut self) -> Result<(), StartError> {
         let mut credentials = Credentials::load(self.data_dir.path(), Role::Master)?;
-        let consensus = Consensus::start(self.settings, &mut credentials, &self.raft_dir()).await?;
+        let (history, observer) = crate::history::start(self.data_dir.path(), &credentials, crate::Retention::default());
+        let consensus = Consensus::start(self.settings, &mut credentials, &self.raft_dir(), observer).await?;
         let handler: Handler = Arc::new(|peer, request| {
             Box::pin(async move { Response::new(client::full(format!("{} requests {}", peer.role, request.uri().path()))) })
         });
@@ -145,12 +147,16 @@ impl Machine {
         let socket = TcpListener::bind(self.address).await.unwrap();
         let shutdown = CancellationToken::new();
         let listening = tokio::spawn(listener.run(socket, shutdown.clone()));
-        self.running = Some(Running { consensus, shutdown, listening });
+        self.running = Some(Running { consensus, history, shutdown, listening });
         Ok(())
     }
 
+    pub(crate) fn history(&self) -> Arc<drover_history::History> {
+        Arc::clone(&self.running.as_ref().unwrap().history)
+    }
+
     pub(crate) async fn stop(&mut self) {
-        let Running { consensus, shutdown, listening } = self.running.take().unwrap();
+        let Running { consensus, shutdown, listening, history: _history } = self.running.take().unwrap();
         shutdown.cancel();
         consensus.shutdown().await;
         soon("the listener ends", listening).await.unwrap();

@@ -19,6 +19,7 @@ use crate::volume_transfers::VolumeTransfers;
 use drover_consensus::Consensus;
 use drover_core::leader::LaunchQueue;
 use drover_core::state::ClusterState;
+use drover_history::History;
 use drover_pki::Credentials;
 use std::sync::Arc;
 use tokio::sync::{Mutex, Semaphore, watch};
@@ -41,6 +42,7 @@ pub(crate) struct Api {
     pub(crate) config: Arc<MasterConfig>,
     pub(crate) secret_keys: Arc<SecretKeys>,
     pub(crate) deliveries: Arc<Deliveries>,
+    pub(crate) history: Arc<History>,
     /// The id of the cluster.
     pub(crate) cluster: uuid::Uuid,
     /// The certificate of the cluster's certificate authority (CA). Join tokens contain its hash.
@@ -94,6 +96,7 @@ impl Api {
         launch_queue: watch::Receiver<LaunchQueue>,
         config: Arc<MasterConfig>,
         credentials: Credentials,
+        history: Arc<History>,
     ) -> Self {
         let limits = config.limits;
         let cluster = credentials.identity.cluster;
@@ -130,6 +133,7 @@ impl Api {
             agents,
             launch_queue,
             config,
+            history,
         }
     }
 

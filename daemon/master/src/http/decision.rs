@@ -333,7 +333,7 @@ mod tests {
         let config = Arc::new(MasterConfig::new("n1", master.data_dir.path().to_owned()));
         let agents = Arc::new(Agents::new(Millis(1000), 1 << 20, 10));
         let (_, launch_queue) = watch::channel(LaunchQueue::default());
-        let api = Api::new(master.consensus().clone(), agents, launch_queue, config, master.credentials());
+        let api = Api::new(master.consensus().clone(), agents, launch_queue, config, master.credentials(), master.history());
         (api, Caller { name: "root".to_owned(), grant: Grant::Admin, auth_method: AuthMethod::Socket })
     }
 

@@ -112,7 +112,7 @@ impl Master {
         let config = Arc::new(MasterConfig::new("n1", machine.data_dir.path().to_owned()));
         let agents = Arc::new(Agents::new(Millis(1000), 1 << 20, 10));
         let (_, launch_queue) = watch::channel(LaunchQueue::default());
-        let api = Api::new(machine.consensus().clone(), agents, launch_queue, config, machine.credentials());
+        let api = Api::new(machine.consensus().clone(), agents, launch_queue, config, machine.credentials(), machine.history());
         Self { machine, api: Arc::new(api) }
     }
 

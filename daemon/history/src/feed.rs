@@ -1,0 +1,125 @@
+//! What the history takes from applied commands. [`facts`] runs while the state is locked, so it only copies. The writer compares
+//! the definitions.
+
+use crate::record::{Record, subject};
+use drover_api::drover::{self as api, ChangeKind, RecordedChange, changed_fields};
+use drover_api::notifier::NotifierDefinition;
+use drover_api::{chronos, secret, v2};
+use drover_core::event::{Event, EventKind};
+use drover_core::ids::JobName;
+use drover_core::notifier::Notifier;
+use drover_core::state::{AppRecord, ClusterState, JobEntry};
+use serde_json::Value;
+use std::sync::Arc;
+
+/// Most fields that a change names, and the most characters of each.
+const FIELDS_MAX: usize = 50;
+const FIELD_CHARS_MAX: usize = 200;
+
+/// Something to write.
+pub(crate) enum Fact {
+    Record(Record),
+    Change(Box<Change>),
+    /// Contains the subject of its records.
+    JobRemoved(Vec<u8>),
+}
+
+/// An event that a principal has caused.
+pub(crate) struct Change {
+    event: api::Event,
+    definitions: Definitions,
+}
+
+/// A definition before and after a command.
+enum Definitions {
+    None,
+    App([Option<Arc<AppRecord>>; 2]),
+    Job([Option<Arc<JobEntry>>; 2]),
+    Notifier([Option<Arc<Notifier>>; 2]),
+}
+
+/// The facts of one command in the entry `index`. `before` is the state before it, if a principal has requested it.
+pub(crate) fn facts(index: u64, before: Option<&ClusterState>, after: &ClusterState, events: &[Event]) -> Vec<Fact> {
+    let created_at = |state: &ClusterState, job: &JobName| state.jobs.get(job).map(|entry| entry.record.created_at);
+    let mut facts = Vec::new();
+    for event in events {
+        facts.extend(match &event.kind {
+            EventKind::RunChanged(run) if !run.is_live() && !run.is_skipped() => {
+                created_at(after, &run.job).map(|created_at| Fact::Record(Record::Run { created_at, run: run.clone() }))
+            }
+            EventKind::SlotsSkipped(slots) => created_at(after, &slots.job).map(|created_at| {
+                Fact::Record(Record::Skipped { created_at, at: event.at, by: event.by.clone(), slots: slots.clone() })
+            }),
+            EventKind::JobRemoved(job) => {
+                before.and_then(|before| created_at(before, job)).map(|created_at| Fact::JobRemoved(subject(job, created_at)))
+            }
+            _ => None,
+        });
+        let Some(states) = before.map(|before| [before, after]) else { continue };
+        let definitions = match &event.kind {
+            EventKind::AppChanged(app) => Definitions::App(states.map(|state| state.apps.share(&app.id))),
+            EventKind::AppRemoved(id) => Definitions::App(states.map(|state| state.apps.share(id))),
+            EventKind::JobChanged(job) | EventKind::JobRemoved(job) => {
+                Definitions::Job(states.map(|state| state.jobs.share(job)))
+            }
+            EventKind::NotifierChanged { name, .. } => Definitions::Notifier(states.map(|state| state.notifiers.share(name))),
+            // These follow from a change that has an event of its own, or a framework causes them by connecting.
+            EventKind::TaskChanged(_)
+            | EventKind::HealthChanged { .. }
+            | EventKind::DeploymentStarted(_)
+            | EventKind::DeploymentStepSucceeded(_)
+            | EventKind::DeploymentSucceeded(_)
+            | EventKind::FrameworkSubscribed(_)
+            | EventKind::FrameworkDisconnected(_) => continue,
+            _ => Definitions::None,
+        };
+        facts.push(Fact::Change(Box::new(Change { event: api::Event::new(index, event), definitions })));
+    }
+    facts
+}
+
+impl Change {
+    pub(crate) fn into_record(self) -> Record {
+        let Self { event, definitions } = self;
+        let mut recorded = RecordedChange { event, change: None, fields: Vec::new(), instances_from: None, instances_to: None };
+        // Hidden values are compared too. Only the paths are kept, which every viewer sees.
+        secret::reveal(true, || match definitions {
+            Definitions::None => {}
+            Definitions::App(records) => {
+                let [from, to] = records.each_ref().map(|record| record.as_ref().map(|record| record.app.instances));
+                if from != to {
+                    (recorded.instances_from, recorded.instances_to) = (from, to);
+                }
+                match &records {
+                    // Scaling is frequent, and needs no comparison of JSON.
+                    [Some(before), Some(after)] if from != to && before.app.same_config(&after.app) => {
+                        (recorded.change, recorded.fields) = (Some(ChangeKind::Update), vec!["/instances".to_owned()]);
+                    }
+                    _ => compare(&mut recorded, &records, |record| {
+                        serde_json::to_value(v2::app::App::definition(&record.app, &v2::embed::Embed::default()))
+                    }),
+                }
+            }
+            Definitions::Job(entries) => {
+                compare(&mut recorded, &entries, |entry| serde_json::to_value(chronos::job(entry, chronos::Version::Two)));
+            }
+            Definitions::Notifier(notifiers) => {
+                compare(&mut recorded, &notifiers, |notifier| serde_json::to_value(NotifierDefinition::from(notifier)));
+            }
+        });
+        Record::Change(Box::new(recorded))
+    }
+}
+
+fn compare<T>(recorded: &mut RecordedChange, definitions: &[Option<Arc<T>>; 2], show: fn(&T) -> serde_json::Result<Value>) {
+    recorded.change = Some(match definitions {
+        [_, None] => ChangeKind::Remove,
+        [None, _] => ChangeKind::Create,
+        [Some(before), Some(after)] => {
+            let fields = changed_fields(&show(before).unwrap_or_default(), &show(after).unwrap_or_default());
+            let paths = fields.iter().take(FIELDS_MAX).map(|field| field.path.chars().take(FIELD_CHARS_MAX).collect());
+            recorded.fields = paths.collect();
+            ChangeKind::Update
+        }
+    });
+}

@@ -1,0 +1,127 @@
+//! [`History`], the handle that the master feeds and reads.
+
+use crate::coverage::Gap;
+use crate::feed;
+use crate::pieces::Piece;
+use crate::queue::{Item, Queue, Shared};
+use crate::reader::Reader;
+use crate::store::Retention;
+use crate::writer::{BATCH_FACTS, Writer};
+use drover_core::event::Event;
+use drover_core::state::ClusterState;
+use drover_core::time::Now;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+use tracing::warn;
+
+/// Most facts in the queue. If the writer falls further behind, they are dropped, and fetched from another master later.
+const FACTS_MAX: usize = 250_000;
+
+/// How long a reader waits for the writer.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a snapshot, a fetch or a shutdown waits for the writer.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The history of one master. Dropping it syncs and closes the store.
+pub struct History {
+    shared: Arc<Shared>,
+    writer: Option<JoinHandle<()>>,
+}
+
+impl History {
+    /// Starts the thread that opens the store in `dir`. `owner` identifies the master: the store of another one is set aside.
+    pub fn start(dir: PathBuf, owner: String, retention: Retention, clock: fn() -> Now) -> Self {
+        let shared = Arc::new(Shared::default());
+        let writer = Writer::new(Arc::clone(&shared), dir, owner, retention, clock);
+        let writer = std::thread::Builder::new().name("drover-history".to_owned()).spawn(move || writer.run());
+        Self { shared, writer: Some(writer.expect("a master that starts can start a thread")) }
+    }
+
+    /// The log continues after the entry `index`, with this state: at the start, and after a snapshot from the leader.
+    pub fn restored(&self, index: u64, state: &ClusterState) {
+        self.shared.lock().applied.push((index, index));
+        self.seed(index, state.clone());
+    }
+
+    /// A command of the entry `index` was applied. `before` is the state before it, if a principal has requested it. Does not block.
+    pub fn command_applied(&self, index: u64, before: Option<&ClusterState>, after: &ClusterState, events: &[Event]) {
+        let facts = feed::facts(index, before, after, events);
+        if !facts.is_empty() {
+            self.shared.lock().current.extend(facts);
+        }
+    }
+
+    /// An entry was applied, with or without commands. Does not block.
+    pub fn entry_applied(&self, index: u64) {
+        let mut queue = self.shared.lock();
+        let facts = std::mem::take(&mut queue.current);
+        if queue.facts > FACTS_MAX {
+            warn!("the history is written too slowly; dropping {} records", queue.facts);
+            (queue.items, queue.facts, queue.applied) = (Vec::new(), 0, vec![(index - 1, index)]);
+        }
+        if let Some((_, last)) = queue.applied.last_mut() {
+            *last = index;
+        }
+        if facts.is_empty() {
+            return;
+        }
+        queue.facts += facts.len();
+        queue.items.push(Item::Entry(index, facts));
+        if queue.items.len() == 1 || queue.facts >= BATCH_FACTS {
+            self.shared.has_work.notify_one();
+        }
+    }
+
+    /// Adds the runs of the state after the entry `index`, if entries before it are missing.
+    pub fn seed(&self, index: u64, state: ClusterState) {
+        self.shared.lock().items.push(Item::Seed(index, Box::new(state)));
+        self.shared.has_work.notify_one();
+    }
+
+    /// Blocks until the records of all applied entries are on the disk. If that fails, they become a gap.
+    pub fn sync(&self) {
+        if !self.flush(WRITE_TIMEOUT, |queue| queue.needs_sync = true) {
+            warn!("the history is not on the disk after {} s, ignoring", WRITE_TIMEOUT.as_secs());
+        }
+    }
+
+    /// Blocks until the records of all applied entries can be read.
+    pub fn reader(&self) -> Reader {
+        let is_current = self.flush(READ_TIMEOUT, |_| ());
+        Reader::new(&self.shared, is_current)
+    }
+
+    /// The entries that this master lacks, oldest first.
+    pub fn gaps(&self) -> Vec<Gap> {
+        self.shared.lock().gaps.clone()
+    }
+
+    /// Blocks until a piece from another master is written. Returns whether it is.
+    pub fn add(&self, piece: Piece) -> bool {
+        let item = Item::Fetched(piece.span, piece.records);
+        self.flush(WRITE_TIMEOUT, |queue| queue.items.push(item)) && self.shared.lock().database.is_some()
+    }
+
+    /// Changes the queue, and waits until the writer has handled all of it. Returns whether it has.
+    fn flush(&self, timeout: Duration, change: impl FnOnce(&mut Queue)) -> bool {
+        let mut queue = self.shared.lock();
+        change(&mut queue);
+        queue.requested += 1;
+        let number = queue.requested;
+        self.shared.has_work.notify_one();
+        let waited = self.shared.has_written.wait_timeout_while(queue, timeout, |queue| queue.completed < number);
+        !waited.expect("nothing panics while it holds the queue").1.timed_out()
+    }
+}
+
+impl Drop for History {
+    fn drop(&mut self) {
+        let has_written = self.flush(WRITE_TIMEOUT, |queue| (queue.needs_sync, queue.is_stopping) = (true, true));
+        if !has_written || self.writer.take().is_some_and(|writer| writer.join().is_err()) {
+            warn!("the history was not closed, ignoring");
+        }
+    }
+}

@@ -1,0 +1,1 @@
+//! Tests of the history as the master uses it.

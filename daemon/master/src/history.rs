@@ -1,0 +1,113 @@
+//! Connects the history to consensus, and fetches the records that this master lacks from the others.
+
+use crate::clock;
+use crate::http::{empty, json};
+use drover_consensus::{Consensus, Member, Observer, Progress};
+use drover_history::{History, PIECE_BYTES_MAX, Piece, PieceRequest, Retention};
+use drover_pki::Credentials;
+use drover_pki::client::{self, Body, ClusterClient, error_chain};
+use drover_pki::tls::Expect;
+use http_body_util::{BodyExt, Limited};
+use hyper::body::Incoming;
+use hyper::{Request, Response, StatusCode};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+use tracing::{debug, info};
+
+/// The path at which a master serves pieces of its history to the others. Earlier releases respond with 404.
+pub(crate) const HISTORY_PATH: &str = "/cluster/v1/history";
+
+const REQUEST_BYTES_MAX: usize = 1 << 20;
+
+/// Time limit for one piece.
+const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Interval at which a master looks for new gaps.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The time between two attempts to close the same gaps doubles up to this one. No master may ever have their records.
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
+
+/// Starts the history of this master. Returns it with the observer that feeds it.
+pub(crate) fn start(data_dir: &Path, credentials: &Credentials, retention: Retention) -> (Arc<History>, Observer) {
+    let owner = format!("{} {}", credentials.identity.cluster, credentials.identity.id);
+    let history = Arc::new(History::start(data_dir.join("master/history"), owner, retention, clock::time_and_monotonic));
+    // Tasks of consensus may outlive the master, and must not keep the store open.
+    let weak = Arc::downgrade(&history);
+    let observer: Observer = Arc::new(move |progress| {
+        let Some(history) = weak.upgrade() else { return };
+        match progress {
+            Progress::Restored { index, state } => history.restored(index, state),
+            Progress::Command { index, before, after, events } => history.command_applied(index, before, after, events),
+            Progress::Entry(index) => history.entry_applied(index),
+            Progress::BeforeSnapshot => history.sync(),
+        }
+    });
+    (history, observer)
+}
+
+/// Handles the request of another master.
+pub(crate) async fn serve(history: Arc<History>, request: Request<Incoming>) -> Response<Body> {
+    let body = timeout(PIECE_TIMEOUT, Limited::new(request.into_body(), REQUEST_BYTES_MAX).collect()).await;
+    let body = body.ok().and_then(Result::ok).map(|body| body.to_bytes());
+    let Some(request) = body.and_then(|body| serde_json::from_slice::<PieceRequest>(&body).ok()) else {
+        return empty(StatusCode::BAD_REQUEST);
+    };
+    let response = tokio::task::spawn_blocking(move || json(StatusCode::OK, &history.reader().piece(&request)));
+    response.await.unwrap_or_else(|_| empty(StatusCode::INTERNAL_SERVER_ERROR))
+}
+
+/// Closes the gaps of the history, as far as the other masters have their records. Never returns.
+pub(crate) async fn fill_gaps(history: Arc<History>, consensus: Consensus, credentials: Credentials) {
+    let (mut known, mut delay, mut retry_at) = (Vec::new(), CHECK_INTERVAL, Instant::now());
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let gaps = history.gaps();
+        if gaps.is_empty() || (gaps == known && Instant::now() < retry_at) {
+            known = gaps;
+            continue;
+        }
+        if gaps != known {
+            let (index, state) = consensus.copy();
+            history.seed(index, state);
+            delay = CHECK_INTERVAL;
+        }
+        let local = consensus.local_master().id;
+        for member in consensus.members().iter().filter(|member| member.id != local) {
+            if let Err(why) = fetch(&history, &credentials, member).await {
+                debug!(master = member.name, why, "no history was fetched, ignoring");
+            }
+        }
+        known = history.gaps();
+        if known.is_empty() {
+            info!("the history is complete");
+        }
+        delay = RETRY_DELAY_MAX.min(delay * 2);
+        retry_at = Instant::now() + delay;
+    }
+}
+
+/// Fetches all that one master has of the gaps, one piece at a time.
+async fn fetch(history: &Arc<History>, credentials: &Credentials, member: &Member) -> Result<(), String> {
+    let client = ClusterClient::new(credentials, member.address.as_str(), Expect::Master(member.id));
+    let mut wanted = PieceRequest::new(history.gaps());
+    while !history.gaps().is_empty() {
+        let body = client::full(serde_json::to_vec(&wanted).expect("plain data encodes"));
+        let request = Request::post(HISTORY_PATH).body(body).expect("a constant path makes a request");
+        let response = timeout(PIECE_TIMEOUT, client.call(request, PIECE_BYTES_MAX)).await;
+        let response = response.map_err(|_| "it does not respond".to_owned())?.map_err(|error| error_chain(&error))?;
+        if response.status() != StatusCode::OK {
+            return Err(format!("it responds with {}", response.status()));
+        }
+        let piece: Option<Piece> = serde_json::from_slice(response.body()).map_err(|error| error.to_string())?;
+        let Some(piece) = piece else { break };
+        wanted.advance(&piece);
+        let history = Arc::clone(history);
+        if !tokio::task::spawn_blocking(move || history.add(piece)).await.unwrap_or(false) {
+            return Err("the piece was not written".to_owned());
+        }
+    }
+    Ok(())
+}
