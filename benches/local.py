@@ -61,14 +61,15 @@ class Master(Daemons):
 
     address = "127.0.0.1:7070"
 
-    def __init__(self, directory: Path):
+    def __init__(self, directory: Path, tables: str = ""):
+        """`tables`: more of its configuration."""
         super().__init__("master", directory)
         self.data = self.directory / "data"
         droverd, drover = host.binaries()
         self.config = self.directory / "drover.toml"
         self.config.write_text(
             f'name = "m1"\ndata_dir = "{self.data}"\n[master]\napi_listen = "{self.address}"\ncluster_listen = "127.0.0.1:7071"\n'
-            f'advertise = "127.0.0.1:7071"\napi_socket = "off"\napi.anonymous = "admin"\n[master.limits]{LIMITS}'
+            f'advertise = "127.0.0.1:7071"\napi_socket = "off"\napi.anonymous = "admin"\n[master.limits]{LIMITS}{tables}'
         )
         host.run(str(drover), "cluster", "init", "--data-dir", str(self.data), "--name", "m1", "--advertise", "127.0.0.1:7071")
         self.run()
@@ -79,6 +80,10 @@ class Master(Daemons):
 
     def kill(self) -> None:
         self.process.kill()
+        self.process.wait()
+
+    def stop(self) -> None:
+        self.process.terminate()
         self.process.wait()
 
     def ask(self, method: str, path: str, body=None):

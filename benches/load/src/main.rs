@@ -5,6 +5,7 @@ mod allocate;
 mod decide;
 mod disk;
 mod growth;
+mod history;
 mod pages;
 mod writes;
 
@@ -31,6 +32,8 @@ enum Arguments {
     },
     /// Simulated agents, connected to the leader of a cluster until standard input is closed.
     Agents(agents::Options),
+    /// Adds finished runs to the history of a stopped master.
+    History(history::Options),
     /// The requests of open pages of the web interface.
     Pages(pages::Options),
     /// The computations of a master for growing numbers of apps, jobs and nodes.
@@ -58,6 +61,7 @@ fn main() -> anyhow::Result<()> {
         Arguments::Writes(options) => writes::run(&options)?,
         Arguments::Disk { directory, seconds } => disk::run(&directory, seconds)?,
         Arguments::Agents(options) => agents::run(&options)?,
+        Arguments::History(options) => history::run(&options)?,
         Arguments::Pages(options) => pages::run(options)?,
         Arguments::Growth { sizes } => growth::run(&sizes)?,
         Arguments::Allocate { sizes } => allocate::run(&sizes)?,
