@@ -66,6 +66,8 @@ def main() -> None:
                 page.run_job("fetch")
             with step("a failed job shows its error, and the job after it is blocked"):
                 page.fail_job("backup", "check-backup")
+            with step("a chain gets policies, fails, is rerun, skipped and backfilled, and its history shows that"):
+                page.repair("extract")
             with step("simultaneous changes of a job do not overwrite each other"):
                 page.change_job("fetch")
             with step("a new app or job does not overwrite an existing one"):
@@ -262,6 +264,49 @@ class Page:
         expect(page.locator("main dl").last).to_contain_text("hostname LIKE n.*")
         expect(self.open(f"jobs/{dependent}").get_by_role("heading", level=1)).to_have_text(f"{dependent} is blocked: {job} failed")
 
+    def repair(self, job: str) -> None:
+        common = {"cpus": 0.05, "mem": 32, "retries": 0}
+        jobs = [{"name": job, "cmd": "exit 3", "schedule": "0 3 1 1 *", **common}, {"name": "load", "cmd": "true", "parents": [job], **common}]
+        jobs += [{"name": "clean-up", "cmd": "true", "parents": [job], "runOn": "failure", **common}]
+        self.cluster.ask("POST", "/drover/v1/apply", {"jobs": jobs})
+        page = self.page
+        dialog, history, progress = page.get_by_role("dialog"), page.locator("#history"), page.locator("#repair")
+
+        def edit(**fields: str) -> None:
+            self.open(f"jobs/{job}/edit")
+            for field, text in fields.items():
+                control = page.locator(f"#f-{field}")
+                (control.select_option if field == "missed" else control.fill)(text)
+            page.get_by_role("button", name="Save", exact=True).click()
+            page.wait_for_url(f"**/ui/jobs/{job}")
+
+        def confirm(button: str, preview: str, **times: str) -> None:
+            page.get_by_role("button", name=button, exact=True).first.click()
+            for field, text in times.items():
+                dialog.locator(f"#{field.rstrip('_')}").fill(text)
+            expect(dialog.get_by_role("status")).to_contain_text(preview)
+            assert not Axe().run(page).response["violations"]
+            dialog.get_by_role("button", name=button, exact=True).click()
+            expect(dialog).to_have_count(0)
+
+        edit(schedule="0 3 1 1 *\n0 3 1 7 *", missed="all", retries="1", retryDelay="1s", pools="db=2")
+        expect(page.locator("main dl").last).to_contain_text("db: at most 2 runs")
+        page.get_by_role("button", name="Run now").click()
+        expect(page.locator(".attempts tbody tr")).to_contain_text(["exit 3"] * 2)
+        edit(command="true")
+        confirm("Rerun", f"{job} and load")
+        expect(progress).to_contain_text("succeeded, 1 of 1 slot complete")
+        confirm("Skip", "This skips the slot")
+        history.get_by_role("link", name="skipped 1").click()
+        expect(history.locator("details")).to_contain_text("1 slot skipped: on request of browser")
+        edit(command="sleep infinity")
+        confirm("Backfill", "This starts 4 runs", from_="2025-01-01", to="2025-12-31")
+        expect(progress).to_contain_text(f"running {job}")
+        progress.get_by_role("button", name="Cancel backfill").click()
+        expect(progress).to_contain_text("cancelled")
+        expect(page.locator("#changes")).to_contain_text(re.compile("browser.*changed command"))
+        expect(self.open("graph").get_by_role("link", name="clean-up: succeeded, on failure")).to_be_visible()
+
     def change_job(self, job: str) -> None:
         page = self.open(f"jobs/{job}/edit")
         command = page.locator("main").get_by_label("Command").first
@@ -389,7 +434,7 @@ class Page:
     def check_screens(self, pictures, framework: str) -> None:
         task = self.cluster.ask("GET", "/drover/v1/tasks?app=/shop/web")["tasks"][0]
         screens = ["", "apps", "apps/shop/web", "apps/shop/api", "apps/batch/ml", "edit/shop/db", "new", "jobs", "jobs/fetch", "jobs/fetch/edit", "new-job", "graph"]
-        screens += ["jobs/backup", "jobs?range=hour", "jobs?range=week"]
+        screens += ["jobs/backup", "jobs/extract?range=month&result=failed", "jobs?range=hour", "jobs?range=week"]
         screens += ["events", "tasks", f"tasks/{task['id']}", "nodes", f"nodes/{task['node']}", "frameworks", f"frameworks/{framework}", "settings"]
         screens += ["volumes", f"volumes/{self.cluster.ask('GET', '/drover/v1/volumes')['volumes'][0]['id']}", "secrets", "notifiers"]
         problems = []

@@ -21,7 +21,7 @@ export async function readEvents(query, signal) {
 const MARKS = /** @type {Marks} */ ({
   "app-changed": "busy", "app-removed": "off", "deployment-started": "busy", "deployment-step-succeeded": "busy",
   "deployment-succeeded": "ok", "deployment-failed": "off", "job-changed": "busy", "job-removed": "off", "master-removed": "warn",
-  "version-raised": "ok", "owner-changed": "ok", "framework-subscribed": "ok", "framework-disconnected": "warn", "framework-removed": "off",
+  "slots-skipped": "warn", "version-raised": "ok", "owner-changed": "ok", "framework-subscribed": "ok", "framework-disconnected": "warn", "framework-removed": "off",
 });
 const HEALTH = /** @type {Marks} */ ({ healthy: "ok", failing: "warn", failed: "bad" });
 const VOLUMES = /** @type {Marks} */ ({ moved: "ok", imported: "ok", aborted: "warn", deleted: "off" });
@@ -63,7 +63,7 @@ export function subjectOf(event) {
 const EVENT_TEXTS = /** @type {Record<string, string>} */ ({
   "app-changed": "changed", "app-removed": "was deleted", "deployment-started": "deployment started", "deployment-step-succeeded": "deployment",
   "deployment-succeeded": "deployment succeeded", "deployment-failed": "deployment was replaced or cancelled", "job-changed": "changed", "job-removed": "was deleted",
-  "master-removed": "was removed as a master", "version-raised": "", "owner-changed": "",
+  "master-removed": "was removed as a master", "slots-skipped": "skipped", "version-raised": "", "owner-changed": "",
   "framework-subscribed": "subscribed", "framework-disconnected": "was disconnected", "framework-removed": "was removed",
 });
 

@@ -3,7 +3,7 @@
 
 import { html, useState } from "./html.js";
 import { Ago, Button } from "./parts.js";
-import { clock, day, list, millis, moment, span, zoneHere } from "./format.js";
+import { clock, count, day, list, millis, moment, span, zoneHere } from "./format.js";
 import { mayWrite } from "./parts.js";
 import { announce } from "./announce.js";
 import { now } from "./live.js";
@@ -17,7 +17,7 @@ export const pathOf = (name) => pathTo("/drover/v1/jobs/{name}", { name });
 export const definitionPath = (name) => pathTo("/v1/scheduler/job/{name}", { name });
 
 /** Whether an event concerns jobs. @param {Api["Event"]} event */
-export const isOfJobs = ({ type }) => type === "run-changed" || type.startsWith("job-");
+export const isOfJobs = ({ type }) => type === "run-changed" || type === "slots-skipped" || type.startsWith("job-");
 
 /** Whether a job has neither a schedule nor parents. @param {Api["Job"]} job */
 export const isOnRequest = ({ schedule, parents }) => !schedule && !parents?.length;
@@ -37,13 +37,23 @@ export function allWaitingFor(held, name) {
   return [...found];
 }
 
-/** How the last attempt of a run terminated: `exit 1`, `signal 9`, `killed`. @param {Api["Run"]} run */
+/** How the last attempt of a run terminated: `exit 1`, `signal 9`, `killed`. @param {Api["Run"] | Api["Attempt"]} run */
 export function resultText({ result, exitCode, signal }) {
   if (result === "finished") return "succeeded";
   if (result === "failed" && exitCode) return `exit ${exitCode}`;
   if (result === "failed" && signal !== undefined) return `signal ${signal}`;
   return result ?? "over";
 }
+
+/** @type {Record<string, string>} */
+const SKIP_REASONS = { missed: "missed", deadline: "past the start deadline", overlap: "another run was active", requested: "on request" };
+
+/** `3 slots skipped, until 04:00: missed`. @param {Api["Skipped"] & { by?: string }} skipped */
+export const skippedText = ({ count: slots, last, reason, by }) =>
+  `${count(slots, "slot")} skipped${slots > 1 ? `, until ${moment(last)}` : ""}: ${SKIP_REASONS[reason] ?? reason}${by ? ` of ${by}` : ""}`;
+
+/** `after a failure of a or b`: the parents of a job, and which of their results start it. @param {string[]} parents @param {string} [runOn] */
+export const afterText = (parents, runOn) => (runOn === "failure" ? `after a failure of ${parents.join(" or ")}` : `after ${runOn ? "any result of " : ""}${list(parents)}`);
 
 /** The start of a run. For a run with several attempts only the last start is known, so it is the time at which the run was queued. @param {Api["Run"]} run */
 export const startOf = (run) => millis((run.attempt === 0 && run.startedAt) || run.queuedAt);

@@ -70,8 +70,8 @@ export function stories(events) {
   const storyOf = (/** @type {KeyedEvent} */ event) => {
     const { type, app = "", job = "", node = "", index } = event;
     if (type === "secret-changed" || type === "notifier-changed") return begin("other", event, [event.secret ?? event.notifier ?? ""]);
-    if (type === "volume-changed") {
-      const place = `volumes ${app || job}`, last = present.get(place);
+    if (type === "volume-changed" || type === "slots-skipped") {
+      const place = `${type} ${app || job}`, last = present.get(place);
       return last && millis(event.at) - last.to < SAME ? last : begin("other", event, [app || job], [place]);
     }
     if (type === "node-changed" || losses.has(`${index} ${node}`)) {

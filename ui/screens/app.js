@@ -1,15 +1,15 @@
 // @ts-check
 // One app: its state with the reason, its deployment, its instances, the differences between its versions, and its log.
 
-import { Fragment, html, useEffect, useState } from "../lib/html.js";
+import { Fragment, html, useState } from "../lib/html.js";
 import { Ago, Button, Command, Empty, Head, Icon, Loaded, Loading, mayWrite, Memory, More, Reasons, ErrorMessage, Section, State } from "../lib/parts.js";
 import { bytes, clock, count, cpus, day, moment, number, shortTask, span } from "../lib/format.js";
 import { differences, fieldsOf, isDefault, valueText } from "../lib/definition.js";
 import { Delete, LastChange, Restart, RollBack, Scale, Stop, endBackoff, Undo } from "./app-changes.js";
-import { events, now, useLive } from "../lib/live.js";
+import { now, useLive } from "../lib/live.js";
 import { MARKS, markOf, taskState } from "../lib/marks.js";
 import { href, withQuery } from "../lib/router.js";
-import { readEvents } from "../lib/events.js";
+import { ChangeLog, useChanges } from "../lib/changes.js";
 import { limitsOf } from "../lib/limits.js";
 import { Log } from "../lib/log.js";
 import { useStableRows, useHighlight } from "../lib/lists.js";
@@ -28,6 +28,7 @@ export default function App({ id, query }) {
   const concerns = (/** @type {Api["Event"]} */ event) => event.app === id || event.type.startsWith("deployment") || event.type === "node-changed";
   const app = useLive(pathTo("/drover/v1/apps/{id}", { id }), {}, { every: 5000, concerns });
   const listed = useLive(pathTo("/v2/apps/{id}/versions", { id }), {}, { every: 60_000, concerns: ({ type, app }) => app === id && type === "app-changed" });
+  const changes = useChanges({ app: id });
   const [Asked, ask] = useState(/** @type {any} */ (null));
   if (app.problem?.status === 404) return html`<${Missing} id=${id} />`;
   return html`<${Loaded} of=${app}>${(/** @type {Data<typeof app>} */ data) => {
@@ -50,7 +51,8 @@ export default function App({ id, query }) {
       <${Instances} data=${data} versions=${versions} open=${open} />
       <${VolumesOf} of=${{ app: id }} />
       <${About} app=${data.app} />
-      <${Versions} id=${id} data=${data} versions=${versions} chosen=${query.get("version")} isAll=${query.has("versions")} open=${open} />
+      <${Versions} id=${id} data=${data} versions=${versions} changes=${changes} chosen=${query.get("version")} isAll=${query.has("versions")} open=${open} />
+      <${ChangeLog} of=${{ app: id }} changes=${changes} />
       <${Section} title=${data.app.instances === 1 ? "Log" : "Log of all instances"} command=${`drover logs -f ${id}`}><${Log} query=${{ app: id }} label=${`Log of ${id}`} /><//>
       ${Asked && html`<${Asked.View} app=${data.app} rollout=${data.rollout} close=${close} ...${Asked.more} />`}
     <//>`;
@@ -202,26 +204,11 @@ function About({ app: { id, version, owner } }) {
   </dl><//>`;
 }
 
-/** The number of events in which the authors of versions are searched. */
-const EVENTS_SEARCHED = 10_000;
-
-/** Returns who made a version, as long as the master has that event. @param {string} id @returns {(version: string) => string | undefined} */
-function useAuthors(id) {
-  const [older, setOlder] = useState(/** @type {Api["Event"][]} */ ([]));
-  useEffect(() => {
-    const abort = new AbortController();
-    readEvents({ event_type: "app-changed", newest: EVENTS_SEARCHED }, abort.signal).then((all) => setOlder(all.filter(({ app }) => app === id)), () => {});
-    return () => abort.abort();
-  }, [id]);
-  const changes = [...older, ...events.value.filter(({ type, app }) => type === "app-changed" && app === id)];
-  return (version) => changes.find(({ message }) => message?.startsWith(`version ${version},`))?.by;
-}
-
-/** @param {{ id: string, data: Api["AppDetail"], versions: string[], chosen: string | null, isAll: boolean, open: (View: any, more?: any) => () => void }} props */
-function Versions({ id, data: { app, tasks, rollout }, versions, chosen, isAll, open }) {
+/** @param {{ id: string, data: Api["AppDetail"], versions: string[], changes: Api["RecordedChange"][], chosen: string | null, isAll: boolean, open: (View: any, more?: any) => () => void }} props */
+function Versions({ id, data: { app, tasks, rollout }, versions, changes, chosen, isAll, open }) {
   const at = Math.max(0, versions.indexOf(chosen ?? ""));
   const version = useVersion(id, versions[at]), before = useVersion(id, versions[at + 1]);
-  const authorOf = useAuthors(id);
+  const authorOf = (/** @type {string} */ of) => changes.find(({ message }) => message?.startsWith(`version ${of},`))?.by;
   const shown = isAll ? versions : versions.slice(0, Math.max(VERSIONS_MAX, at + 1));
   const label = (/** @type {string} */ of) => labelOf(of, versions);
   const capital = (/** @type {string} */ text) => text[0].toUpperCase() + text.slice(1);

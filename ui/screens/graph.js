@@ -1,13 +1,14 @@
 // @ts-check
-// The dependencies between jobs, from left to right, and as a table. Edges to waiting jobs are dashed.
+// The dependencies between jobs, from left to right, and as a table. Edges to waiting jobs are dashed, and those to
+// jobs that follow a failure are dotted.
 
 import { html, useLayoutEffect, useRef } from "../lib/html.js";
 import { Cells, Command, Empty, Head, Icon, Loaded, Section, State, mayWrite } from "../lib/parts.js";
-import { clock, count, list, moment, span } from "../lib/format.js";
+import { clock, count, moment, span } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { markOf, MARKS, runState } from "../lib/marks.js";
 import { href, withQuery } from "../lib/router.js";
-import { startOf, resultText, allWaitingFor, waitingEdges, isOfJobs, pathOf, RunNow } from "../lib/jobs.js";
+import { afterText, startOf, resultText, allWaitingFor, waitingEdges, isOfJobs, pathOf, RunNow } from "../lib/jobs.js";
 
 /** The size of a job's box, and the distance to the next one, in pixels. */
 const BOX = { width: 164, height: 48 }, STEP = { x: 204, y: 72 };
@@ -45,7 +46,8 @@ function Headline({ graph, worst }) {
   const held = allWaitingFor(waitingEdges(graph), worst.name), crumbs = [["Jobs", href("jobs")], ["Dependencies", href("graph")]];
   const title = held.length ? `${count(held.length, "job is", "jobs are")} waiting for ${worst.name}` : worst.state === "failed" ? `${worst.name} failed, but no job is waiting for it` : "No job is waiting for a failed one";
   return html`<${Head} mark=${held.length || worst.state === "failed" ? markOf("job", worst.state) : "ok"} title=${title} crumbs=${crumbs} command=${held.length ? `drover why ${held[0]}` : "drover jobs list"}>
-    ${held.length ? `They run automatically when it succeeds.` : "A job runs when all its parents have succeeded."}<//>`;
+    ${held.length ? `They run automatically when it succeeds.` : "A job runs when all its parents have succeeded."}
+    ${graph.jobs.some(({ runOn }) => runOn) && " Dotted lines lead to jobs that run after a failure."}<//>`;
 }
 
 /** The jobs connected with one job, if there are too many for one drawing. @param {{ of: string, all: Api["JobGraph"] }} props */
@@ -57,7 +59,7 @@ function Part({ of, all }) {
 /** @param {{ graph: Api["JobGraph"], chosen: string }} props */
 function Drawing({ graph: { columns, rows, jobs, edges }, chosen }) {
   const view = useRef(/** @type {any} */ (null));
-  const places = new Map(jobs.map((job) => [job.name, { x: 1 + STEP.x * job.column, y: 1 + STEP.y * job.row }]));
+  const places = new Map(jobs.map((job) => [job.name, { x: 1 + STEP.x * job.column, y: 1 + STEP.y * job.row, runOn: job.runOn }]));
   const width = STEP.x * (columns - 1) + BOX.width + 2, height = STEP.y * (rows - 1) + BOX.height + 2;
   // On a narrow screen, scroll to the selected job.
   useLayoutEffect(() => {
@@ -70,14 +72,14 @@ function Drawing({ graph: { columns, rows, jobs, edges }, chosen }) {
         <marker id=${id} viewBox="0 0 8 8" refX="7" refY="4" markerWidth="6" markerHeight="6" orient="auto"><path d="M0 0 8 4 0 8z" class=${kind} /></marker>`)}</defs>
       ${edges.map(({ from, to, held, via = [] }) => {
         const a = places.get(from), b = places.get(to);
-        return a && b && html`<path key=${`${from} ${to}`} class=${held ? "edge held" : "edge"} d=${path(a, b, via)} marker-end=${`url(#${held ? "g-held" : "g-tip"})`} />`;
+        return a && b && html`<path key=${`${from} ${to}`} class=${`edge ${held ? "held" : ""} ${b.runOn ? "else" : ""}`} d=${path(a, b, via)} marker-end=${`url(#${held ? "g-held" : "g-tip"})`} />`;
       })}
-      ${jobs.map(({ name, state }) => {
-        const { x = 0, y = 0 } = places.get(name) ?? {}, mark = markOf("job", state);
-        return html`<a key=${name} href=${withQuery({ job: name })} aria-current=${name === chosen ? "true" : undefined} aria-label=${`${name}: ${state}`}><title>${name}</title><g class=${mark}>
+      ${jobs.map(({ name, state, runOn }) => {
+        const { x = 0, y = 0 } = places.get(name) ?? {}, mark = markOf("job", state), sub = `${state}${runOn ? `, ${runOn === "failure" ? "on failure" : runOn}` : ""}`;
+        return html`<a key=${name} href=${withQuery({ job: name })} aria-current=${name === chosen ? "true" : undefined} aria-label=${`${name}: ${sub}`}><title>${name}</title><g class=${mark}>
           <rect x=${x} y=${y} width=${BOX.width} height=${BOX.height} rx="6" />
           <svg x=${x + 10} y=${y + 8} width="16" height="16" class=${`i ${mark}`} aria-hidden="true"><use href=${`#i-${mark}`} /></svg>
-          <text class="name" x=${x + 34} y=${y + 21}>${name.length > NAME ? `${name.slice(0, NAME - 1)}…` : name}</text><text class="sub" x=${x + 34} y=${y + 38}>${state}</text></g></a>`;
+          <text class="name" x=${x + 34} y=${y + 21}>${name.length > NAME ? `${name.slice(0, NAME - 1)}…` : name}</text><text class="sub" x=${x + 34} y=${y + 38}>${sub}</text></g></a>`;
       })}
     </svg></section>`;
 }
@@ -109,7 +111,7 @@ function Chosen({ name, graph }) {
     const sums = Object.fromEntries(MARKS.map((mark) => [mark, marks.filter((/** @type {string} */ one) => one === mark).length]));
     const bad = sums.bad;
     return html`<h2 class="st"><${Icon} mark=${mark} /><a href=${href("job", name)}>${name}</a></h2>
-      <p class="dim">${after.length ? `after ${list(after)}` : job.meaning ?? job.schedule ?? "on request"}</p>
+      <p class="dim">${after.length ? afterText(after, job.runOn) : job.meaning ?? job.schedule ?? "on request"}</p>
       <dl class="facts">
         <dt>State</dt><dd>${job.state === "failed" && job.last ? `${resultText(job.last)}, ${count(job.last.attempt + 1, "attempt")}` : job.reason ?? job.state}</dd>
         ${run && html`<dt>Last run</dt><dd>${moment(startOf(run))}${run.endedAt ? ` to ${clock(run.endedAt)}` : ""}${run.node && `, ${run.node}`}</dd>`}
@@ -133,8 +135,8 @@ function Table({ graph, jobs }) {
   return html`<${Section} title="Table">
     <table>
       <thead><tr><th scope="col">Job</th><th scope="col">State</th><th scope="col">Runs after</th></tr></thead>
-      <tbody>${jobs.slice(0, ROWS).map(({ name, state }) => html`<tr key=${name}><th scope="row"><a href=${href("job", name)}>${name}</a></th>
-        <td><${State} mark=${markOf("job", state)}>${state}<//></td><td class="dim">${parents.get(name)?.map((parent, at) => html`${at > 0 && ", "}<a href=${href("job", parent)}>${parent}</a>`) ?? "–"}</td></tr>`)}</tbody>
+      <tbody>${jobs.slice(0, ROWS).map(({ name, state, runOn }) => html`<tr key=${name}><th scope="row"><a href=${href("job", name)}>${name}</a></th>
+        <td><${State} mark=${markOf("job", state)}>${state}<//></td><td class="dim">${parents.get(name)?.map((parent, at) => html`${at > 0 && ", "}<a href=${href("job", parent)}>${parent}</a>`) ?? "–"}${runOn && ` (${runOn === "failure" ? "on failure" : runOn})`}</td></tr>`)}</tbody>
     </table>
     ${(jobs.length > ROWS || graph.truncated) && html`<p class="more"><a href=${href("jobs")}>${jobs.length > ROWS && !graph.truncated ? count(jobs.length - ROWS, "more job") : "All jobs"}</a></p>`}
   <//>`;

@@ -1,16 +1,19 @@
 // @ts-check
-// One job: its state, its dependencies, its runs with their logs, its schedule and its definition.
+// One job: its state, its dependencies, its runs with their logs, its history, its schedule, its definition and its changes.
 
 import { html, useRef, useState } from "../lib/html.js";
-import { Button, Chips, Command, Head, Icon, Loaded, Reasons, Section, mayWrite } from "../lib/parts.js";
-import { bytes, clock, count, date, day, list, millis, moment, number, shell, span, zoneHere } from "../lib/format.js";
+import { Button, Chips, Command, Head, Icon, Loaded, Reasons, Section, State, mayWrite } from "../lib/parts.js";
+import { bytes, clock, count, date, day, list, millis, moment, number, period, shell, span, zoneHere } from "../lib/format.js";
 import { linesOf } from "../lib/definition.js";
 import { status, useLive } from "../lib/live.js";
 import { markOf, runState, worst } from "../lib/marks.js";
 import { href, withQuery } from "../lib/router.js";
-import { startOf, definitionPath, resultText, allWaitingFor, waitingEdges, isOfJobs, isOnRequest, pathOf, RunNow, duration, durationText, Until, when } from "../lib/jobs.js";
+import { startOf, definitionPath, resultText, allWaitingFor, waitingEdges, isOfJobs, isOnRequest, pathOf, RunNow, skippedText, duration, durationText, Until, when } from "../lib/jobs.js";
 import { useStableRows } from "../lib/lists.js";
 import { Delete, RunWith, switchTo } from "./job-changes.js";
+import { History, useHistory } from "./job-history.js";
+import { Progress, RepairButton } from "./job-repairs.js";
+import { ChangeLog, useChanges } from "../lib/changes.js";
 import { Log, useLastOutput } from "../lib/log.js";
 import { StopTask } from "../lib/tasks.js";
 import { Why } from "../lib/why.js";
@@ -33,22 +36,32 @@ export function Job({ name, query }) {
   const detail = useLive(pathOf(name), {}, { concerns: isOfIt });
   const around = useLive("/drover/v1/graph", { job: name }, { concerns: isOfJobs });
   const definition = useLive(definitionPath(name), {}, { every: 60_000, concerns: (event) => event.job === name && event.type === "job-changed" });
+  const history = useHistory(name, query), changes = useChanges({ job: name });
   const group = definition.data?.group;
   const shown = useRef(/** @type {string | undefined} */ (undefined));
   return html`<${Loaded} of=${detail}>${(/** @type {Data<typeof detail>} */ { job, runs }) => {
     const graph = around.data ?? { jobs: [], edges: [] };
-    const find = (/** @type {string | null | undefined} */ id) => runs.find((run) => run.id === id);
+    const recorded = history.page.data?.runs.filter((run) => run.state === "done") ?? [];
+    const find = (/** @type {string | null | undefined} */ id) => runs.find((run) => run.id === id) ?? recorded.find((run) => run.id === id);
     // When the next run starts, the page keeps showing the log that the user is reading.
     const chosen = find(query.get("run")) ?? find(shown.current) ?? runs[0];
     shown.current = chosen?.id;
+    // Of finished runs, only the history has the attempts.
+    const full = recorded.find((run) => run.id === chosen?.id) ?? chosen;
     return html`<${Headline} job=${job} group=${group} runs=${runs} graph=${graph} />
+      ${job.repair && isCurrent(job.repair, runs) && html`<${Progress} repair=${job.repair} group=${group} />`}
       ${graph.edges.length > 0 && html`<${Dependencies} job=${job} graph=${graph} />`}
       ${runs.length > 0 && html`<${RunsChart} job=${job} runs=${runs} chosen=${chosen} />
-        <div class="cols"><${RunsList} runs=${runs} chosen=${chosen} all=${query.get("runs") === "all"} /><${Run} key=${chosen.id} run=${chosen} group=${group} name=${nameOf(chosen, runs)} attempt=${query.get("attempt")} /></div>`}
+        <div class="cols"><${RunsList} runs=${runs} chosen=${chosen} all=${query.get("runs") === "all"} /><${Run} key=${chosen.id} run=${full} group=${group} name=${nameOf(chosen, runs)} attempt=${query.get("attempt")} /></div>`}
+      ${(runs.length > 0 || job.skipped) && html`<${History} name=${name} history=${history} />`}
       <${VolumesOf} of=${{ job: name }} />
-      <div class="cols"><${ScheduleSection} job=${job} group=${group} /><${Definition} job=${job} answer=${definition} children=${graph.edges.filter((edge) => edge.from === name).map((edge) => edge.to)} /></div>`;
+      <div class="cols"><${ScheduleSection} job=${job} group=${group} /><${Definition} job=${job} answer=${definition} children=${graph.edges.filter((edge) => edge.from === name).map((edge) => edge.to)} /></div>
+      <${ChangeLog} of=${{ job: name }} changes=${changes} />`;
   }}<//>`;
 }
+
+/** Whether a repair is in progress, or no run has followed it. @param {Api["Repair"]} repair @param {Api["Run"][]} runs */
+const isCurrent = ({ endedAt }, runs) => !endedAt || runs.every((run) => millis(run.queuedAt) <= millis(endedAt));
 
 /** @param {{ job: Api["Job"], group?: string, runs: Api["Run"][], graph: Api["JobGraph"] }} props */
 function Headline({ job, group, runs, graph }) {
@@ -63,11 +76,16 @@ function Headline({ job, group, runs, graph }) {
   const waits = why.data && !warnings.length ? [{ message: "It is waiting", state: "warn", since: job.since, because: why.data.summary, try: `drover why ${name}` }] : warnings;
   const output = useLastOutput(state === "failed" ? runs.find((run) => runState(run).mark === "bad")?.id : undefined);
   const withOutput = (/** @type {{ state?: string, because?: string }} */ warning) => (output && warning.state === "bad" ? { ...warning, because: html`${warning.because} It printed: <code>${output}</code>` } : warning);
-  const run = html`<${RunNow} job=${name} group=${group} kind=${waits.length ? "main" : ""} />`;
+  const isBroken = (state === "failed" || job.blockedBy) && job.repair?.state !== "running", isChain = graph.edges.length > 0;
+  const run = html`${isBroken && isChain && html`<${RepairButton} what="Rerun" job=${job.blockedBy ?? name} group=${group} kind="main" />`}
+    ${isBroken && held > 0 && state === "failed" && html`<${RepairButton} what="Skip failure" job=${name} group=${group} />`}
+    <${RunNow} job=${name} group=${group} kind=${waits.length && !(isBroken && isChain) ? "main" : ""} />`;
   return html`<${Head} mark=${markOf("job", state)} title=${title} command=${`drover jobs show ${name}`} end=${!waits.length && run} crumbs=${[["Jobs", href("jobs")], [name, href("job", name)]]}>
       ${last && `${last.result === "finished" ? state === "succeeded" ? "Succeeded" : "Its last run succeeded" : `Failed: ${resultText(last)}`} ${when(last.endedAt)}, after ${durationText(last)}. `}
       ${streak(runs)}
-      ${!job.disabled && (job.next ? html`The next run is <${Until} at=${job.next} />.` : isOnRequest(job) && "It runs on request.")}
+      ${job.skipped && `${skippedText(job.skipped)}. `}
+      ${state === "disabled" && job.reason && `It ${job.reason}.`}
+      ${!job.disabled && (job.next ? html`The next run is <${Until} at=${job.nextDue ?? job.next} />.` : isOnRequest(job) && "It runs on request.")}
     <//>
     <${Reasons} warnings=${waits.map(withOutput)} actions=${() => run} />
     ${why.data?.waiting.some(({ nodes }) => nodes.length) && html`<${Why} job=${name} command=${`drover why ${name}`} />`}`;
@@ -203,10 +221,12 @@ function Run({ run, group, name, attempt }) {
   // The id of a task in the format of Chronos.
   const task = `ct:${run.id.slice(run.id.lastIndexOf("@") + 1)}:${shown}:${run.job}:`;
   const note = [
-    run.cause === "slot" ? `scheduled for ${clock(run.slot)}` : CAUSES[run.cause],
+    run.cause === "slot" ? `scheduled for ${clock(run.slot)}` : run.repair ? `started by a ${run.repair}` : CAUSES[run.cause],
+    (run.repair || run.cause === "parents") && `for the slot of ${moment(run.slot)}`,
     run.startedAt && `${run.attempt ? "last attempt" : "started"} ${clock(run.startedAt, true)}`,
     run.node && `on ${run.node}`,
-    isOver ? `${resultText(run)} after ${span(duration(run))}` : word,
+    isOver ? `${resultText(run)} after ${span(duration(run))}` : run.awaitsCallback ? "waiting for its callback" : word,
+    run.elements && count(run.elements, "element"),
   ];
   const chips = Array.from({ length: run.attempt + 1 }, (_, at) => {
     const isLast = at === run.attempt;
@@ -215,13 +235,25 @@ function Run({ run, group, name, attempt }) {
   const [isAsking, ask] = useState(false), isActive = run.state === "active";
   return html`<section class="twothirds" id="run">
     <div class="sec"><h2>Run of ${name.replace("Y", "y")}</h2><p>${note.filter(Boolean).join(", ")}</p>
+      ${isOver && mark !== "ok" && html`<div class="btns"><${RepairButton} what="Rerun" job=${run.job} slot=${run.slot} group=${group} /></div>`}
       ${isActive && html`<div class="btns"><a class="btn" href=${href("task", task)}>Resource usage</a><${Button} allowed=${mayWrite(group)} onClick=${() => ask(true)}>Stop<//></div>`}</div>
     ${isAsking && html`<${StopTask} task=${{ id: task, job: run.job, node: run.node }} close=${() => ask(false)} />`}
     ${run.arguments && run.arguments.length > 0 && html`<p>With <code>${run.arguments.map(shell).join(" ")}</code></p>`}
+    ${run.attempts && html`<${Attempts} attempts=${run.attempts} />`}
     <div class="sec">${run.attempt > 0 && html`<${Chips} items=${chips} label="Attempts" />`}<${Command} command=${`drover logs ${run.id}`} /></div>
     <${Log} key=${task} query=${{ task }} follows=${!isOver && shown === run.attempt} one=${true} label=${`Log of attempt ${shown + 1}`} />
   </section>`;
 }
+
+/** The attempts that have terminated. @param {{ attempts: Api["Attempt"][] }} props */
+const Attempts = ({ attempts }) => html`<table class="attempts">
+  <thead><tr><th scope="col">Attempt</th><th scope="col" class="m">Node</th><th scope="col">Result</th><th scope="col" class="n m">Duration</th><th scope="col" class="n w">CPU time</th><th scope="col" class="n w">Peak memory</th></tr></thead>
+  <tbody>${attempts.map((attempt) => {
+    const { task, node, startedAt, endedAt, result, message, usage: { cpuMs, memoryPeakBytes } = {} } = attempt;
+    return html`<tr key=${task}><th scope="row" class="min">${Number(task.split(":")[2]) + 1} <span class="dim">${clock(startedAt ?? endedAt, true)}</span></th><td class="m">${node}</td>
+      <td class="wrap"><${State} mark=${markOf("task", result)}>${resultText(attempt)}<//> <span class="dim">${result !== "finished" && message}</span></td>
+      <td class="n m">${startedAt ? span(millis(endedAt) - millis(startedAt)) : "–"}</td><td class="n w">${cpuMs === undefined ? "–" : span(cpuMs)}</td><td class="n w">${bytes(memoryPeakBytes)}</td></tr>`;
+  })}</tbody></table>`;
 
 /** The schedule in words, and the next times. @param {{ job: Api["Job"], group?: string }} props */
 function ScheduleSection({ job, group }) {
@@ -230,6 +262,7 @@ function ScheduleSection({ job, group }) {
   const [isAsking, ask] = useState(false);
   const here = zoneHere();
   return html`<${Section} class="half" title="Schedule" end=${html`<div class="btns">
+      ${job.next && !disabled && html`<${RepairButton} what="Skip" job=${name} group=${group} />`}${job.schedule && html`<${RepairButton} what="Backfill" job=${name} group=${group} />`}
       <${Button} allowed=${mayWrite(group)} onClick=${() => ask(true)}>Run with arguments<//><${Button} allowed=${mayWrite(group)} onClick=${() => switchTo(name, !disabled)}>${disabled ? "Enable" : "Disable"}<//></div>`}>
     ${isAsking && html`<${RunWith} job=${name} close=${() => ask(false)} />`}
     ${isOnRequest(job) ? html`<p>It has no schedule and no parents. It runs on request, or when a notifier starts it.</p>` : html`<${Loaded} of=${coming}>${(/** @type {Data<typeof coming>} */ { meaning, next, remarks = [], zone: clocks }) => html`
@@ -268,7 +301,21 @@ function changed(times, zone) {
 /** Members of a definition that have their own line below, or that drover computes. */
 const SAID = new Set(["name", "command", "parents", "schedule", "scheduleTimeZone", "owner", "ownerName", "description", "retries", "cpus", "mem", "disk", "disabled", "shell",
   "successCount", "errorCount", "lastSuccess", "lastError", "errorsSinceLastSuccess", "arguments", "group", "taskKillGracePeriodSeconds", "volumes", "files", "env",
-  "resourceLimits", "enforceDisk", "gpus", "devices", "fetch", "uris", "notify", "notifyAfter", "ping"]);
+  "resourceLimits", "enforceDisk", "gpus", "devices", "fetch", "uris", "notify", "notifyAfter", "ping", "schedules", "runOn", "retryDelayMax", "missedMax"]);
+
+/** The policies in words: label and text. @type {Record<string, [string, (value: any, job: Api["ChronosJob"]) => string]>} */
+const POLICIES = {
+  missed: ["Missed slots", (value, { missedMax = 100 }) => (value === "all" ? `the newest ${missedMax} run` : "are skipped")],
+  startDeadline: ["Start deadline", period],
+  spread: ["Spread", (value) => `a fixed delay within ${period(value)}`],
+  overlap: ["Overlap", (value) => (value === "skip" ? "a slot is skipped while a run is active" : "a slot replaces the active run")],
+  concurrent: ["Overlap", () => "allowed"],
+  everyNode: ["Nodes", () => "one run on every node"],
+  pools: ["Pools", (pools) => Object.entries(pools).map(([pool, size]) => `${pool}: at most ${count(size, "run")}`).join("; ")],
+  retryDelay: ["Retry delay", period],
+  retryBackoff: ["Back-off", (factor, { retryDelayMax = "1h" }) => `the delay grows by the factor ${factor}, up to ${period(retryDelayMax)}`],
+  disableAfter: ["Disabled after", (runs) => `${count(runs, "failed run")} in a row`],
+};
 
 /** @param {{ job: Api["Job"], answer: import("../lib/live.js").Resource<Api["ChronosJob"]>, children: string[] }} props */
 function Definition({ job, answer, children }) {
@@ -288,7 +335,8 @@ function Definition({ job, answer, children }) {
         ${grace !== undefined && html`<dt>Stop</dt><dd>SIGKILL ${span(1000 * grace)} after SIGTERM</dd>`}
         <${Facts} facts=${[...volumeFacts(definition), ...contentFacts(definition), ...resourceFacts(definition), ...notifyFacts(definition, "a run is late")]} />
         <dt>Runs</dt><dd>${number(job.successCount)} succeeded, ${number(job.errorCount)} failed</dd>
-        ${more.map(([key, value]) => html`<dt><code>${key}</code></dt><dd>${linesOf(value).map((line) => html`<p><code>${line}</code></p>`)}</dd>`)}
+        ${more.map(([key, value]) => (POLICIES[key] ? html`<dt>${POLICIES[key][0]}</dt><dd>${POLICIES[key][1](value, definition)}</dd>`
+          : html`<dt><code>${key}</code></dt><dd>${linesOf(value).map((line) => html`<p><code>${line}</code></p>`)}</dd>`))}
       </dl>`;
     }}<//>
   <//>`;
