@@ -5,7 +5,7 @@
 //! cycle. In an older slot it is left out.
 
 use crate::ids::JobName;
-use crate::job::{Job, Run, RunState, StopReason};
+use crate::job::{Job, Run, RunState};
 use crate::job_change::parents_of;
 use crate::job_policies::RunOn;
 use crate::repair::{Chain, JOBS_MAX, Repair, RepairKind, RepairSlot, RepairTag, SLOTS_MAX, STEPS_MAX, Step};
@@ -81,8 +81,7 @@ impl Results {
     /// Adds a run, unless it was removed from the queue before its first attempt.
     pub fn add_run(&mut self, run: &Run) {
         match run.state {
-            RunState::Done { state: TaskState::Dropped, .. }
-                if run.attempt == 0 && run.stopped != Some(StopReason::NodeFull) => {}
+            RunState::Done { state: TaskState::Dropped, .. } if run.attempt == 0 => {}
             RunState::Done { state: TaskState::Finished, .. } => self.add(&run.job, run.slot, run.queued_at, Step::Succeeded),
             RunState::Done { state: TaskState::Killed, .. } => self.add(&run.job, run.slot, run.queued_at, Step::Cancelled),
             RunState::Done { .. } => self.add(&run.job, run.slot, run.queued_at, Step::Failed),
@@ -265,8 +264,7 @@ impl<'a> Planner<'a> {
                 RunOn::Failure => parents.is_empty() && !others.is_empty() && !others.iter().any(has_other),
                 RunOn::Success | RunOn::Always => parents.iter().any(is_missing) || !others.iter().all(has_other),
             };
-            let is_about_to_start =
-                entry.record.is_released(run_on) && entry.record.slot_of_parents().is_some_and(|of| of <= at);
+            let is_about_to_start = entry.record.is_released(run_on) && entry.record.slot_of_parents() == Some(at);
             let step = match result {
                 Some(Step::Started) => Step::LeftOut,
                 Some(Step::Succeeded) if !*all || is_excluded => Step::Succeeded,
@@ -274,7 +272,7 @@ impl<'a> Planner<'a> {
                 Some(_) if name != requested && *kind != RepairKind::Backfill && self.was_skipped(job, at) => Step::Succeeded,
                 Some(Step::Tolerated) if is_excluded => Step::Tolerated,
                 _ if is_excluded => Step::LeftOut,
-                None if is_current && is_about_to_start => Step::LeftOut,
+                None if is_about_to_start => Step::LeftOut,
                 None if !(*only && *kind == RepairKind::Rerun) && is_blocked() => {
                     if is_current {
                         Step::Deferred

@@ -158,7 +158,6 @@ impl ClusterState {
         if let Some(repair) = self.repairs.get_mut(&tag.job) {
             repair.end = Some((end, at));
             repair.slots.truncate(1);
-            repair.chain.clear();
         }
     }
 
