@@ -36,6 +36,7 @@ mod log;
 mod notification;
 mod notifier;
 mod plan;
+mod repair;
 pub(crate) mod resource_limits;
 mod role;
 mod schedule;
@@ -75,6 +76,10 @@ pub use log::{Ended, LogEntry, LogItem, LogPosition, Missing};
 pub use notification::{Notification, NotificationItem};
 pub use notifier::{DeliveryAttempt, NotifierDetail, NotifierItem, NotifierTest, Notifiers, WaitingNotice};
 pub use plan::{ChangeKind, FieldChange, Plan, PlannedChange, changed_fields};
+pub use repair::{
+    BackfillRequest, PlannedSlot, Repair, RepairCancelled, RepairKind, RepairPlan, RepairState, RerunRequest, SkipRequest,
+    SkipResult,
+};
 pub use resource_limits::{ResourceLimit, ResourceLimits};
 pub use role::{QuotaAmounts, QuotaChanges, Role, RoleRequest, Roles, RolesRequest};
 pub use schedule::Upcoming;

@@ -314,6 +314,14 @@ table! {
         ] };
         /// Starts a run of a job.
         RunJob POST "/drover/v1/jobs/{name}/run" WriteJobs, (name) d::RunRequest => d::RunStarted { statuses: &[201], is_body_optional: true };
+        /// Continues a chain of jobs from what has failed.
+        RerunJob POST "/drover/v1/jobs/{name}/rerun" WriteJobs, (name) d::RerunRequest => d::RepairPlan { is_body_optional: true };
+        /// Skips the next slots of a job, or continues the chain behind its failed run.
+        SkipJob POST "/drover/v1/jobs/{name}/skip" WriteJobs, (name) d::SkipRequest => d::SkipResult { is_body_optional: true };
+        /// Runs past slots of a job and of the jobs that depend on it.
+        BackfillJob POST "/drover/v1/jobs/{name}/backfill" WriteJobs, (name) d::BackfillRequest => d::RepairPlan;
+        /// Cancels the rerun or the backfill that has this job in its chain.
+        CancelRepair DELETE "/drover/v1/jobs/{name}/repair" WriteJobs, (name) () => d::RepairCancelled;
         /// A schedule in words, and its next times.
         ShowSchedule GET "/drover/v1/schedule" Read, () () => d::Upcoming { query: &[
             one("job", Text, "The job whose schedule is meant."),

@@ -30,6 +30,7 @@ bodies! {
     DefinedFiles ServiceList ServiceLine EdgeList TargetGroup Timeline JobGraph Upcoming Masters HeldState NodeRemoval RaiseRequest Why
     DrainRequest DrainPreview Images PullRequest ImageOperation
     Volumes VolumeDetail MoveRequest
+    RerunRequest SkipRequest BackfillRequest RepairPlan SkipResult RepairCancelled
     Secrets SecretValue GenerateRequest SecretChange
     Notifiers NotifierDetail NotifierTest Notification
     TokenRequest Token Tokens AccessList AccessRequest AccessGrant WhoAmI SignIn SignedIn LinkRequest SessionLink LinkUse LinkToken

@@ -89,7 +89,7 @@ pub struct PlannedSlot {
     pub slot: Time,
     /// Those that run, parents first.
     pub runs: Vec<String>,
-    /// Those that have succeeded already.
+    /// Those that have succeeded already, or whose failure is skipped.
     pub succeeded: Vec<String>,
     /// Those that also wait for a job outside the repair, and start when that has ended.
     pub deferred: Vec<String>,

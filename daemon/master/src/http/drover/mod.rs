@@ -14,6 +14,7 @@ mod notifiers;
 mod operations;
 mod plan;
 mod principals;
+mod repairs;
 mod roles;
 mod router;
 mod runs;

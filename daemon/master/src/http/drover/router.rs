@@ -2,8 +2,8 @@
 
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
-    agent_details, apply, drains, files, graph, history, images, join_tokens, logs, notifiers, plan, principals, roles, runs,
-    schedule, secrets, services, state, views, volumes, why, why_framework,
+    agent_details, apply, drains, files, graph, history, images, join_tokens, logs, notifiers, plan, principals, repairs,
+    roles, runs, schedule, secrets, services, state, views, volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -95,6 +95,10 @@ async fn respond(
             ok::<r::ListChanges>(&run_blocking(api, move |api| api.history.reader().changes(&filter, clock::now())).await)
         }
         Drover::RunJob => ok::<r::RunJob>(&run_job(api, caller, id, &body).await?),
+        Drover::RerunJob => ok::<r::RerunJob>(&repairs::carry_out(api, caller, id, &body, repairs::rerun).await?),
+        Drover::SkipJob => ok::<r::SkipJob>(&repairs::carry_out(api, caller, id, &body, repairs::skip).await?),
+        Drover::BackfillJob => ok::<r::BackfillJob>(&repairs::carry_out(api, caller, id, &body, repairs::backfill).await?),
+        Drover::CancelRepair => ok::<r::CancelRepair>(&repairs::carry_out(api, caller, id, &body, repairs::cancel).await?),
         Drover::ShowSchedule => ok::<r::ShowSchedule>(&api.read(|state| schedule::upcoming(state, &parameters, clock::now()))?),
         Drover::ListRuns => {
             let timeline = runs::TimelineQuery::new(&parameters, clock::now())?;
@@ -212,12 +216,17 @@ pub(in crate::http) fn decide_on(
     body: &[u8],
     now: Timestamp,
 ) -> (StatusCode, Vec<u8>, Vec<Command>) {
+    let repair = repairs::Input { state, history: &drover_history::Reader::default(), name: id, body, now };
     #[rustfmt::skip]
     let result = match route {
         Drover::CreateToken => join_tokens::read_request(body).map(|_| Vec::new()),
         Drover::GrantAccess => principals::read_request(body).map(|_| Vec::new()),
         Drover::SetSecret => secrets::read_value(body).map(|_| Vec::new()),
         Drover::RunJob => start_run(state, id, body, now).map(|command| vec![command]),
+        Drover::RerunJob => repairs::rerun(&repair).map(|planned| Vec::from_iter(planned.command)),
+        Drover::SkipJob => repairs::skip(&repair).map(|planned| Vec::from_iter(planned.command)),
+        Drover::BackfillJob => repairs::backfill(&repair).map(|planned| Vec::from_iter(planned.command)),
+        Drover::CancelRepair => repairs::cancel(&repair).map(|planned| Vec::from_iter(planned.command)),
         Drover::Apply => apply::plan_on(state, body, now).map(|plan| plan.commands),
         Drover::Plan => apply::plan_on(state, body, now).map(|plan| plan::describe(state, &plan)).map(|_| Vec::new()),
         Drover::ShowFiles => files::show(state, &Grant::Admin, &query(head)).map(|_| Vec::new()),
