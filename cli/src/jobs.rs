@@ -2,6 +2,7 @@
 
 mod history;
 mod policies;
+mod repair;
 mod view;
 
 use crate::client::{EventStream, own_code};
@@ -70,6 +71,8 @@ Examples:
     },
     /// List the runs of a job, newest first
     History(history::HistoryArgs),
+    #[command(flatten)]
+    Repair(repair::RepairCommand),
     /// Show when a job runs next, or when a schedule would
     #[command(after_help = "\
 Examples:
@@ -149,6 +152,7 @@ pub(crate) async fn run(context: &CommandContext, command: JobsCommand) -> Resul
         }
         JobsCommand::Run { job, wait, timeout, arguments } => start(context, &job, wait, timeout, arguments).await,
         JobsCommand::History(args) => history::run(context, args).await,
+        JobsCommand::Repair(command) => repair::run(context, command).await,
         JobsCommand::Next(args) => schedule::next(context, &args).await,
         JobsCommand::Explain(args) => schedule::explain(context, &args).await,
         JobsCommand::Graph { job } => graph::run(context, job.as_deref()).await,
