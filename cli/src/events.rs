@@ -1,4 +1,4 @@
-//! `drover events`: the events of the cluster.
+//! `drover events`: the events of the cluster. A master has the latest ones in memory, and the changes by principals on its disk.
 
 use crate::client::own_code;
 use crate::context::CommandContext;
@@ -7,7 +7,7 @@ use crate::names::{self, short_task};
 use crate::screen::{Color, Format, Style};
 use crate::stream::SseEvent;
 use crate::text;
-use drover_api::drover::{Event, EventType, Time};
+use drover_api::drover::{ChangeKind, Event, EventType, HISTORY_LIMIT_MAX, RecordedChange, Time};
 use drover_api::members::near;
 use drover_api::routes;
 use jiff::tz::TimeZone;
@@ -24,10 +24,12 @@ const REOPEN_TRIES_MAX: u32 = 60;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Types: app, deployment, task, health, job, run, owner, framework, node, cordon, master, version; or a complete one, such as task-changed.
+With --since, --app or --job it also shows who has changed what, as far back as the history goes.
 
 Examples:
   drover events                       the events that the master still has
   drover events --app web -n 20       the last 20 about one app
+  drover events --since -7d --job etl who has changed or started a job in the last week
   drover events --since -1h -f        those of the last hour, and new ones
   drover events -f --type task,node   new events only")]
 pub(crate) struct EventsArgs {
@@ -49,6 +51,9 @@ pub(crate) struct EventsArgs {
     /// Only events about this app, its instances and its deployments
     #[arg(long)]
     app: Option<String>,
+    /// Only events about this job and its runs
+    #[arg(long, conflicts_with = "app")]
+    job: Option<String>,
 }
 
 /// How `deployment-failed` is shown. A deployment only fails by being replaced, rolled back or cancelled.
@@ -60,7 +65,10 @@ struct EventPrinter<'a> {
     args: &'a EventsArgs,
     since: Option<Time>,
     app: Option<String>,
-    /// The failure for an app that does not exist, until an event shows that it did.
+    job: Option<String>,
+    /// The recorded changes that have not been printed yet, oldest first.
+    changes: VecDeque<RecordedChange>,
+    /// The failure for an app or a job that does not exist, until an event shows that it did.
     unknown: Option<Failure>,
     /// With `-n`, the last lines while old events are read.
     last: Option<VecDeque<String>>,
@@ -84,16 +92,18 @@ pub(crate) async fn run(context: &CommandContext, args: EventsArgs) -> Result<Ex
 async fn follow(context: &CommandContext, args: &EventsArgs) -> Result<Exit, Failure> {
     let since = args.since.as_ref().map(|text| text::parse_instant(text, &context.screen.now_zoned())).transpose();
     let since = since.map_err(|why| Failure::new(Exit::Usage, why))?.map(|at| Time(at.as_microsecond()));
-    let (app, unknown) = match &args.app {
-        None => (None, None),
-        Some(name) => match names::app(context, name).await {
-            Ok(id) => (Some(id), None),
-            Err(failure) if failure.exit == Exit::NotFound => (Some(format!("/{}", name.trim_matches('/'))), Some(failure)),
-            Err(failure) => return Err(failure),
-        },
+    let (found, as_written) = match (&args.app, &args.job) {
+        (Some(name), _) => (names::app(context, name).await.map(Some), format!("/{}", name.trim_matches('/'))),
+        (None, Some(name)) => (names::job(context, name).await.map(|detail| Some(detail.job.name)), name.clone()),
+        (None, None) => (Ok(None), String::new()),
     };
+    let (name, unknown) = match found {
+        Err(failure) if failure.exit == Exit::NotFound => (Some(as_written), Some(failure)),
+        found => (found?, None),
+    };
+    let (app, job) = if args.app.is_some() { (name, None) } else { (None, name) };
     let after = args.after.map(|index| index.to_string());
-    let mut printer = EventPrinter { context, args, since, app, unknown, last: None, after };
+    let mut printer = EventPrinter { context, args, since, app, job, changes: VecDeque::new(), unknown, last: None, after };
     if !args.follow || args.lines.is_some() || since.is_some() {
         printer.print_old().await?;
     }
@@ -107,13 +117,57 @@ async fn follow(context: &CommandContext, args: &EventsArgs) -> Result<Exit, Fai
 impl EventPrinter<'_> {
     /// Prints the events that the master has.
     async fn print_old(&mut self) -> Result<(), Failure> {
+        self.read_changes().await?;
         let after = self.after.get_or_insert_with(|| "0".to_owned());
         let mut stream = self.context.client.open_events(routes::Events::at().with("follow", 0), Some(after)).await?;
         self.last = self.args.lines.map(|_| VecDeque::new());
         while let Some(raw) = tokio::time::timeout(IDLE_TIMEOUT, stream.next()).await.unwrap_or(Ok(None))? {
             self.print(raw)?;
         }
+        self.print_changes_before(u64::MAX)?;
         self.last.take().into_iter().flatten().try_for_each(|line| self.context.screen.print(&line))
+    }
+
+    /// Reads the recorded changes, if the arguments select some. Masters of earlier releases have none.
+    async fn read_changes(&mut self) -> Result<(), Failure> {
+        if self.since.is_none() && self.app.is_none() && self.job.is_none() {
+            return Ok(());
+        }
+        let CommandContext { client, screen } = self.context;
+        let (mut changes, mut before) = (Vec::new(), None);
+        loop {
+            let target = routes::ListChanges::at().with("limit", HISTORY_LIMIT_MAX).with_all("before", before.take());
+            let target = target.with_all("since", self.since).with_all("app", &self.app).with_all("job", &self.job);
+            let Some(reply) = client.find(target).await? else { break };
+            let page = reply.decode()?;
+            if let Some(until) = page.incomplete_until.filter(|_| changes.is_empty()) {
+                screen.notice(&format!("-- changes before {} may be missing --", text::instant(until, &screen.zone)));
+            }
+            changes.extend(page.changes.into_iter().filter(|change| Some(change.event.index) > self.args.after));
+            before = page.next;
+            if before.is_none() {
+                break;
+            }
+        }
+        // The order of the log, also if the clock was set.
+        changes.reverse();
+        changes.sort_by_key(|change| change.event.index);
+        self.changes = changes.into();
+        Ok(())
+    }
+
+    /// Prints the recorded changes whose events the master no longer has in memory.
+    fn print_changes_before(&mut self, index: u64) -> Result<(), Failure> {
+        while let Some(change) = self.changes.pop_front_if(|change| change.event.index < index) {
+            self.print_change(change)?;
+        }
+        Ok(())
+    }
+
+    fn print_change(&mut self, change: RecordedChange) -> Result<(), Failure> {
+        let json = serde_json::to_string(&change).expect("a change is plain data");
+        let event = Event { message: describe(&change), ..change.event };
+        self.print_event(&event, event.kind.label(), &json)
     }
 
     /// Prints events until an error occurs that does not pass.
@@ -149,6 +203,7 @@ impl EventPrinter<'_> {
                 (Some(after), Some(newest)) if after > newest => {
                     format!("-- this cluster has no event {after} yet; showing all events --")
                 }
+                _ if !self.changes.is_empty() => "-- of older events, only the changes are available --".to_owned(),
                 _ => "-- older events are not available any more --".to_owned(),
             };
             screen.notice(&screen.err.paint(Color::Yellow, &note));
@@ -161,20 +216,10 @@ impl EventPrinter<'_> {
                 .caused_by(&error)
                 .code(own_code::INVALID_RESPONSE)
         })?;
-        let is_of_app = self.app.as_ref().is_none_or(|app| is_about(&event, app));
-        self.unknown.take_if(|_| is_of_app);
-        if is_of_app && self.since.is_none_or(|since| event.at >= since) && is_wanted(&self.args.types, event.kind, &raw.name) {
-            let line = match screen.format {
-                Format::Json | Format::Jsonl | Format::Name => format!("{}\n", raw.data),
-                Format::Table | Format::Wide | Format::Dot => render(&event, &raw.name, screen.out, &screen.zone),
-            };
-            match (&mut self.last, self.args.lines) {
-                (Some(last), Some(count)) => {
-                    last.push_back(line);
-                    last.drain(..last.len().saturating_sub(count));
-                }
-                _ => screen.print(&line)?,
-            }
+        self.print_changes_before(event.index)?;
+        match self.changes.pop_front_if(|change| change.event == event) {
+            Some(change) => self.print_change(change)?,
+            None => self.print_event(&event, &raw.name, &raw.data)?,
         }
         // Set after the event is printed, so that a new connection continues behind it.
         if raw.id.is_some() {
@@ -182,6 +227,38 @@ impl EventPrinter<'_> {
         }
         Ok(())
     }
+
+    fn print_event(&mut self, event: &Event, name: &str, json: &str) -> Result<(), Failure> {
+        let screen = &self.context.screen;
+        let is_selected =
+            self.app.as_ref().is_none_or(|app| is_about(event, app)) && (self.job.is_none() || event.job == self.job);
+        self.unknown.take_if(|_| is_selected);
+        if !is_selected || self.since.is_some_and(|since| event.at < since) || !is_wanted(&self.args.types, event.kind, name) {
+            return Ok(());
+        }
+        let line = match screen.format {
+            Format::Json | Format::Jsonl | Format::Name => format!("{json}\n"),
+            Format::Table | Format::Wide | Format::Dot => render(event, name, screen.out, &screen.zone),
+        };
+        let (Some(last), Some(count)) = (&mut self.last, self.args.lines) else { return screen.print(&line) };
+        last.push_back(line);
+        last.drain(..last.len().saturating_sub(count));
+        Ok(())
+    }
+}
+
+/// The message of a change's event, and what has changed: `version …, 3 instances wanted; changed env/MODE, instances from 2 to 3`.
+fn describe(change: &RecordedChange) -> String {
+    let field = |path: &String| match (path.as_str(), change.instances_from, change.instances_to) {
+        ("/instances", Some(from), Some(to)) => format!("instances from {from} to {to}"),
+        _ => path.trim_start_matches('/').to_owned(),
+    };
+    let what = match change.change {
+        Some(ChangeKind::Create) => "created".to_owned(),
+        _ if change.fields.is_empty() => String::new(),
+        _ => format!("changed {}", change.fields.iter().map(field).collect::<Vec<_>>().join(", ")),
+    };
+    [change.event.message.as_str(), what.as_str()].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("; ")
 }
 
 /// The event of a deployment of several apps lists them in its message.

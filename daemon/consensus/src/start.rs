@@ -53,7 +53,12 @@ impl Consensus {
     ///
     /// The master that creates the cluster bootstraps it with itself as the only member. Every other master waits until the leader has
     /// added it, so its cluster listener has to run. `credentials` records that this identity has a log.
-    pub async fn start(settings: Settings, credentials: &mut Credentials, dir: &Path, observer: Observer) -> Result<Self, StartError> {
+    pub async fn start(
+        settings: Settings,
+        credentials: &mut Credentials,
+        dir: &Path,
+        observer: Observer,
+    ) -> Result<Self, StartError> {
         let config = raft_config(&settings, credentials)?;
         let identity = &credentials.identity;
         let (Some(id), Some(address)) = (identity.master_id(), identity.advertise.clone()) else {

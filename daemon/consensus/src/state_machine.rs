@@ -57,7 +57,12 @@ pub(crate) struct StateMachine {
 
 impl StateMachine {
     /// Starts with the state of a snapshot, or an empty one.
-    pub(crate) fn new(snapshots: SnapshotDir, newest: Option<Content>, events_max: usize, observer: Observer) -> (Self, Arc<SharedState>) {
+    pub(crate) fn new(
+        snapshots: SnapshotDir,
+        newest: Option<Content>,
+        events_max: usize,
+        observer: Observer,
+    ) -> (Self, Arc<SharedState>) {
         let (meta, state) = newest.map(|content| (content.meta, content.state)).unwrap_or_default();
         let index = meta.last_log_id.map_or(0, |last| last.index);
         observer(Progress::Restored { index, state: &state });
@@ -66,7 +71,10 @@ impl StateMachine {
             events: EventLog::new(events_max, index),
             applied: watch::Sender::new(index),
         });
-        (Self { shared: shared.clone(), snapshots, applied: meta.last_log_id, membership: meta.last_membership, observer }, shared)
+        (
+            Self { shared: shared.clone(), snapshots, applied: meta.last_log_id, membership: meta.last_membership, observer },
+            shared,
+        )
     }
 
     fn apply_entry(&mut self, entry: Entry) -> Result<EntryResults, StorageError> {

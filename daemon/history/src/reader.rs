@@ -9,10 +9,10 @@ use drover_core::job::Run;
 use drover_core::state::JobEntry;
 use drover_core::time::Timestamp;
 use redb::{Database, ReadOnlyTable, ReadableDatabase, ReadableTable};
-use std::cell::Cell;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The range that contains every record.
 pub const ALL_TIMES: Range<Timestamp> = Timestamp(i64::MIN)..Timestamp(i64::MAX);
@@ -23,7 +23,7 @@ pub struct Reader {
     shared: Option<Arc<Shared>>,
     tables: Option<ReadTables>,
     /// Whether it has all that the store should have.
-    is_current: Cell<bool>,
+    is_current: AtomicBool,
 }
 
 pub(crate) struct ReadTables {
@@ -67,7 +67,7 @@ impl ReadTables {
 impl Reader {
     pub(crate) fn new(shared: &Arc<Shared>, is_current: bool) -> Self {
         let database = shared.lock().database.clone();
-        let mut reader = Self { shared: Some(Arc::clone(shared)), tables: None, is_current: Cell::new(is_current) };
+        let mut reader = Self { shared: Some(Arc::clone(shared)), tables: None, is_current: is_current.into() };
         reader.tables = database.and_then(|database| reader.check(guarded(move || ReadTables::open(&database))));
         reader
     }
@@ -107,12 +107,13 @@ impl Reader {
     /// The number of a job's records in the store.
     pub fn count(&self, entry: &JobEntry) -> u64 {
         let subject = subject(&entry.job.name, entry.record.created_at);
-        self.read(|tables| Ok(tables.counts.get(subject.as_slice())?.map_or(0, |count| decode_count(count.value())))).unwrap_or(0)
+        self.read(|tables| Ok(tables.counts.get(subject.as_slice())?.map_or(0, |count| decode_count(count.value()))))
+            .unwrap_or(0)
     }
 
     /// The time before which records may be missing, if it is after `since`.
     pub(crate) fn incomplete_until(&self, since: Timestamp, now: Timestamp) -> Option<Time> {
-        let tables = self.tables.as_ref().filter(|_| self.is_current.get());
+        let tables = self.tables.as_ref().filter(|_| self.is_current.load(Ordering::Relaxed));
         let until = tables.map_or(Some(now), |tables| tables.coverage.incomplete_until());
         until.filter(|until| *until >= since).map(Time::from)
     }
@@ -124,7 +125,7 @@ impl Reader {
         before: Option<&Cursor>,
     ) -> impl Iterator<Item = Row> + use<'a> {
         let runs = entry.record.history.iter().filter(|run| times.contains(&finished_at(run)) && !run.is_skipped());
-        let mut in_state: Vec<Row> = runs.map(|run| Row::of_run(run, Source::State(Box::new(run.clone())))).collect();
+        let mut in_state: Vec<Row> = runs.map(Row::in_state).collect();
         in_state.retain(|row| before.is_none_or(|before| (row.at, &row.tie) < (before.at, &before.tie)));
         in_state.sort_by(|a, b| (a.at, &a.tie).cmp(&(b.at, &b.tie)));
         let mut stored = self.scan(subject(&entry.job.name, entry.record.created_at), times, before, Row::decode).peekable();
@@ -175,7 +176,7 @@ impl Reader {
 
     fn check<T>(&self, result: Result<T, Error>) -> Option<T> {
         let report = |error: Error| {
-            self.is_current.set(false);
+            self.is_current.store(false, Ordering::Relaxed);
             // The writer finds other errors by itself, or has closed the store already.
             if let (Error::Corrupt(_), Some(shared)) = (&error, &self.shared) {
                 shared.lock().failure = Some(error);

@@ -58,8 +58,8 @@ pub struct Row {
     pub(crate) cpu_ms: Option<u64>,
     pub(crate) memory_peak_bytes: Option<u64>,
     pub(crate) node: String,
-    /// Orders rows of the same time.
-    pub(crate) tie: String,
+    /// Tells apart the rows of a job that have the same time.
+    pub tie: String,
     pub(crate) source: Source,
 }
 
@@ -145,7 +145,12 @@ impl Outcome {
 }
 
 impl Row {
-    pub(crate) fn of_run(run: &Run, source: Source) -> Self {
+    /// The row of a run in the state. An unfinished one has the time when it was queued.
+    pub fn in_state(run: &Run) -> Self {
+        Self::of_run(run, Source::State(Box::new(run.clone())))
+    }
+
+    fn of_run(run: &Run, source: Source) -> Self {
         let outcome = match run.state {
             RunState::Done { state: TaskState::Finished, .. } => Outcome::Succeeded,
             RunState::Done { state: TaskState::Killed | TaskState::Dropped, .. } => Outcome::Cancelled,

@@ -137,7 +137,10 @@ fn hint(mem_bytes: u64, peaks: &Percentiles) -> Option<String> {
     if mem > 0 && peak * 10 > mem * 9 {
         Some(format!("mem is {mem} MiB, and a run has used {peak} MiB, including cached files: consider mem = {suggested}"))
     } else if peaks.count >= HINT_RUNS && peak * 4 < mem && mem > suggested + 128 {
-        Some(format!("mem is {mem} MiB, but none of {} runs has used more than {peak} MiB: consider mem = {suggested}", peaks.count))
+        Some(format!(
+            "mem is {mem} MiB, but none of {} runs has used more than {peak} MiB: consider mem = {suggested}",
+            peaks.count
+        ))
     } else {
         None
     }

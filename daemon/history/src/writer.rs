@@ -47,7 +47,18 @@ pub(crate) struct Writer {
 impl Writer {
     pub(crate) fn new(shared: Arc<Shared>, dir: PathBuf, owner: String, retention: Retention, clock: fn() -> Now) -> Self {
         let now = clock().monotonic;
-        Self { shared, dir, owner, retention, clock, database: None, failed_at: None, open_at: now, written_at: now, unsynced: None }
+        Self {
+            shared,
+            dir,
+            owner,
+            retention,
+            clock,
+            database: None,
+            failed_at: None,
+            open_at: now,
+            written_at: now,
+            unsynced: None,
+        }
     }
 
     pub(crate) fn run(mut self) {

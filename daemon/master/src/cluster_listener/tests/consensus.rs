@@ -366,7 +366,9 @@ async fn a_lost_or_foreign_log_is_rejected() {
     std::fs::remove_dir_all(machine.raft_dir()).unwrap();
     std::fs::rename(machine.data_dir.path().join("elsewhere"), machine.raft_dir()).unwrap();
     machine.start().await.unwrap();
-    let error = Consensus::start(SETTINGS, &mut machine.credentials(), &machine.raft_dir(), std::sync::Arc::new(|_| ())).await.unwrap_err();
+    let error = Consensus::start(SETTINGS, &mut machine.credentials(), &machine.raft_dir(), std::sync::Arc::new(|_| ()))
+        .await
+        .unwrap_err();
     assert!(matches!(&error, StartError::Store(StoreError::Locked { .. })), "{error}");
     machine.leads().await;
 }
@@ -493,11 +495,13 @@ async fn consensus_needs_the_identity_of_a_master() {
     let dir = tempfile::tempdir().unwrap();
     drover_pki::directory::init_cluster(dir.path(), "n1", "127.0.0.1:1", true).unwrap();
     let mut agent = drover_pki::Credentials::load(dir.path(), Role::Agent).unwrap();
-    let error = Consensus::start(SETTINGS, &mut agent, &dir.path().join("raft"), std::sync::Arc::new(|_| ())).await.unwrap_err();
+    let error =
+        Consensus::start(SETTINGS, &mut agent, &dir.path().join("raft"), std::sync::Arc::new(|_| ())).await.unwrap_err();
     assert!(matches!(error, StartError::NotAMaster(_)));
     assert!(!dir.path().join("raft").exists());
     let settings = Settings { election_timeout: Duration::from_millis(1), ..SETTINGS };
     let mut master = drover_pki::Credentials::load(dir.path(), Role::Master).unwrap();
-    let error = Consensus::start(settings, &mut master, &dir.path().join("raft"), std::sync::Arc::new(|_| ())).await.unwrap_err();
+    let error =
+        Consensus::start(settings, &mut master, &dir.path().join("raft"), std::sync::Arc::new(|_| ())).await.unwrap_err();
     assert!(matches!(error, StartError::Settings(_)));
 }

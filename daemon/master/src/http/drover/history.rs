@@ -104,7 +104,10 @@ mod tests {
     #[test]
     fn all_invalid_parameters_are_reported() {
         for (query, expect) in [
-            ("since=monday&limit=1001&before=x&result=ok&step=0s&node=", vec!["since", "limit", "before", "result", "step", "node"]),
+            (
+                "since=monday&limit=1001&before=x&result=ok&step=0s&node=",
+                vec!["since", "limit", "before", "result", "step", "node"],
+            ),
             ("since=2026-01-02T00:00:00Z&until=2026-01-01T00:00:00Z", vec!["until"]),
             ("step=1d", vec!["since"]),
             ("since=2026-01-01T00:00:00Z&step=1s", vec!["step"]),

@@ -1,16 +1,17 @@
 //! `GET /drover/v1/runs`: the past, current and future runs in a time range. Reads the jobs in batches, each from a new copy of
-//! the state, so that no copy stays in memory for long.
+//! the state, so that no copy stays in memory for long. Finished runs come from the history.
 
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, Run, Slot, Time, Timeline};
-use drover_core::ids::{JobName, RunId};
-use drover_core::job::{self, RunState, Trigger};
-use drover_core::schedule::Schedule;
+use drover_core::ids::JobName;
+use drover_core::job::{self, Job};
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::{Millis, Timestamp};
+use drover_history::{ALL_TIMES, Outcome, Reader, Row};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use std::sync::Arc;
 
 /// Default and maximum number of runs, and of slots, in the response.
 const LIMIT: usize = 2000;
@@ -41,6 +42,9 @@ const SEARCHES_MAX: u64 = 2_000_000;
 /// A search for the previous slot takes as long as this number of searches for the next one.
 const BACKWARD_COST: u64 = 32;
 
+/// Maximum number of finished runs that are read to count concurrent runs. After that, only those are read that may be listed.
+const ROWS_MAX: u64 = 1_000_000;
+
 /// The request, and the result so far.
 pub(super) struct TimelineQuery {
     from: Timestamp,
@@ -50,7 +54,7 @@ pub(super) struct TimelineQuery {
     /// The requested jobs; all, if there are none.
     names: BTreeSet<JobName>,
     /// By start time. If there are more than `limit`, the newest.
-    runs: BTreeMap<(Timestamp, RunId), Run>,
+    runs: BTreeMap<(Timestamp, JobName, String), Row>,
     /// For jobs whose older runs have been dropped from the history: the start of the oldest one left.
     kept_since: BTreeMap<String, Time>,
     /// By time. If there are more than `limit`, the earliest.
@@ -60,13 +64,13 @@ pub(super) struct TimelineQuery {
     /// How many searches are left for listed slots, and for slots that are only counted.
     list_searches: Cell<u64>,
     count_searches: Cell<u64>,
+    rows_read: u64,
     is_truncated: bool,
 }
 
 /// A job with future slots in the time range.
 struct ScheduledJob {
-    job: JobName,
-    schedule: Schedule,
+    entry: Arc<JobEntry>,
     first: Timestamp,
     /// Number of slots from `first` on; `None`: any number.
     left: Option<u64>,
@@ -110,12 +114,13 @@ impl TimelineQuery {
             concurrent: Some(vec![0; PARTS * CELLS_PER_PART + 1]),
             list_searches: Cell::new(SEARCHES_MAX),
             count_searches: Cell::new(SEARCHES_MAX),
+            rows_read: 0,
             is_truncated: false,
         })
     }
 
     /// Reads all relevant jobs. `read` calls its argument with the state.
-    pub(super) fn run(mut self, read: impl Fn(&mut dyn FnMut(&ClusterState))) -> Timeline {
+    pub(super) fn run(mut self, history: &Reader, read: impl Fn(&mut dyn FnMut(&ClusterState))) -> Timeline {
         let mut count = 0;
         read(&mut |state| count = state.jobs.len());
         if count > COUNTED_JOBS_MAX {
@@ -125,28 +130,34 @@ impl TimelineQuery {
         loop {
             let mut due = Vec::new();
             let mut next = None;
-            read(&mut |state| next = self.read_batch(state, last.as_ref(), &mut due));
+            read(&mut |state| next = self.read_batch(state, history, last.as_ref(), &mut due));
             due.into_iter().for_each(|due| self.add_slots(&due));
             if next.is_none() {
-                return self.finish();
+                return self.finish(history);
             }
             last = next;
         }
     }
 
     /// Reads the next jobs after `last`. Returns the last one that was read, if there may be more.
-    fn read_batch(&mut self, state: &ClusterState, last: Option<&JobName>, due: &mut Vec<ScheduledJob>) -> Option<JobName> {
+    fn read_batch(
+        &mut self,
+        state: &ClusterState,
+        history: &Reader,
+        last: Option<&JobName>,
+        due: &mut Vec<ScheduledJob>,
+    ) -> Option<JobName> {
         if self.concurrent.is_none() && !self.names.is_empty() {
             let left = self.names.iter().filter(|name| last.is_none_or(|last| *name > last));
             let requested: Vec<&JobEntry> = left.filter_map(|name| state.jobs.get(name)).collect();
-            requested.into_iter().for_each(|entry| due.extend(self.read_job(state, entry)));
+            requested.into_iter().for_each(|entry| due.extend(self.read_job(state, history, entry)));
             return None;
         }
         let range = (last.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
         let mut seen = 0;
         let mut next = None;
         for (name, entry) in state.jobs.range::<JobName>(range).take(JOBS_PER_BATCH) {
-            due.extend(self.read_job(state, entry));
+            due.extend(self.read_job(state, history, entry));
             seen += 1;
             next = Some(name);
         }
@@ -158,63 +169,82 @@ impl TimelineQuery {
     }
 
     /// Adds the runs of a job. Returns the job if it has future slots in the time range.
-    fn read_job(&mut self, state: &ClusterState, entry: &JobEntry) -> Option<ScheduledJob> {
+    fn read_job(&mut self, state: &ClusterState, history: &Reader, entry: &JobEntry) -> Option<ScheduledJob> {
         let JobEntry { job, record } = entry;
         let usual = record.usual_duration();
         if self.from <= self.now {
-            let from = self.from;
-            // The history is in the order in which runs terminated.
-            let is_in_range = |run: &&job::Run| matches!(run.state, RunState::Done { at, .. } if at >= from);
-            let ended = record.history.iter().rev().take_while(is_in_range);
-            state.runs_of_job(&job.name).chain(ended).for_each(|run| self.add_run(run, usual));
-            // A full history has probably lost older runs. The job's counters do not show that: cancelled runs are not counted,
-            // and a job can be marked as successful without a run.
-            let is_full = record.history.len() >= state.bounds.run_history as usize;
-            let oldest = record.history.first().map(start_of).filter(|oldest| is_full && *oldest > from);
-            if let Some(oldest) = oldest.filter(|_| self.is_requested(&job.name) && self.kept_since.len() < self.limit) {
-                self.kept_since.insert(job.name.to_string(), oldest.into());
+            let expected_end =
+                |run: &job::Run, now: Timestamp| run.started_at.map(|at| now.max(at + usual.unwrap_or_default()));
+            for run in state.runs_of_job(&job.name) {
+                self.add_run(&job.name, Row::in_state(run), expected_end(run, self.now));
             }
+            self.add_finished(state, history, entry);
         }
-        let Trigger::Schedule(schedule) = &job.trigger else { return None };
-        let next = record.next.filter(|next| *next < self.to && !job.disabled)?;
+        let delay = job.start_delay();
+        let to = self.to - delay;
+        let next = record.next.filter(|next| *next < to && !job.disabled)?;
         // Slots in the past become runs with the leader's next decision.
-        let from = self.from.max(self.now);
-        let first = if next >= from { next } else { schedule.slot_at_or_after(from).filter(|first| *first < self.to)? };
-        let left = record.remaining.map(|left| u64::from(left).saturating_sub(schedule.count_slots(next, first)));
-        (left != Some(0)).then(|| ScheduledJob { job: job.name.clone(), schedule: schedule.clone(), first, left, usual })
+        let from = self.from.max(self.now) - delay;
+        let first = if next >= from { next } else { job.slot_at_or_after(from).filter(|first| *first < to)? };
+        let left = record.remaining.map(|left| u64::from(left).saturating_sub(count_before(job, next, first)));
+        let entry = state.jobs.share(&job.name).filter(|_| left != Some(0))?;
+        Some(ScheduledJob { entry, first, left, usual })
     }
 
-    fn add_run(&mut self, run: &job::Run, usual: Option<Millis>) {
-        let start = start_of(run);
+    fn add_finished(&mut self, state: &ClusterState, history: &Reader, entry: &JobEntry) {
+        let JobEntry { job, record } = entry;
+        let is_listed = self.is_requested(&job.name);
+        // Most jobs of a large cluster have no run in the range, and need no search on the disk.
+        let has_run_in_range = |run: &job::Run| matches!(run.state, job::RunState::Done { at, .. } if at >= self.from);
+        if record.history.last().is_some_and(|run| !has_run_in_range(run)) {
+            return;
+        }
+        let mut oldest = None;
+        for row in history.rows(entry, ALL_TIMES).filter(|row| row.outcome != Outcome::Skipped) {
+            self.rows_read += 1;
+            self.concurrent.take_if(|_| self.rows_read > ROWS_MAX);
+            let is_cut = self.runs.len() == self.limit && self.runs.first_key_value().is_some_and(|(key, _)| row.at < key.0);
+            if row.at < self.from || (self.concurrent.is_none() && (is_cut || !is_listed)) {
+                self.is_truncated |= is_listed && row.at >= self.from;
+                return;
+            }
+            oldest = Some(start_of(&row));
+            let end = row.ran.map(|(_, end)| end);
+            self.add_run(&job.name, row, end);
+        }
+        // The job's counters alone do not show whether older runs are lost: cancelled runs are not counted, and a job can be marked
+        // as successful without a run.
+        let is_full = record.history.len() >= state.bounds.run_history as usize;
+        let all = (record.success_count + record.error_count).max(record.history.len() as u64 + 1);
+        let oldest = oldest.filter(|oldest| is_listed && is_full && *oldest > self.from && history.count(entry) < all);
+        if let Some(oldest) = oldest.filter(|_| self.kept_since.len() < self.limit) {
+            self.kept_since.insert(job.name.to_string(), oldest.into());
+        }
+    }
+
+    /// `end`: when it has exited, or is expected to; `None` if it has not started.
+    fn add_run(&mut self, job: &JobName, row: Row, end: Option<Timestamp>) {
+        let start = start_of(&row);
         if start >= self.to {
             return;
         }
-        if run.started_at.is_some() {
-            let end = match run.state {
-                // The process exited at `ended_at`. For old runs, only the time is known when the leader finished the run.
-                RunState::Done { at, .. } => run.ended_at.unwrap_or(at),
-                _ => self.now.max(start + usual.unwrap_or_default()),
-            };
+        if let Some(end) = end {
             self.count_concurrent(start, end);
         }
-        if !self.is_requested(&run.job) {
+        if !self.is_requested(job) {
             return;
         }
-        let key = (start, run.id.clone());
-        if self.runs.len() == self.limit {
+        self.runs.insert((start, job.clone(), row.tie.clone()), row);
+        if self.runs.len() > self.limit {
             self.is_truncated = true;
-            if self.runs.first_key_value().is_some_and(|(oldest, _)| key < *oldest) {
-                return;
-            }
             self.runs.pop_first();
         }
-        self.runs.insert(key, run.into());
     }
 
     fn add_slots(&mut self, due: &ScheduledJob) {
-        let is_listed = self.is_requested(&due.job);
+        let is_listed = self.is_requested(&due.job().name);
         let latest = self.upcoming.last_key_value().filter(|_| self.upcoming.len() == self.limit).map(|((at, _), _)| *at);
-        if self.concurrent.is_none() && latest.is_some_and(|latest| due.first > latest) {
+        if self.concurrent.is_none() && latest.is_some_and(|latest| due.job().due_at(due.first) > latest) {
             self.is_truncated = true;
             return;
         }
@@ -225,20 +255,21 @@ impl TimelineQuery {
             self.is_truncated |= is_listed;
             self.concurrent = None;
         }
-        for (at, until) in stretches {
+        for (first, last) in stretches {
+            let (at, until) = (due.job().due_at(first), due.job().due_at(last));
             self.count_concurrent(at, until + due.usual.unwrap_or_default());
             if !is_listed {
                 continue;
             }
             let is_one = at == until;
             let slot = Slot {
-                job: due.job.to_string(),
+                job: due.job().name.to_string(),
                 at: at.into(),
                 until: (!is_one).then(|| until.into()),
-                count: (!is_one).then(|| due.schedule.count_slots(at, until + Millis(1))),
+                count: (!is_one).then(|| due.job().count_slots(first, last)),
                 usual_ms: due.usual.map(|usual| usual.0),
             };
-            self.upcoming.insert((at, due.job.clone()), slot);
+            self.upcoming.insert((at, due.job().name.clone()), slot);
             if self.upcoming.len() > self.limit {
                 self.is_truncated = true;
                 self.upcoming.pop_last();
@@ -255,7 +286,7 @@ impl TimelineQuery {
         cells[cell(end) + 1] -= 1;
     }
 
-    fn finish(self) -> Timeline {
+    fn finish(self, history: &Reader) -> Timeline {
         let mut count = 0;
         let concurrent = self.concurrent.unwrap_or_default().into_iter().map(|more| {
             count += more;
@@ -266,7 +297,7 @@ impl TimelineQuery {
             api_version: ApiVersion,
             from: self.from.into(),
             to: self.to.into(),
-            runs: self.runs.into_values().collect(),
+            runs: self.runs.values().filter_map(|row| history.run(row)).map(|run| Run::from(&run)).collect(),
             kept_since: self.kept_since,
             upcoming: self.upcoming.into_values().collect(),
             at_once: concurrent.chunks_exact(CELLS_PER_PART).filter_map(|part| part.iter().max().copied()).collect(),
@@ -276,17 +307,22 @@ impl TimelineQuery {
 }
 
 /// When a run started or, if it has not, when it was queued.
-fn start_of(run: &job::Run) -> Timestamp {
-    run.started_at.unwrap_or(run.queued_at)
+fn start_of(row: &Row) -> Timestamp {
+    row.ran.map_or(row.queued_at, |(start, _)| start)
 }
 
 impl ScheduledJob {
+    fn job(&self) -> &Job {
+        &self.entry.job
+    }
+
     /// The slots before `to`, as stretches from the first to the last slot. Slots closer together than `gap` are in one stretch, so the time that
     /// this takes does not depend on the number of slots. Stops when no `searches` are left.
     fn stretches(&self, to: Timestamp, gap: Millis, searches: &Cell<u64>) -> Vec<(Timestamp, Timestamp)> {
-        let to = self.end(to);
-        let may_search = |times: u64| searches.replace(searches.get().saturating_sub(times)) > 0;
-        let after = |t: Timestamp| may_search(1).then(|| self.schedule.slot_after(t))?.filter(|slot| *slot < to);
+        let to = self.end(to - self.job().start_delay());
+        let schedules = self.job().schedules().count() as u64;
+        let may_search = |times: u64| searches.replace(searches.get().saturating_sub(times * schedules)) > 0;
+        let after = |t: Timestamp| may_search(1).then(|| self.job().slot_after(t))?.filter(|slot| *slot < to);
         let mut stretches = Vec::new();
         let mut next = Some(self.first).filter(|first| *first < to);
         while let Some(begin) = next {
@@ -299,10 +335,7 @@ impl ScheduledJob {
                 end = match far {
                     Some(far) if far.since(end) < gap => far,
                     _ if !may_search(BACKWARD_COST) => slot,
-                    _ => self
-                        .schedule
-                        .latest_slot_at_or_before(far.unwrap_or(to) - Millis(1))
-                        .map_or(slot, |last| last.max(slot)),
+                    _ => self.job().slots_back_from(far.unwrap_or(to) - Millis(1)).next().map_or(slot, |last| last.max(slot)),
                 };
                 next = after(end);
             }
@@ -313,7 +346,7 @@ impl ScheduledJob {
 
     /// The time at which the slots end: that of the slot after the last one that is left, or `to` if that is earlier.
     fn end(&self, to: Timestamp) -> Timestamp {
-        let has_passed_last = |t: i64| self.left.is_some_and(|left| self.schedule.count_slots(self.first, Timestamp(t)) > left);
+        let has_passed_last = |t: i64| self.left.is_some_and(|left| count_before(self.job(), self.first, Timestamp(t)) > left);
         let (mut low, mut high) = (self.first.0, to.0);
         if !has_passed_last(high) {
             return to;
@@ -326,11 +359,17 @@ impl ScheduledJob {
     }
 }
 
+/// The number of slots from `first` on that are before `end`.
+fn count_before(job: &Job, first: Timestamp, end: Timestamp) -> u64 {
+    if first < end { job.count_slots(first, end - Millis(1)) } else { 0 }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::http::drover::tests::{NOW, cluster, schedule};
-    use drover_core::job::Cause;
+    use drover_core::ids::RunId;
+    use drover_core::job::{Cause, RunState};
     use drover_core::task::TaskState;
 
     const HOUR: Millis = Millis::from_secs(3600);
@@ -338,7 +377,7 @@ mod tests {
     fn ask(state: &ClusterState, query: &[(&str, &str)]) -> Result<Timeline, u16> {
         let query: Vec<(String, String)> = query.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
         let request = TimelineQuery::new(&query, NOW).map_err(|error| error.status.as_u16())?;
-        Ok(request.run(|read_batch| read_batch(state)))
+        Ok(request.run(&Reader::default(), |read_batch| read_batch(state)))
     }
 
     /// A run that took `took` hours. `ended` is how many hours ago it terminated; `None`: it is running.
@@ -435,6 +474,20 @@ mod tests {
     }
 
     #[test]
+    fn slots_are_those_of_all_schedules_and_are_delayed_by_the_spread() {
+        let mut state = cluster(&[]);
+        schedule(&mut state, "other", "R/2024-05-01T12:40:00Z/PT2H");
+        schedule(&mut state, "both", "R/2024-05-01T12:20:00Z/PT1H");
+        let more_schedules = state.jobs["other"].job.schedules().cloned().collect();
+        let job = &mut state.jobs.get_mut("both").unwrap().job;
+        (job.policies.more_schedules, job.policies.spread) = (more_schedules, Some(Millis::from_secs(600)));
+        let delay = job.start_delay();
+        let timeline = ask(&state, &[("job", "both"), ("to", "2024-05-01T14:00:00Z")]).unwrap();
+        let due = |time: &str| Time::from(Timestamp::parse(&format!("2024-05-01T{time}:00Z")).unwrap() + delay);
+        assert_eq!(timeline.upcoming.iter().map(|slot| slot.at).collect::<Vec<_>>(), ["12:20", "12:40", "13:20"].map(due));
+    }
+
+    #[test]
     fn concurrent_runs_are_counted() {
         let mut state = cluster(&[]);
         for (name, start) in [("a", "13:00"), ("b", "13:30"), ("c", "16:00")] {
@@ -462,7 +515,7 @@ mod tests {
         let state = cluster(&jobs);
         let batches = std::cell::Cell::new(0);
         let request = TimelineQuery::new(&[("limit".into(), "10000".into())], NOW).unwrap();
-        let timeline = request.run(|read_batch| {
+        let timeline = request.run(&Reader::default(), |read_batch| {
             batches.set(batches.get() + 1);
             read_batch(&state);
         });
@@ -480,7 +533,7 @@ mod tests {
             let request = TimelineQuery::new(&query, NOW).unwrap();
             request.list_searches.set(list);
             request.count_searches.set(count);
-            let timeline = request.run(|read_batch| read_batch(&state));
+            let timeline = request.run(&Reader::default(), |read_batch| read_batch(&state));
             let found: BTreeSet<String> = timeline.upcoming.iter().map(|slot| slot.job.clone()).collect();
             (found.len(), timeline.upcoming.len(), timeline.truncated, timeline.at_once.is_empty())
         };

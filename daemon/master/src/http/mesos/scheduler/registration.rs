@@ -301,7 +301,14 @@ mod tests {
         config.limits.frameworks = 1;
         let agents = Arc::new(Agents::new(Millis(1000), 1 << 20, 10));
         let (_, launch_queue) = watch::channel(LaunchQueue::default());
-        let api = Arc::new(Api::new(master.consensus().clone(), agents, launch_queue, Arc::new(config), master.credentials(), master.history()));
+        let api = Arc::new(Api::new(
+            master.consensus().clone(),
+            agents,
+            launch_queue,
+            Arc::new(config),
+            master.credentials(),
+            master.history(),
+        ));
         let viewer = Caller { name: "ann".to_owned(), grant: Grant::Viewer, auth_method: AuthMethod::Anonymous };
         let response = register(&api, &viewer, new(), Encoding::Json).await.unwrap();
         let body = response.into_body().collect().await.unwrap().to_bytes();

@@ -36,7 +36,14 @@ impl Master {
         let (config, consensus) = (Arc::new(config), machine.consensus().clone());
         let agents = Arc::new(Agents::new(Millis(1000), 1 << 20, 10));
         let (launch_queue, reader) = watch::channel(LaunchQueue::default());
-        let api = Api::new(consensus.clone(), Arc::clone(&agents), reader, Arc::clone(&config), machine.credentials(), machine.history());
+        let api = Api::new(
+            consensus.clone(),
+            Arc::clone(&agents),
+            reader,
+            Arc::clone(&config),
+            machine.credentials(),
+            machine.history(),
+        );
         let frameworks = Arc::clone(&api.frameworks);
         let (listener, shutdown) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), CancellationToken::new());
         let address = listener.local_addr().unwrap();
