@@ -24,6 +24,8 @@ pub(crate) struct Details {
     pub(crate) why: Option<String>,
     /// The last lines of the task's output.
     pub(crate) log: Vec<String>,
+    /// A command that helps more than the usual one.
+    pub(crate) next: Option<String>,
 }
 
 /// The positions of the notices that get [`Details`]: the newest problems, each of another subject.
@@ -64,7 +66,7 @@ pub(super) fn item(notice: &Notice, details: &Details, mask: &Mask) -> Notificat
         failures: notice.failures,
         why: details.why.as_deref().and_then(reason),
         log,
-        next: next_command(notice),
+        next: details.next.clone().or_else(|| next_command(notice)),
     }
 }
 
@@ -146,7 +148,7 @@ mod tests {
         mask.add("s3cret");
         let mut log = vec!["x".repeat(1000); 19];
         log.push("login with s3cret failed".to_owned());
-        let item = item(&notice("backup", Cause::Failed, 1), &Details { why: Some("s3cret".into()), log }, &mask);
+        let item = item(&notice("backup", Cause::Failed, 1), &Details { why: Some("s3cret".into()), log, next: None }, &mask);
         assert_eq!((item.log.len(), item.log[4].as_str()), (5, "login with (hidden) failed"));
         assert_eq!(item.why.as_deref(), Some("(hidden)"));
         assert!(item.next.unwrap().starts_with("drover logs backup@"));

@@ -3,7 +3,7 @@
 use super::{logs, why};
 use crate::delivery::{Details, LOG_LINES};
 use crate::http::api::Api;
-use drover_core::notice::{Notice, Subject};
+use drover_core::notice::{Cause, Notice, Subject};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -26,5 +26,9 @@ pub(crate) async fn notice_details(api: &Api, notice: &Notice) -> Details {
         }
     };
     let (why, log) = tokio::join!(timeout(TIMEOUT, why), timeout(TIMEOUT, log));
-    Details { why: why.ok().flatten().map(|why| why.summary), log: log.unwrap_or_default() }
+    let next = match (&notice.subject, notice.cause) {
+        (Subject::Job(name), Cause::Failed) => api.read(|state| super::views::job_notes::rerun_command(state, name)),
+        _ => None,
+    };
+    Details { why: why.ok().flatten().map(|why| why.summary), log: log.unwrap_or_default(), next }
 }
