@@ -25,6 +25,7 @@ SIZE = {"megabytes": 2048}
 FILES_PER_MEGABYTE = 20_000 / 2048
 PACKAGES = ("rsync", "openssh-server")
 VOLUMES = "/var/lib/droverd/volumes"
+USERS = "systemctl list-units --plain --no-legend 'droverd-user-*'"
 DATA = [{"name": "data", "path": "data"}]
 
 WRITER = """
@@ -56,13 +57,18 @@ def compare_starts(nodes: cluster.Cluster, report: Report) -> None:
     nodes.ask("POST", "/drover/v1/secrets/password")
     both = {"volumes": DATA, "env": {"PASSWORD": {"secret": "/password"}}}
     start(nodes, "/warm", both)
-    rounds = [[start(nodes, f"/with{each}", both) for _ in range(2)] + [start(nodes, f"/without{each}", {})] for each in range(START_ROUNDS)]
-    first, again, without = map(list, zip(*rounds, strict=True))
+    early = [[start(nodes, f"/with{each}", both) for _ in range(2)] + [start(nodes, f"/without{each}", {})] for each in range(START_ROUNDS)]
+    nodes.wait("the users of the volumes are released", lambda: not nodes.agents[0].succeed(USERS).strip(), 120)
+    late = [[start(nodes, f"/with{each}", both), start(nodes, f"/without{each}", {})] for each in range(START_ROUNDS)]
     table = Table("Milliseconds from the request until the program runs: median of the rounds (minimum–maximum)", ["volume", "with", "without", "ratio"])
-    for name, kind, times in [("volumes-start", "existing", again), ("volumes-start-first", "new", first)]:
-        each = [one / other for one, other in zip(times, without, strict=True)]
-        table.add(kind, spread(times), spread(without), spread(each))
-        report.ratios.append(ratio(name, each, START_TARGET, f"time of a start with a secret and a volume that is {kind}, divided by that without both"))
+    for name, kind, pairs in [
+        ("volumes-start-first", "is new", [(first, without) for first, _, without in early]),
+        ("volumes-start", "was just used", [(again, without) for _, again, without in early]),
+        ("volumes-start-later", "was unused for 30 s", [(later, without) for later, without in late]),
+    ]:
+        each = [one / other for one, other in pairs]
+        table.add(kind, *(spread(list(times)) for times in zip(*pairs, strict=True)), spread(each))
+        report.ratios.append(ratio(name, each, START_TARGET, f"time of a start with a secret and a volume that {kind}, divided by that without both"))
     report.tables.append(table)
 
 

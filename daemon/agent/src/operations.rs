@@ -224,14 +224,12 @@ impl Operations {
                 None => Ok(()),
             };
             let program = program.and(devices.prepare(&task, &mut plan, &systemd).await);
-            let prepared = match (task_credentials::check(&plan.properties).await.and(program), spec) {
-                (Ok(()), Some(spec)) => volumes.prepare(&task, &spec, &mut plan, &systemd).await,
-                (checked, _) => checked,
+            let result = match (task_credentials::check(&plan.properties).await.and(program), spec) {
+                (Ok(()), Some(spec)) => volumes.start(&task, &spec, &mut plan, &systemd).await,
+                (Ok(()), None) => Ok(systemd.start(&plan).await),
+                (Err(error), _) => Err(error),
             };
-            let outcome = match prepared {
-                Ok(()) => start_unit(&systemd, &task, &plan).await,
-                Err(error) => StartOutcome::Rejected(error),
-            };
+            let outcome = result.map_or_else(StartOutcome::Rejected, |result| start_outcome(result, &task, &plan));
             if outcome == StartOutcome::Started {
                 metrics::START.observe_duration([], started.elapsed());
             }
@@ -463,9 +461,9 @@ impl Operations {
     }
 }
 
-/// Asks systemd to start a task's unit.
-async fn start_unit(systemd: &Systemd, task: &TaskId, plan: &UnitPlan) -> StartOutcome {
-    match systemd.start(plan).await {
+/// Converts systemd's reply to the start of a task's unit.
+fn start_outcome(result: Result<StartResult, Error>, task: &TaskId, plan: &UnitPlan) -> StartOutcome {
+    match result {
         Ok(StartResult::Job(result)) if result == "done" => StartOutcome::Started,
         Ok(StartResult::Activating) => StartOutcome::Started,
         Ok(StartResult::Job(_)) => StartOutcome::JobFailed,

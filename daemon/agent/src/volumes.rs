@@ -1,11 +1,15 @@
-//! The volumes of apps and jobs on this node (docs/volumes.md). The agent only reads them. Units that run `droverd volume` change them:
+//! The volumes of apps and jobs on this node (docs/volumes.md). The agent reads them, and makes empty directories. Units that run
+//! `droverd volume` change them:
 //!
 //! ```text
-//!  a task is to start ─▶ droverd-user-….service holds its dynamic user, so that the id is known before the start
+//!  a task is to start ─▶ droverd-user-….service holds its dynamic user, so that the id is known before the program starts
 //!                     ─▶ droverd-prepare-….service, unless all is as it was: directory, record, quota, owner, views
 //!  the leader's order ─▶ droverd-delete-<id>.service
 //!  some time after a task ─▶ its views are released, and its user
 //! ```
+//!
+//! systemd needs longer for the sandbox of a task than the first two take with a new or an unchanged volume. Then they run beside the
+//! task's unit, whose shell waits for them before it executes the program.
 
 mod meter;
 mod order;
@@ -24,13 +28,17 @@ use drover_core::task::TaskSpec;
 use drover_core::unit::{
     Ledger, NodeFacts, PlannedVolume, PropertyValue, StartError, UnitPlan, VIEWS, VolumeRecord, container_name, disk_limit,
     exec, is_volume_id, planned_volumes, real_sandbox, views_directory, volume_path, volume_unit_names, volumes_directory,
+    wait_for_input,
 };
+use drover_images::Digest;
 use drover_pki::client::error_chain;
-use drover_systemd::{RunResult, Systemd};
+use drover_systemd::{RunResult, StartResult, Systemd};
 use meter::Meter;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File, Permissions};
+use std::io::{self, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -95,19 +103,73 @@ impl Volumes {
         Self(Arc::new(Shared { facts: facts.clone(), droverd, memory: Mutex::default(), users: Default::default(), meter }))
     }
 
-    /// Makes the volumes of a task ready. If they belong to a dynamic user, `plan` gets that user.
+    /// Starts the unit of a task, and makes its volumes ready before its program runs. Returns systemd's reply.
     ///
     /// # Errors
-    /// A volume is missing, or cannot be prepared.
-    pub(crate) async fn prepare(
+    /// A volume is missing, or cannot be prepared. The unit was not started.
+    pub(crate) async fn start(
         &self,
         task: &TaskId,
         spec: &TaskSpec,
         plan: &mut UnitPlan,
         systemd: &Systemd,
+    ) -> Result<Result<StartResult, drover_systemd::Error>, StartError> {
+        let volumes = planned_volumes(spec, &self.0.facts);
+        if self.has_dynamic_user(spec) {
+            plan.properties.push(user_of(&volume_unit_names(task, spec).0));
+        }
+        if self.can_prepare_beside(spec, &volumes)
+            && let Ok((input, mut line)) = io::pipe()
+            && wait_for_input(&mut plan.properties)
+        {
+            let prepare = async move {
+                let result = self.prepare(task, spec, &volumes, systemd).await;
+                let text = match result {
+                    Ok(()) => "\n".to_owned(),
+                    Err(StartError::BadUnit(why) | StartError::Missing(why) | StartError::Resources(why)) => {
+                        format!("{why:.1000}").replace('\n', " ")
+                    }
+                };
+                // It fits into the pipe, whose other end is open.
+                line.write_all(text.as_bytes()).ok();
+            };
+            return Ok(tokio::join!(systemd.start_with_input(plan, Some(input.as_fd())), prepare).0);
+        }
+        self.prepare(task, spec, &volumes, systemd).await?;
+        Ok(systemd.start(plan).await)
+    }
+
+    /// Whether the unit of a task needs nothing of the preparation, and that has no files to change. Makes the directories of new
+    /// volumes for this, if the agent may.
+    fn can_prepare_beside(&self, spec: &TaskSpec, volumes: &[PlannedVolume]) -> bool {
+        let is_unchanged = |volume: &PlannedVolume| {
+            let (identity, last) = (identity_of(volume), self.memory().prepared.get(&volume.record.id).cloned());
+            let last = last.filter(|(_, user, _)| matches!(user, VolumeUser::Dynamic(_)) && spec.user.is_none());
+            last.is_some_and(|(record, _, before)| record == volume.record && Some(before) == identity)
+        };
+        let is_made =
+            |volume: &PlannedVolume| tokio::task::block_in_place(|| make_directory(volume.directory.as_ref())).is_ok();
+        // systemd would prefer the id of the user that has made the downloads.
+        let is_plain = spec.image.is_none() && spec.options.downloads.is_empty() && disk_limit(spec).is_none();
+        (is_plain && self.0.facts.manager == Manager::System && !volumes.is_empty())
+            && volumes.iter().all(|volume| volume.is_own && (is_unchanged(volume) || (volume.is_new && is_made(volume))))
+    }
+
+    fn has_dynamic_user(&self, spec: &TaskSpec) -> bool {
+        self.0.facts.manager == Manager::System
+            && spec.image.is_none()
+            && spec.user.is_none()
+            && !spec.options.volumes.is_empty()
+    }
+
+    async fn prepare(
+        &self,
+        task: &TaskId,
+        spec: &TaskSpec,
+        volumes: &[PlannedVolume],
+        systemd: &Systemd,
     ) -> Result<(), StartError> {
-        let facts = &self.0.facts;
-        let (volumes, disk_limit) = (planned_volumes(spec, facts), disk_limit(spec).filter(|_| spec.image.is_none()));
+        let (facts, disk_limit) = (&self.0.facts, disk_limit(spec).filter(|_| spec.image.is_none()));
         if volumes.is_empty() && disk_limit.is_none() {
             return Ok(());
         }
@@ -117,18 +179,10 @@ impl Volumes {
         let user = match &spec.user {
             _ if spec.image.is_some() => VolumeUser::OfImage,
             Some(name) => VolumeUser::Named(name.clone()),
-            None if facts.manager == Manager::User || volumes.is_empty() => VolumeUser::OfAgent,
-            None => {
-                let (name, uid) = self.hold_user(&user_unit, systemd).await.map_err(StartError::Resources)?;
-                // Units with the same name of a dynamic user share it.
-                plan.properties.push(("User".to_owned(), PropertyValue::Text(name)));
-                VolumeUser::Dynamic(uid)
-            }
+            None if !self.has_dynamic_user(spec) => VolumeUser::OfAgent,
+            None => VolumeUser::Dynamic(self.hold_user(&user_unit, systemd).await.map_err(StartError::Resources)?),
         };
-        let state = |volume: &PlannedVolume| {
-            let found = tokio::task::block_in_place(|| std::fs::symlink_metadata(&volume.directory)).ok()?;
-            Some((volume.record.clone(), user.clone(), (found.ino(), found.uid())))
-        };
+        let state = |volume: &PlannedVolume| Some((volume.record.clone(), user.clone(), identity_of(volume)?));
         let is_ready = |volume: &PlannedVolume| match volume.is_own {
             true => state(volume).is_some_and(|state| self.memory().prepared.get(&volume.record.id) == Some(&state)),
             false => user == VolumeUser::OfImage && state(volume).is_some(),
@@ -137,7 +191,7 @@ impl Volumes {
             return Ok(());
         }
         let (views, sandbox) = (views_directory(&facts.data_dir, task).into(), real_sandbox(task, spec, facts).into());
-        let order = VolumeOrder::Prepare { volumes: volumes.clone(), user: user.clone(), views, sandbox, disk_limit };
+        let order = VolumeOrder::Prepare { volumes: volumes.to_vec(), user: user.clone(), views, sandbox, disk_limit };
         let notes = self.run(&unit, &order, systemd).await.map_err(StartError::Missing)?;
         notes.lines().for_each(|line| info!(task_id = %task, "{line}"));
         for state in volumes.iter().filter(|volume| volume.is_own).filter_map(state) {
@@ -208,20 +262,23 @@ impl Volumes {
         memory.written.extend(spec.volume_ids().cloned());
     }
 
-    /// Returns the name and the id of the dynamic user of `unit`. That has no process, and keeps the user until it is stopped.
-    async fn hold_user(&self, unit: &str, systemd: &Systemd) -> Result<(String, u32), String> {
+    /// Returns the id of the dynamic user of `unit`. That has no process, and keeps the user until it is stopped.
+    async fn hold_user(&self, unit: &str, systemd: &Systemd) -> Result<u32, String> {
         use PropertyValue as V;
         self.memory().has_no_users = false;
-        let mut uid = systemd.uid_of(unit).await.ok().flatten();
-        if uid.is_none() {
-            let start = exec(["/bin/sh", "-c", ":"].map(str::to_owned).into());
-            let own = vec![("DynamicUser", V::Bool(true)), ("RemainAfterExit", V::Bool(true)), ("ExecStart", start)];
-            let properties = self.properties("drover: the user of a task with volumes", own);
-            systemd.run(unit, &properties).await.map_err(|error| error_chain(&error))?;
-            uid = systemd.uid_of(unit).await.map_err(|error| error_chain(&error))?;
+        if let Ok(Some(uid)) = systemd.uid_of(unit).await {
+            return Ok(uid);
         }
-        let uid = uid.ok_or_else(|| format!("{unit} has got no dynamic user"))?;
-        Ok((systemd.user_of(unit).await.map_err(|error| error_chain(&error))?, uid))
+        let start = exec(["/bin/sh", "-c", ":"].map(str::to_owned).into());
+        let own = vec![("DynamicUser", V::Bool(true)), ("RemainAfterExit", V::Bool(true)), ("ExecStart", start)];
+        let mut properties = self.properties("drover: the user of a task with volumes", own);
+        properties.push(user_of(unit));
+        systemd.run(unit, &properties).await.map_err(|error| error_chain(&error))?;
+        systemd
+            .uid_of(unit)
+            .await
+            .map_err(|error| error_chain(&error))?
+            .ok_or_else(|| format!("{unit} has got no dynamic user"))
     }
 
     async fn delete_now(&self, id: &VolumeId, systemd: &Systemd) -> Result<(), String> {
@@ -242,7 +299,7 @@ impl Volumes {
     }
 
     async fn release(&self, directory: &Path, systemd: &Systemd) -> Result<(), String> {
-        let views: Vec<std::fs::DirEntry> =
+        let views: Vec<fs::DirEntry> =
             tokio::task::block_in_place(|| directory.join(VIEWS).read_dir().into_iter().flatten().flatten().collect());
         let has_no_users = {
             let mut memory = self.memory();
@@ -252,7 +309,7 @@ impl Volumes {
         let Some(_users) = self.0.users.try_write().ok().filter(|_| !has_no_users || !views.is_empty()) else { return Ok(()) };
         let is_unneeded = |name: &str| !self.memory().needed_at.contains_key(name);
         let views = views.iter().filter(|view| is_unneeded(&view.file_name().to_string_lossy()));
-        let views: Vec<PathBuf> = views.map(std::fs::DirEntry::path).take(RELEASES_MAX).collect();
+        let views: Vec<PathBuf> = views.map(fs::DirEntry::path).take(RELEASES_MAX).collect();
         if !views.is_empty() {
             self.run("droverd-release.service", &VolumeOrder::Release(views), systemd).await?;
         }
@@ -296,6 +353,22 @@ impl Volumes {
     fn memory(&self) -> MutexGuard<'_, Memory> {
         self.0.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The name of the dynamic user that `unit` holds. Units with the same name share the user.
+fn user_of(unit: &str) -> (String, PropertyValue) {
+    ("User".to_owned(), PropertyValue::Text(format!("drover-v-{:.20}", Digest::of(unit.as_bytes()).hex())))
+}
+
+fn identity_of(volume: &PlannedVolume) -> Option<Identity> {
+    tokio::task::block_in_place(|| fs::symlink_metadata(&volume.directory)).ok().map(|found| (found.ino(), found.uid()))
+}
+
+/// Its name is synced, because no agent makes it again once the masters know of the task's unit.
+fn make_directory(path: &Path) -> io::Result<()> {
+    fs::create_dir(path)?;
+    fs::set_permissions(path, Permissions::from_mode(0o755))?;
+    File::open(path.parent().unwrap_or(path))?.sync_all()
 }
 
 async fn stop(unit: &str, systemd: &Systemd) -> Result<(), String> {

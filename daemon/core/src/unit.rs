@@ -65,6 +65,7 @@ pub use name::{
     pull_unit_name, sandbox_directory, unit_name, volume_directory,
 };
 pub use observed::{ActiveState, JournalResult, LEFTOVER_PROCESSES_GRACE, ListedUnit, ObservedUnit, UnitPatch};
+pub use output::wait_for_input;
 pub(crate) use plan::command_line;
 pub use plan::{
     SKELETON, SLICE_UNITS_MAX, SYSTEMD_KEEPS_USAGE, UnitPlan, UnitsPerSlice, counting_slice, plan, plan_with_devices,

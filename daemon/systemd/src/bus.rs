@@ -271,11 +271,19 @@ impl Systemd {
     /// # Errors
     /// [`Error::Rejected`]: systemd does not accept the properties. [`Error::NoReply`]: the unit may have been started.
     pub async fn start(&self, plan: &UnitPlan) -> Result<StartResult, Error> {
+        self.start_with_input(plan, None).await
+    }
+
+    /// Like [`Self::start`], with the unit's standard input.
+    ///
+    /// # Errors
+    /// As for [`Self::start`].
+    pub async fn start_with_input(&self, plan: &UnitPlan, input: Option<BorrowedFd<'_>>) -> Result<StartResult, Error> {
         let call = "StartTransientUnit";
         runtime::write_environment(&plan.environment)
             .map_err(|source| Error::Environment { path: plan.environment.path.clone(), source })?;
         let mut signals = self.shared.subscribe_to_unit(&plan.name);
-        let job = match self.make_transient(call, &plan.name, &plan.properties, [None; 3]).await {
+        let job = match self.make_transient(call, &plan.name, &plan.properties, [input, None, None]).await {
             Ok(job) => job,
             Err(Error::Rejected { name, .. }) if name == "org.freedesktop.systemd1.UnitExists" => {
                 return Ok(StartResult::Exists);

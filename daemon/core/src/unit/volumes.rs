@@ -140,7 +140,7 @@ pub fn planned_volumes(spec: &TaskSpec, facts: &NodeFacts) -> Vec<PlannedVolume>
 }
 
 /// The unit that holds the dynamic user of a task with volumes, and the one that prepares its directories. All tasks of an instance
-/// have the same ones, on every node. systemd derives the user's name from the first, and its id from that, so owners rarely change.
+/// have the same ones, on every node. The user's name is derived from the first, and systemd derives the id from that, so owners rarely change.
 pub fn volume_unit_names(task: &TaskId, spec: &TaskSpec) -> (String, String) {
     let own = spec.options.volumes.iter().filter(|request| request.is_own()).filter_map(VolumeRequest::id);
     let key = own.map(VolumeId::stem).min().unwrap_or(task.as_str());
