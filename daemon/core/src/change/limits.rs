@@ -31,8 +31,7 @@ pub fn plan_within(state: &ClusterState, limits: Limits, request: Request) -> Re
         return Err(ChangeError::TooManyApps { max: limits.apps, count: state.apps.len() + added - removed });
     }
     let mut excesses = Vec::new();
-    let mut total: usize = state.apps.values().map(|record| record.app.instances as usize).sum();
-    let mut is_scaled_up = false;
+    let (mut replaced, mut requested, mut is_scaled_up) = (0, 0, false);
     for (id, edit) in &request.edits {
         let before = state.apps.get(id).map_or(0, |record| record.app.instances as usize);
         let after = match edit {
@@ -50,13 +49,17 @@ pub fn plan_within(state: &ClusterState, limits: Limits, request: Request) -> Re
             excesses.push((id.clone(), Excess::KillGrace(limits.kill_grace)));
         }
         is_scaled_up |= after > before;
-        total = (total + after).saturating_sub(before);
+        (replaced, requested) = (replaced + before, requested + after);
     }
     if !excesses.is_empty() {
         return Err(ChangeError::AboveLimits(excesses));
     }
-    if is_scaled_up && total > limits.instances_total {
-        return Err(ChangeError::TooManyInstances { max: limits.instances_total, count: total });
+    // Counting takes time for each app.
+    if is_scaled_up {
+        let count = state.apps.values().map(|record| record.app.instances as usize).sum::<usize>() + requested - replaced;
+        if count > limits.instances_total {
+            return Err(ChangeError::TooManyInstances { max: limits.instances_total, count });
+        }
     }
     plan(state, request)
 }

@@ -1,5 +1,6 @@
 //! Commands about apps and their deployments.
 
+use super::byte_counts::AppBytes;
 use super::owners::may_change;
 use super::{AppChange, AppRecord, ClusterState, EventSink, Rejection};
 use crate::app::{App, Failures};
@@ -51,13 +52,16 @@ impl ClusterState {
         if self.deployments.contains_key(&deployment.id) {
             return Err(Rejection::Exists(format!("deployment {}", deployment.id)));
         }
-        self.check_state_size(|byte_counts| byte_counts.bytes_added_by_apps(changes))?;
+        let measured: Vec<_> = changes.iter().map(|change| (change, change.to.as_ref().map(AppBytes::of))).collect();
+        self.check_state_size(|counts| {
+            measured.iter().map(|(change, bytes)| counts.bytes_added_by_app(&change.id, *bytes)).sum()
+        })?;
         for id in &conflicts {
             self.cancel_deployment(id, events).expect("it was found among the deployments");
         }
-        for change in changes {
+        for (change, bytes) in measured {
             self.index.byte_counts.replace_app_files(self.apps.get(&change.id).map(|record| &record.app), change.to.as_ref());
-            match &change.to {
+            match change.to.as_ref().zip(bytes) {
                 None => {
                     let removed = self.apps.remove(&change.id);
                     let versions = removed.iter().flat_map(|record| record.versions.values());
@@ -66,7 +70,7 @@ impl ClusterState {
                     self.remove_alarm(&Subject::App(change.id.clone()));
                     events.push(EventKind::AppRemoved(change.id.clone()));
                 }
-                Some(app) => {
+                Some((app, bytes)) => {
                     self.move_instances_to(app);
                     let record = self.apps.get_or_insert_with(change.id.clone(), || AppRecord {
                         app: app.clone(),
@@ -86,8 +90,7 @@ impl ClusterState {
                     }
                     record.app = app.clone();
                     let replaced = record.versions.insert(app.version, app.clone());
-                    self.index.byte_counts.define_app(&change.id, app);
-                    self.index.byte_counts.add_version(&change.id, app);
+                    self.index.byte_counts.define_version(&change.id, app, bytes);
                     replaced.iter().for_each(|replaced| self.index.byte_counts.remove_version(&change.id, replaced));
                     self.remove_old_versions(&change.id);
                     if change.notifies_rollback {

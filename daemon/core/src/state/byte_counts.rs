@@ -4,7 +4,6 @@
 //! `apply` depends on them, so they must be equal on masters of two releases: they are lengths of JSON, which is the same on all
 //! masters at one [cluster version](super::ClusterVersion). The constants in this module may only change with that version.
 
-use super::AppChange;
 use super::content_counts::{ContentCounts, Holder, Transfer};
 use crate::app::App;
 use crate::deployment::Deployment;
@@ -84,18 +83,14 @@ impl ByteCounts {
         self.jobs.iter().map(|(name, size)| (name, size.needed()))
     }
 
-    /// By how many bytes these changes increase what is needed.
-    pub(super) fn bytes_added_by_apps(&self, changes: &[AppChange]) -> i64 {
-        let growth = changes.iter().map(|change| {
-            let before = self.apps.get(&change.id).copied().unwrap_or_default();
-            let mut after = Size::default();
-            if let Some(app) = &change.to {
-                after.define_app(app);
-                after.versions = after.definition;
-            }
-            growth(before, after)
-        });
-        growth.sum()
+    /// By how many bytes a new definition of an app, or its removal, increases what is needed.
+    pub(super) fn bytes_added_by_app(&self, id: &AppId, definition: Option<AppBytes>) -> i64 {
+        let mut after = Size::default();
+        if let Some(definition) = definition {
+            after.define_app(definition);
+            after.versions = after.definition;
+        }
+        growth(self.apps.get(id).copied().unwrap_or_default(), after)
     }
 
     pub(super) fn bytes_added_by_job(&self, name: &JobName, definition: JobBytes) -> i64 {
@@ -110,8 +105,17 @@ impl ByteCounts {
         growth(before, Size { live: before.live + 1, runs: before.runs + bytes_of_run(run), ..before })
     }
 
-    pub(super) fn define_app(&mut self, id: &AppId, app: &App) {
-        self.change_app(id, |size| size.define_app(app));
+    pub(super) fn define_app(&mut self, id: &AppId, definition: AppBytes) {
+        self.change_app(id, |size| size.define_app(definition));
+    }
+
+    /// The app has a new definition, which is also one of its versions.
+    pub(super) fn define_version(&mut self, id: &AppId, app: &App, definition: AppBytes) {
+        self.change_app(id, |size| {
+            size.define_app(definition);
+            size.versions += definition.total;
+        });
+        self.count_version_files(app, 1);
     }
 
     pub(super) fn remove_app(&mut self, id: &AppId) {
@@ -280,6 +284,14 @@ pub(super) struct JobBytes {
     per_task: u64,
 }
 
+/// The same for an app.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct AppBytes {
+    total: u64,
+    per_task: u64,
+    instances: u32,
+}
+
 /// What a copy of a container takes. An instance of an app has a second one, in its environment.
 fn container_bytes(container: Option<&Container>) -> u64 {
     container.map_or(0, json_bytes)
@@ -288,6 +300,17 @@ fn container_bytes(container: Option<&Container>) -> u64 {
 /// What a copy of the options takes. Without any it is nothing, as in earlier releases.
 fn options_bytes(options: &TaskOptions) -> u64 {
     if crate::is_default(options) { 0 } else { json_bytes(options) }
+}
+
+impl AppBytes {
+    pub(super) fn of(app: &App) -> Self {
+        let is_copied = |(key, value): &(&String, &String)| key.len().max(value.len()) < LABEL_BYTES_MAX;
+        let labels: BTreeMap<&String, &String> = app.labels.iter().filter(is_copied).collect();
+        let copied = (&app.program, &app.env, &app.properties, &app.checks, &app.ports, labels);
+        let per_task =
+            json_bytes(&copied) + 2 * container_bytes(app.container.as_deref()) + options_bytes(&app.options) + RECORD_BYTES;
+        Self { total: json_bytes(app), per_task, instances: app.instances }
+    }
 }
 
 impl JobBytes {
@@ -340,14 +363,10 @@ impl Size {
         self.total() - self.old_versions()
     }
 
-    fn define_app(&mut self, app: &App) {
-        let is_copied = |(key, value): &(&String, &String)| key.len().max(value.len()) < LABEL_BYTES_MAX;
-        let labels: BTreeMap<&String, &String> = app.labels.iter().filter(is_copied).collect();
-        let copied = (&app.program, &app.env, &app.properties, &app.checks, &app.ports, labels);
-        self.definition = json_bytes(app);
-        self.per_task =
-            json_bytes(&copied) + 2 * container_bytes(app.container.as_deref()) + options_bytes(&app.options) + RECORD_BYTES;
-        self.tasks_min = app.instances.into();
+    fn define_app(&mut self, AppBytes { total, per_task, instances }: AppBytes) {
+        self.definition = total;
+        self.per_task = per_task;
+        self.tasks_min = instances.into();
     }
 
     fn define_job(&mut self, JobBytes { total, per_task }: JobBytes) {

@@ -11,7 +11,9 @@
 //! when they are requested, so launching them later always succeeds. Removals, smaller definitions and status updates are
 //! applied even if the state is full.
 
-use super::byte_counts::{ByteCounts, JobBytes, bytes_of_framework, bytes_of_reservations, bytes_of_secret, bytes_of_updates};
+use super::byte_counts::{
+    AppBytes, ByteCounts, JobBytes, bytes_of_framework, bytes_of_reservations, bytes_of_secret, bytes_of_updates,
+};
 use super::{ClusterState, Command, Rejection};
 use std::fmt;
 
@@ -58,7 +60,10 @@ impl ClusterState {
     /// The state would exceed its limit.
     pub fn check_size_limit(&self, commands: &[Command]) -> Result<(), Rejection> {
         let growth = |byte_counts: &ByteCounts, command: &Command| match command {
-            Command::ChangeApps { changes, .. } => byte_counts.bytes_added_by_apps(changes),
+            Command::ChangeApps { changes, .. } => changes
+                .iter()
+                .map(|change| byte_counts.bytes_added_by_app(&change.id, change.to.as_ref().map(AppBytes::of)))
+                .sum(),
             Command::PutJob { job, .. } => byte_counts.bytes_added_by_job(&job.name, JobBytes::of(job)),
             Command::StartRun { run, .. } => byte_counts.bytes_added_by_run(run),
             Command::PutSecret { secret, .. } => self.bytes_added_by_secret(secret),
@@ -154,7 +159,7 @@ impl ClusterState {
         let mut byte_counts = ByteCounts::default();
         self.contents.iter().for_each(|(hash, content)| byte_counts.add_content(hash, content));
         for (id, record) in &self.apps {
-            byte_counts.define_app(id, &record.app);
+            byte_counts.define_app(id, AppBytes::of(&record.app));
             byte_counts.replace_app_files(None, Some(&record.app));
             record.versions.values().for_each(|version| byte_counts.add_version(id, version));
         }
