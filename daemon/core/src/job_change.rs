@@ -7,7 +7,7 @@ use crate::job_policies::RunOn;
 use crate::runs::{self, PastStart};
 use crate::secret::SecretError;
 use crate::state::{ClusterState, Command, JobChange, JobEntry, NotifierConflict};
-use crate::task::{Task, Workload};
+use crate::task::Task;
 use crate::time::{Millis, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -194,10 +194,9 @@ pub fn plan_kill(state: &ClusterState, name: &JobName, why: &str, now: Timestamp
     if !state.jobs.contains_key(name) {
         return Err(JobChangeError::Unknown(name.clone()));
     }
-    let is_of_job = |workload: &Workload| matches!(workload, Workload::Run { job, .. } if job == name);
     // Runs that are killed for a drain would be repeated.
     let is_uncancelled = |task: &Task| task.kill.is_none() || task.is_drained();
-    let tasks = state.tasks.values().filter(|task| is_uncancelled(task) && is_of_job(&task.spec.workload));
+    let tasks = state.tasks_of_job(name).filter(|task| is_uncancelled(task));
     let kill = |task: TaskId| Command::KillTask { task, why: why.to_owned(), at: now };
     let awaiting = state.runs_of_job(name).filter(|run| run.awaits_callback() && run.stopped.is_none());
     let stops = awaiting.map(|run| Command::StopRun { run: run.id.clone(), reason: StopReason::Requested, at: now });

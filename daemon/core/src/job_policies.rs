@@ -6,16 +6,12 @@ use crate::schedule::Schedule;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
 
 /// Default of [`Policies::missed_max`].
 pub const MISSED_MAX_DEFAULT: u32 = 100;
 
 /// Maximum of [`Policies::missed_max`].
 pub const MISSED_MAX: u32 = 1000;
-
-/// The values of [`Policies::retry_backoff_milli`].
-pub const RETRY_BACKOFF_MILLI: RangeInclusive<u32> = 1000..=10_000;
 
 /// Default of [`Policies::retry_delay_max`].
 pub const RETRY_DELAY_MAX_DEFAULT: Millis = Millis::from_secs(3600);
@@ -25,6 +21,9 @@ pub const SCHEDULES_MAX: usize = 16;
 
 /// Most pools of a job.
 pub const POOLS_MAX: usize = 16;
+
+/// Longest name of a pool, in bytes.
+pub const POOL_NAME_BYTES_MAX: usize = 64;
 
 /// Maximum of [`Policies::spread`].
 pub const SPREAD_MAX: Millis = Millis::from_secs(31 * 86_400);
@@ -39,7 +38,6 @@ pub const NODE_WAIT_MAX: Millis = Millis::from_secs(600);
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policies {
     /// Which of the slots run that are more than `epsilon` late.
-    #[serde(default, skip_serializing_if = "crate::is_default")]
     pub missed: Missed,
     /// How many of them run with [`Missed::All`]; `None`: [`MISSED_MAX_DEFAULT`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -48,7 +46,6 @@ pub struct Policies {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_deadline: Option<Millis>,
     /// What a start does while a run is unfinished, unless the job is `concurrent`.
-    #[serde(default, skip_serializing_if = "crate::is_default")]
     pub overlap: Overlap,
     /// Each retry waits this many thousandths of the delay before the previous one; `None`: 1000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,7 +69,6 @@ pub struct Policies {
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub every_node: bool,
     /// Which results of its parents start the job.
-    #[serde(default, skip_serializing_if = "crate::is_default")]
     pub run_on: RunOn,
     /// Whether an attempt waits for a callback after its process has succeeded.
     #[serde(default, skip_serializing_if = "crate::is_default")]

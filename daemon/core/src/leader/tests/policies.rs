@@ -43,7 +43,7 @@ impl Sim {
     }
 
     /// The tasks as `job@host`.
-    fn placed(&self) -> String {
+    fn job_tasks(&self) -> String {
         let placed = self.state.tasks.values().map(|task| format!("{}@{}", task.spec.workload.name(), task.host));
         let mut placed: Vec<String> = placed.collect();
         placed.sort();
@@ -73,15 +73,15 @@ fn a_pool_admits_the_longest_waiting_run_that_fits() {
     sim.define(foreign);
     ["huge", "d", "c", "b", "a", "foreign"].into_iter().for_each(|job| sim.request_run(job));
     sim.settle();
-    assert_eq!(sim.placed(), "c@a1 d@a1 foreign@a1");
+    assert_eq!(sim.job_tasks(), "c@a1 d@a1 foreign@a1");
     let holders = vec![sim.run_of("c").id.clone(), sim.run_of("d").id.clone()];
     assert_eq!(wait_of(&sim.state, sim.run_of("a")), Some(Wait::Pool { name: "db".into(), size: 2, holders }));
     sim.end_on("c", "a1", TaskState::Failed);
-    assert_eq!(sim.placed(), "b@a1 d@a1 foreign@a1");
+    assert_eq!(sim.job_tasks(), "b@a1 d@a1 foreign@a1");
     // An active run leaves the pool with its job.
     sim.define(after("d", &[], Policies::default()));
     sim.settle();
-    assert_eq!(sim.placed(), "a@a1 b@a1 d@a1 foreign@a1");
+    assert_eq!(sim.job_tasks(), "a@a1 b@a1 d@a1 foreign@a1");
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_deposed_leader_cannot_exceed_a_pool() {
     sim.define(Job { high_priority: true, ..after("b", &[], pools(&[("db", 1)])) });
     sim.request_run("b");
     sim.settle();
-    assert_eq!(sim.placed(), "b@a1");
+    assert_eq!(sim.job_tasks(), "b@a1");
     assert_eq!(sim.apply(delayed).result.unwrap_err().to_string(), "pool db is full");
 }
 
@@ -120,13 +120,13 @@ fn every_fitting_node_gets_a_run_and_children_follow_the_last() {
         sim.define(after("next", &["all"], Policies::default()));
         sim.request_run("all");
         sim.settle();
-        assert_eq!(sim.placed(), "all@a1 all@a2 all@a3");
+        assert_eq!(sim.job_tasks(), "all@a1 all@a2 all@a3");
         sim.end_on("all", "a2", first);
         sim.end_on("all", "a1", TaskState::Finished);
-        assert_eq!(sim.placed(), "all@a3");
+        assert_eq!(sim.job_tasks(), "all@a3");
         sim.end_on("all", "a3", TaskState::Finished);
         let (record, failures) = (&sim.state.jobs["all"].record, usize::from(first == TaskState::Failed));
-        assert_eq!((&*sim.placed(), record.success_count + record.error_count), (child, 1));
+        assert_eq!((&*sim.job_tasks(), record.success_count + record.error_count), (child, 1));
         assert_eq!((record.error_count as usize, sim.headlines().len()), (failures, failures));
     }
 }
@@ -140,7 +140,7 @@ fn overlap_counts_by_node() {
         for _ in 0..3 {
             sim.end_on("all", "a2", TaskState::Finished);
             sim.pass_with_decisions(10);
-            assert_eq!(sim.placed(), "all@a1 all@a2", "{overlap:?}");
+            assert_eq!(sim.job_tasks(), "all@a1 all@a2", "{overlap:?}");
         }
         sim.end_on("all", "a2", TaskState::Finished);
         sim.end_on("all", "a1", TaskState::Finished);
@@ -155,14 +155,14 @@ fn a_pool_rolls_a_job_through_the_nodes_and_one_that_is_cordoned_is_left_out() {
     sim.define(after("all", &[], Policies { every_node: true, ..pools(&[("one", 1)]) }));
     sim.request_run("all");
     sim.settle();
-    assert_eq!(sim.placed(), "all@a1");
+    assert_eq!(sim.job_tasks(), "all@a1");
     let (agent, cordon) = (test_agent("a2").id, Some(Box::new(Cordon { since: sim.now, drain: None })));
     assert_eq!(sim.apply(Command::CordonAgent { agent, cordon, at: sim.now }).result, Ok(()));
     // The time in the queue of a pool is no wait for room.
     sim.pass_with_decisions(1);
     sim.now = sim.now + NODE_WAIT_MAX;
     sim.end_on("all", "a1", TaskState::Finished);
-    assert_eq!(sim.placed(), "all@a3");
+    assert_eq!(sim.job_tasks(), "all@a3");
     sim.end_on("all", "a3", TaskState::Finished);
     assert_eq!((sim.state.runs.len(), sim.state.jobs["all"].record.success_count), (0, 1));
 }
