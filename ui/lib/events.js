@@ -50,7 +50,7 @@ export const isResult = ({ type, state = "", job }) => !PASSING.has(state) && !(
 
 /** The subject of an event: kind and name. @param {Api["Event"]} event @returns {[string, string | undefined]} */
 export function subjectOf(event) {
-  if (event.type === "run-changed" || event.type.startsWith("job") || (["owner-changed", "volume-changed"].includes(event.type) && event.job)) return ["job", event.job];
+  if (event.type === "run-changed" || event.type.startsWith("job") || (["owner-changed", "volume-changed", "slots-skipped"].includes(event.type) && event.job)) return ["job", event.job];
   if (event.type === "secret-changed") return ["secret", event.secret];
   if (event.type === "notifier-changed") return ["notifier", event.notifier];
   if (event.type === "task-changed" || event.type === "health-changed") return ["task", event.task];

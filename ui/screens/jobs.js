@@ -7,7 +7,7 @@ import { clock, count, date, day as nameOf, list, millis, moment, number, span, 
 import { myRole, now, status, useLive } from "../lib/live.js";
 import { href, withQuery } from "../lib/router.js";
 import { markOf, runState } from "../lib/marks.js";
-import { resultText, isOfJobs, isOnRequest, NextRuns, RunNow, duration, Until, when } from "../lib/jobs.js";
+import { afterText, resultText, isOfJobs, isOnRequest, NextRuns, RunNow, duration, Until, when } from "../lib/jobs.js";
 import { Lane, NowLine } from "../lib/lane.js";
 import { isOneDay, positionIn } from "../lib/timeline.js";
 import { Search, useStableRows } from "../lib/lists.js";
@@ -189,7 +189,7 @@ function Last({ job }) {
 function Next({ job }) {
   if (job.disabled) return "–";
   if (isOnRequest(job)) return "on request";
-  if (!job.next) return job.parents?.length ? (job.parents.length === 1 ? `after ${job.parents[0]}` : `after ${count(job.parents.length, "job")}`) : "–";
-  const text = moment(job.next, minute.value).replace(/^T/, "t"), minutes = Math.round((millis(job.next) - minute.value) / 60_000);
+  if (!job.next) return job.parents?.length ? afterText(job.parents.length === 1 ? job.parents : [count(job.parents.length, "job")], job.runOn) : "–";
+  const due = job.nextDue ?? job.next, text = moment(due, minute.value).replace(/^T/, "t"), minutes = Math.round((millis(due) - minute.value) / 60_000);
   return minutes < 60 ? `${text}, ${minutes > 0 ? `in ${minutes} min` : "now"}` : text;
 }
