@@ -22,8 +22,8 @@ const ONLY = ["only", "Only this job, without those after it", "checkbox"];
 const DIALOGS = /** @type {const} */ ({
   Rerun: { verb: "rerun", inputs: [ONLY] },
   "Skip failure": { verb: "skip", inputs: [] },
-  Skip: { verb: "skip", inputs: [["until", "All slots before", "text"]] },
-  Backfill: { verb: "backfill", inputs: [["from", "From", "text"], ["to", "To, including it", "text"], ONLY, ["all", "Also those that have succeeded", "checkbox"]] },
+  Skip: { verb: "skip", inputs: [["until", "All slots up to and including", "text"]] },
+  Backfill: { verb: "backfill", inputs: [["from", "From", "text"], ["to", "Up to and including", "text"], ONLY, ["all", "Also those that have succeeded", "checkbox"]] },
 });
 
 /** The number of slots that a preview lists. */
@@ -61,7 +61,7 @@ function Dialog({ job, what, slot, close }) {
   return html`<${ConfirmDialog} title=${typed.failed ? `Continue as if ${job} had succeeded?` : `${what} ${job}`} confirm=${what} command=${command}
       disabled=${!hasEffect && "There is nothing to do"} onAnswer=${onAnswer}>
     ${times.length > 0 && html`<div class="fields">${times.map(input)}</div>
-      <p id="times" class="dim">A date, or a date and a time, in the time zone of the job: <code>2026-12-24</code>, <code>2026-12-24 02:30</code></p>`}
+      <p id="times" class="dim">A date, or a date and a time, in the time zone of the job: <code>yesterday</code>, <code>2026-12-24</code>, <code>2026-12-24 02:30</code></p>`}
     ${inputs.filter((one) => !times.includes(one)).map(input)}
     ${isAsking && html`<${Loading} />`}${problem && html`<${ErrorMessage} problem=${problem} />`}
     <div role="status">${plan && html`<${Plan} plan=${plan} />`}${skipped && html`<p>${skipText(skipped)}</p>`}</div>
@@ -76,7 +76,7 @@ const skipText = ({ count: slots, first, last, next }) =>
 const Plan = ({ plan: { slots, runs, estimatedMs } }) => html`
   <p><b>${runs ? `This starts ${count(runs, "run")}` : "Nothing would run"}${runs && estimatedMs ? `, which may take ${span(estimatedMs)}` : ""}.</b></p>
   <dl class="facts more">${slots.slice(0, SLOTS).map(({ slot, runs, succeeded, deferred, leftOut }) => html`<dt>${moment(slot)}</dt><dd>
-    ${Object.entries({ runs, "has succeeded": succeeded, "waits for other jobs": deferred, "left out": leftOut })
+    ${Object.entries({ runs, done: succeeded, "waits for other jobs": deferred, "left out": leftOut })
       .map(([text, jobs]) => jobs.length > 0 && html`<p><span class="dim">${text}:</span> ${list(jobs)}</p>`)}</dd>`)}</dl>
   <${More} shown=${SLOTS} total=${slots.length} noun="slots" />`;
 

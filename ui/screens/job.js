@@ -70,7 +70,7 @@ function Headline({ job, group, runs, graph }) {
   const held = allWaitingFor(waitingEdges(graph), name).length, last = runs.find((run) => run.state === "done");
   const title = {
     failed: `${name} failed${held ? `, ${count(held, "job is", "jobs are")} waiting for it` : ""}`,
-    waiting: job.blockedBy && !job.live ? `${name} is blocked: ${job.blockedBy} failed` : `${name} ${job.reason ?? "is waiting"}`, running: `${name} is running`, succeeded: `${name} succeeded`, idle: `${name} has not run yet`, disabled: `${name} is disabled`,
+    waiting: job.blockedBy && !job.live ? `${name} is blocked: ${job.blockedBy} failed` : `${name} ${job.reason ?? "is waiting"}`, running: `${name} is running`, succeeded: `${name} succeeded`, idle: `${name} has not run yet`, disabled: `${name} is ${job.reason ?? "disabled"}`,
   }[/** @type {string} */ (state)] ?? name;
   const warnings = (status.value?.warnings ?? []).filter(({ subject }) => subject?.kind === "job" && subject.name === name);
   const waits = why.data && !warnings.length ? [{ message: "It is waiting", state: "warn", since: job.since, because: why.data.summary, try: `drover why ${name}` }] : warnings;
@@ -84,7 +84,6 @@ function Headline({ job, group, runs, graph }) {
       ${last && `${last.result === "finished" ? state === "succeeded" ? "Succeeded" : "Its last run succeeded" : `Failed: ${resultText(last)}`} ${when(last.endedAt)}, after ${durationText(last)}. `}
       ${streak(runs)}
       ${job.skipped && `${skippedText(job.skipped)}. `}
-      ${state === "disabled" && job.reason && `It ${job.reason}.`}
       ${!job.disabled && (job.next ? html`The next run is <${Until} at=${job.nextDue ?? job.next} />.` : isOnRequest(job) && "It runs on request.")}
     <//>
     <${Reasons} warnings=${waits.map(withOutput)} actions=${() => run} />
@@ -262,7 +261,7 @@ function ScheduleSection({ job, group }) {
   const [isAsking, ask] = useState(false);
   const here = zoneHere();
   return html`<${Section} class="half" title="Schedule" end=${html`<div class="btns">
-      ${job.next && !disabled && html`<${RepairButton} what="Skip" job=${name} group=${group} />`}${job.schedule && html`<${RepairButton} what="Backfill" job=${name} group=${group} />`}
+      ${job.next && !disabled && html`<${RepairButton} what="Skip" job=${name} group=${group} />`}${!isOnRequest(job) && html`<${RepairButton} what="Backfill" job=${name} group=${group} />`}
       <${Button} allowed=${mayWrite(group)} onClick=${() => ask(true)}>Run with arguments<//><${Button} allowed=${mayWrite(group)} onClick=${() => switchTo(name, !disabled)}>${disabled ? "Enable" : "Disable"}<//></div>`}>
     ${isAsking && html`<${RunWith} job=${name} close=${() => ask(false)} />`}
     ${isOnRequest(job) ? html`<p>It has no schedule and no parents. It runs on request, or when a notifier starts it.</p>` : html`<${Loaded} of=${coming}>${(/** @type {Data<typeof coming>} */ { meaning, next, remarks = [], zone: clocks }) => html`
