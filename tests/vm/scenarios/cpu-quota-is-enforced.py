@@ -1,6 +1,6 @@
-# nodes: masters=1 agents=0 vm=true long=true
+# nodes: masters=1 agents=0 vm=true long=true systemd=each timeout=600
 """A busy app with `CPUQuota=` gets exactly the CPU time of its quota. `cpus` is only a weight: it limits an app only while others need the
-CPU. The API reports the CPU time that the kernel has measured."""
+CPU. The API reports the CPU time that the kernel has measured, and for a run also its peak memory and its IO."""
 
 bring_up_machine()
 
@@ -78,3 +78,73 @@ with subtest("without a quota, the same app uses the idle CPU time, and has its 
     assert used > 0.35 and idle < int(n1.succeed("nproc")) - 1 + 0.05, (used, idle)
     group = n1.get_unit_property(free["unit"], "ControlGroup")
     assert n1.succeed(f"cat '/sys/fs/cgroup{group}/cpu.max'").split()[0] == "max"
+
+empty_cluster()
+
+# It reads and writes past the page cache, and has released its memory when it waits for /etc/go.
+USER = """
+import mmap, os, time
+hoard = b"x" * (40 << 20)
+del hoard
+block, file = mmap.mmap(-1, 1 << 20), os.open("file", os.O_RDWR | os.O_CREAT | os.O_DIRECT)
+for number in range(12):
+    os.pwrite(file, block, number << 20)
+for number in range(24):
+    os.preadv(file, [block], number % 12 << 20)
+until = time.process_time() + 0.5
+while time.process_time() < until:
+    pass
+print(time.process_time(), flush=True)
+while not os.path.exists("/etc/go"):
+    time.sleep(0.2)
+"""
+
+
+def start_run(job, cmd=f"exec python3 -c {shlex.quote(USER)}", mem=128):
+    ask("POST", "/drover/v1/apply", {"jobs": [{"name": job, "cmd": cmd, "mem": mem, "retries": 0}]})
+    ask("POST", f"/drover/v1/jobs/{job}/run")
+
+
+def usage_of(job):
+    """Seconds of CPU time, and MiB of peak memory, read and written."""
+    used = eventually("its run has ended", lambda: ask("GET", f"/drover/v1/jobs/{job}/history")["runs"], timeout=90)[0]["usage"]
+    log.log(f"{job} has used {used}")
+    return used["cpuMs"] / 1000, *(used[name] / 2**20 for name in ("memoryPeakBytes", "ioReadBytes", "ioWriteBytes"))
+
+
+def wait_used(job):
+    return float(eventually("it has done its work", lambda: job_journal(job), timeout=90)[0])
+
+
+def check_usage(job):
+    own, (cpu, peak, read, written) = wait_used(job), usage_of(job)
+    # systemd's work for the sandbox counts too, and so do the files of Python that were not in the cache.
+    assert own <= cpu < own + 3 and 40 < peak < 64 and 24 <= read < 40 and 12 <= written < 14, (own, cpu, peak, read, written)
+
+
+with subtest("a run that is killed has what it used"):
+    start_run("killed")
+    wait_used("killed")
+    ask("DELETE", "/scheduler/task/kill/killed")
+    check_usage("killed")
+
+with subtest("so has one that exits while the agent is stopped"):
+    start_run("unseen")
+    wait_used("unseen")
+    [unit] = task_units(n1)
+    n1.succeed("systemctl stop droverd-standalone", "touch /etc/go")
+    eventually("it has exited", lambda: n1.get_unit_property(unit, "SubState") == "exited")
+    n1.succeed("systemctl daemon-reload", "systemd-run --unit=droverd-standalone --property=Restart=always droverd standalone")
+    check_usage("unseen")
+
+with subtest("the next run of the job does not inherit that, however short it is"):
+    start_run("unseen", "exec dd if=/dev/zero of=file bs=2M count=1 oflag=direct status=none")
+    eventually("it has ended too", lambda: len(ask("GET", "/drover/v1/jobs/unseen/history")["runs"]) == 2)
+    _, peak, read, written = usage_of("unseen")
+    assert 2 < peak < 16 and read < 4 and 2 <= written < 3, (peak, read, written)
+
+with subtest("the peak of a run that is out of memory is its limit, and no slice of a run stays"):
+    start_run("greedy", mem=32)
+    assert 31 < usage_of("greedy")[1] < 34
+    eventually("the slices are gone", lambda: not n1.succeed("systemctl list-units --plain --no-legend 'drover-jobs-*-_*'").strip())
+    n1.succeed("rm /etc/go")

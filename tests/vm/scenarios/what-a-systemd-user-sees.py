@@ -59,7 +59,7 @@ with subtest("a run is a unit in the slice of its job, and the journal can be fi
     ask("PUT", "/v1/scheduler/job/report")
     run = eventually("it runs", lambda: ask("GET", "/drover/v1/tasks?job=report")["tasks"])[0]
     worker = machine_of(run)
-    eventually("its unit exists", lambda: worker.get_unit_property(run["unit"], "Slice") == "drover-jobs-report.slice")
+    eventually("its unit exists", lambda: "/drover-jobs-report.slice/" in worker.get_unit_property(run["unit"], "ControlGroup"))
     eventually("its output is in the journal", lambda: job_journal("report") == ["counted"])
     lines = journal(worker, f"DROVER_RUN={run['run']}")
     assert lines == ["counted"], lines
