@@ -184,16 +184,13 @@ impl Input<'_> {
             for row in self.history.rows(entry, ALL_TIMES) {
                 let step = match row.outcome {
                     Outcome::Skipped => continue,
+                    // It was removed from the queue, so an earlier result still holds.
+                    Outcome::Cancelled if row.ran.is_none() => continue,
                     Outcome::Succeeded => Step::Succeeded,
                     Outcome::Failed => Step::Failed,
                     Outcome::Cancelled => Step::Cancelled,
                 };
-                // Only the run shows which start it belongs to, and whether it was ever launched.
-                if entry.job.policies.every_node || step == Step::Cancelled {
-                    self.history.run(&row).iter().for_each(|run| results.add_run(run));
-                } else {
-                    results.add(&entry.job.name, row.slot, row.at, step);
-                }
+                results.add(&entry.job.name, row.slot, row.queued_at, step);
             }
         }
         Ok(results)
