@@ -6,6 +6,7 @@ use std::time::Duration;
 use drover_core::state::{ClusterState, Command, TooNew};
 use drover_pki::client::Body;
 use drover_pki::{Credentials, PeerIdentity};
+use futures_util::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
 use tokio::sync::{oneshot, watch};
@@ -182,10 +183,10 @@ impl Consensus {
     }
 
     /// Handles a request below [`RAFT_PREFIX`](crate::RAFT_PREFIX). `sender` is the peer's identity from its certificate.
-    pub async fn serve(&self, sender: &PeerIdentity, request: Request<Incoming>) -> Response<Body> {
+    pub fn serve<'a>(&'a self, sender: &'a PeerIdentity, request: Request<Incoming>) -> BoxFuture<'a, Response<Body>> {
         let is_revoked = self.read(|state| state.is_revoked(&sender.id));
         let Inner { raft, snapshots, unsupported_entry, .. } = &*self.inner;
-        serve::serve(raft, snapshots, unsupported_entry, sender, is_revoked, request).await
+        Box::pin(serve::serve(raft, snapshots, unsupported_entry, sender, is_revoked, request))
     }
 
     /// Stops all tasks, and returns when the log is closed.

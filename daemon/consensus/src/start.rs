@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use drover_pki::{Credentials, PeerIdentity};
+use futures_util::future::BoxFuture;
 use openraft::error::{InitializeError, RaftError};
 use openraft::storage::RaftLogStorage;
 use tokio::sync::watch;
@@ -53,7 +54,17 @@ impl Consensus {
     ///
     /// The master that creates the cluster bootstraps it with itself as the only member. Every other master waits until the leader has
     /// added it, so its cluster listener has to run. `credentials` records that this identity has a log.
-    pub async fn start(
+    pub fn start<'a>(
+        settings: Settings,
+        credentials: &'a mut Credentials,
+        dir: &'a Path,
+        observer: Observer,
+    ) -> BoxFuture<'a, Result<Self, StartError>> {
+        // Otherwise each caller's crate would compile openraft.
+        Box::pin(Self::open_and_start(settings, credentials, dir, observer))
+    }
+
+    async fn open_and_start(
         settings: Settings,
         credentials: &mut Credentials,
         dir: &Path,
