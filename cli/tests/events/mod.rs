@@ -35,6 +35,17 @@ fn events_are_selected_by_app_time_and_number() {
     run(&server, &["events", "--app", "wbe"]).expect(4, &["did you mean /web?"]);
     run(&server, &["events", "--type", "taks"]).expect(2, &["did you mean 'task'?"]);
 
+    let recorded = |index: u64, at: &str| {
+        json!({"apiVersion": "drover/v1", "index": index, "at": at, "type": "app-changed", "app": "/web", "change": "update",
+            "fields": ["/env/MODE", "/instances"], "instancesFrom": 2, "instancesTo": 3})
+    };
+    let changes = json!({"apiVersion": "drover/v1", "changes": [recorded(1, V1), recorded(0, V1)]});
+    server.on("GET /drover/v1/changes?limit=1000&app=/web", [ok(changes)]);
+    let out = run(&server, &["events", "--app", "web"]).out;
+    let lines: Vec<&str> = out.lines().collect();
+    let is_described = |line: &&str| line.contains("/web: changed env/MODE, instances from 2 to 3");
+    assert!(lines.len() == 3 && lines[..2].iter().all(is_described), "a change replaces its event: {out}");
+
     server.on("GET /drover/v1/events", [Answer::problem(403, json!({"error": "enough", "code": "D1005"}))]);
     assert_eq!(run(&server, &["events", "-f", "-n", "2"]).out.lines().count(), 2);
     assert_eq!(server.asked().last().unwrap().last_event_id.as_deref(), Some("4"), "new events follow without a gap");

@@ -31,6 +31,7 @@ bodies! {
     DrainRequest DrainPreview Images PullRequest ImageOperation
     Volumes VolumeDetail MoveRequest
     RerunRequest SkipRequest BackfillRequest RepairPlan SkipResult RepairCancelled
+    JobHistory RecordedChanges
     Secrets SecretValue GenerateRequest SecretChange
     Notifiers NotifierDetail NotifierTest Notification
     TokenRequest Token Tokens AccessList AccessRequest AccessGrant WhoAmI SignIn SignedIn LinkRequest SessionLink LinkUse LinkToken

@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
+#[path = "secrets/history.rs"]
+mod history;
 #[path = "secrets/notifiers.rs"]
 mod notifiers;
 mod support;
@@ -239,7 +241,7 @@ async fn start_agent(master: &Master, data_dir: &Path, name: &str) -> ClusterCli
     let (token, address) = (token.json()["token"].as_str().unwrap().parse().unwrap(), master.cluster.to_string());
     join(&token, &address, JoinOptions { data_dir, role: Role::Agent, name, advertise: None }).await.unwrap();
     let credentials = Credentials::load(data_dir, Role::Agent).unwrap();
-    let scalars = Scalars { cpus_milli: 1000, mem_bytes: 1 << 30, ..Scalars::default() };
+    let scalars = Scalars { cpus_milli: 1000, mem_bytes: 1 << 30, disk_bytes: 1 << 30, ..Scalars::default() };
     let info = AgentInfo {
         resources: unreserved(scalars, Ports::default()),
         abilities: Ability::names_of_this_release(),

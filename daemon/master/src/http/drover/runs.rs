@@ -269,6 +269,11 @@ impl TimelineQuery {
                 count: (!is_one).then(|| due.job().count_slots(first, last)),
                 usual_ms: due.usual.map(|usual| usual.0),
             };
+            // Slots of several schedules are counted one by one.
+            if !due.job().policies.more_schedules.is_empty() {
+                let searches = slot.count.unwrap_or(0).min(1000) * BACKWARD_COST;
+                self.list_searches.set(self.list_searches.get().saturating_sub(searches));
+            }
             self.upcoming.insert((at, due.job().name.clone()), slot);
             if self.upcoming.len() > self.limit {
                 self.is_truncated = true;
