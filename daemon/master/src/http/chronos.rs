@@ -151,6 +151,10 @@ impl Definition {
 
     /// Whether it is the definition that `GET` returns for a job, except for `disabled`.
     fn is_same_as(&self, entry: &JobEntry, version: Version) -> bool {
+        // The most frequent difference first: comparing all fields takes longer than the rest of the decision.
+        if self.document["command"].as_str() != Some(api::command(&entry.job).0) {
+            return false;
+        }
         let current = serde_json::to_value(api::job(entry, version)).expect("plain data encodes");
         (self.kind == Kind::Scheduled) == matches!(entry.job.trigger, Trigger::Schedule(_))
             && changed_fields(&current, &self.document).iter().all(|field| field.path == "/disabled")
