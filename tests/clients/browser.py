@@ -304,8 +304,8 @@ class Page:
         expect(progress).to_contain_text(f"running {job}")
         progress.get_by_role("button", name="Cancel backfill").click()
         expect(progress).to_contain_text("cancelled")
-        expect(page.locator("#changes")).to_contain_text(re.compile("browser.*changed command"))
-        expect(self.open("graph").get_by_role("link", name="clean-up: succeeded, on failure")).to_be_visible()
+        expect(page.locator("#changes")).to_contain_text("changed command, by browser")
+        expect(self.open("graph").get_by_role("link", name="clean-up: succeeded (on failure)")).to_be_visible()
 
     def change_job(self, job: str) -> None:
         page = self.open(f"jobs/{job}/edit")

@@ -90,5 +90,5 @@ test("changes name their author and their fields", async (test) => {
     { type: "app-changed", change: "create", instancesTo: 2 }, { type: "app-removed", change: "remove" },
   ].map((change) => ({ at: hour(10), app: "/web", by: "ann", ...change }));
   const page = await draw(test, ChangeLog, { of: { app: "/web" }, changes });
-  assert.deepEqual(page.find("tbody").all("tr").map((row) => cells(row).slice(1).join(" ")), ["ann scaled from 2 to 0, changed env/MODE", "ann was created", "ann was deleted"]);
+  assert.deepEqual(page.find("tbody").all("tr").map((row) => cells(row)[1]), ["scaled from 2 to 0, changed env/MODE, by ann", "was created, by ann", "was deleted, by ann"]);
 });

@@ -26,9 +26,9 @@ function changeText({ change, fields = [], instancesFrom, instancesTo, ...event 
 export function ChangeLog({ of, changes }) {
   const [isAll, setAll] = useState(false);
   return changes.length > 0 && html`<${Section} id="changes" title="Changes" command=${`drover events ${of.app ? `--app ${of.app}` : `--job ${of.job}`}`}>
-    <table><thead><tr><th scope="col" class="min">When</th><th scope="col">By</th><th scope="col">What</th></tr></thead>
+    <table><thead><tr><th scope="col" class="min">When</th><th scope="col">What</th></tr></thead>
       <tbody>${(isAll ? changes : changes.slice(0, LISTED)).map((change) => html`<tr>
-        <td class="min when">${moment(change.at)}</td><td class="wrap">${change.by}</td><td class="wrap">${changeText(change)}</td></tr>`)}</tbody></table>
+        <td class="min when">${moment(change.at)}</td><td class="wrap">${changeText(change)}, by <b>${change.by}</b></td></tr>`)}</tbody></table>
     ${!isAll && changes.length > LISTED && html`<p class="more"><button type="button" class="btn quiet" onClick=${() => setAll(true)}>${count(changes.length - LISTED, "more change")}</button></p>`}
   <//>`;
 }

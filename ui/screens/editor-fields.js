@@ -380,7 +380,7 @@ export const RUN_ON = choice("runOn", "When they", { success: "all succeed", fai
 export const PARTS_OF_JOBS = [
   ["Slots", "late, or spread out", [
     choice("missed", "Missed slots", { latest: "run the newest", skip: "run none", all: "run all" }), numeric("missedMax", "At most", "100", { hint: () => "with “run all”; 100 if empty" }),
-    time("startDeadline", "Start deadline", "then it is skipped: 10min"), time("spread", "Spread", "a fixed delay, up to: 10min"),
+    time("startDeadline", "Start deadline", "such as 10min; later it is skipped"), time("spread", "Spread", "a fixed delay below this time"),
   ]],
   ["Concurrency", "", [OVERLAP, choice("everyNode", "Nodes", { false: "any one", true: "every node" }), POOLS]],
   ["Retries", "", [

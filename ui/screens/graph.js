@@ -38,6 +38,9 @@ export default function Graph({ query }) {
   }}<//>`;
 }
 
+/** @param {string} [runOn] */
+const conditionOf = (runOn) => (runOn ? ` (${runOn === "failure" ? "on failure" : runOn})` : "");
+
 /** @param {{ state: string }} job */
 const rank = ({ state }) => MARKS.indexOf(markOf("job", state));
 
@@ -75,11 +78,11 @@ function Drawing({ graph: { columns, rows, jobs, edges }, chosen }) {
         return a && b && html`<path key=${`${from} ${to}`} class=${`edge ${held ? "held" : ""} ${b.runOn ? "else" : ""}`} d=${path(a, b, via)} marker-end=${`url(#${held ? "g-held" : "g-tip"})`} />`;
       })}
       ${jobs.map(({ name, state, runOn }) => {
-        const { x = 0, y = 0 } = places.get(name) ?? {}, mark = markOf("job", state), sub = `${state}${runOn ? `, ${runOn === "failure" ? "on failure" : runOn}` : ""}`;
-        return html`<a key=${name} href=${withQuery({ job: name })} aria-current=${name === chosen ? "true" : undefined} aria-label=${`${name}: ${sub}`}><title>${name}</title><g class=${mark}>
+        const { x = 0, y = 0 } = places.get(name) ?? {}, mark = markOf("job", state);
+        return html`<a key=${name} href=${withQuery({ job: name })} aria-current=${name === chosen ? "true" : undefined} aria-label=${`${name}: ${state}${conditionOf(runOn)}`}><title>${name}</title><g class=${mark}>
           <rect x=${x} y=${y} width=${BOX.width} height=${BOX.height} rx="6" />
           <svg x=${x + 10} y=${y + 8} width="16" height="16" class=${`i ${mark}`} aria-hidden="true"><use href=${`#i-${mark}`} /></svg>
-          <text class="name" x=${x + 34} y=${y + 21}>${name.length > NAME ? `${name.slice(0, NAME - 1)}…` : name}</text><text class="sub" x=${x + 34} y=${y + 38}>${sub}</text></g></a>`;
+          <text class="name" x=${x + 34} y=${y + 21}>${name.length > NAME ? `${name.slice(0, NAME - 1)}…` : name}</text><text class="sub" x=${x + 34} y=${y + 38}>${state}</text></g></a>`;
       })}
     </svg></section>`;
 }
@@ -136,7 +139,7 @@ function Table({ graph, jobs }) {
     <table>
       <thead><tr><th scope="col">Job</th><th scope="col">State</th><th scope="col">Runs after</th></tr></thead>
       <tbody>${jobs.slice(0, ROWS).map(({ name, state, runOn }) => html`<tr key=${name}><th scope="row"><a href=${href("job", name)}>${name}</a></th>
-        <td><${State} mark=${markOf("job", state)}>${state}<//></td><td class="dim">${parents.get(name)?.map((parent, at) => html`${at > 0 && ", "}<a href=${href("job", parent)}>${parent}</a>`) ?? "–"}${runOn && ` (${runOn === "failure" ? "on failure" : runOn})`}</td></tr>`)}</tbody>
+        <td><${State} mark=${markOf("job", state)}>${state}<//></td><td class="dim">${parents.get(name)?.map((parent, at) => html`${at > 0 && ", "}<a href=${href("job", parent)}>${parent}</a>`) ?? "–"}${conditionOf(runOn)}</td></tr>`)}</tbody>
     </table>
     ${(jobs.length > ROWS || graph.truncated) && html`<p class="more"><a href=${href("jobs")}>${jobs.length > ROWS && !graph.truncated ? count(jobs.length - ROWS, "more job") : "All jobs"}</a></p>`}
   <//>`;

@@ -41,7 +41,7 @@ export function useHistory(name, query) {
 /** @param {{ name: string, history: ReturnType<typeof useHistory> }} props */
 export function History({ name, history: { range, result, node, before, first, page } }) {
   const to = (/** @type {Record<string, string | null>} */ filter) => withQuery({ ...filter, before: null });
-  const command = `drover jobs history ${name} --since ${RANGES[range].days}d${result ? ` --result ${shell(result)}` : ""}${node ? ` --node ${shell(node)}` : ""}`;
+  const command = `drover jobs history ${name} --since -${RANGES[range].days}d${result ? ` --result ${shell(result)}` : ""}${node ? ` --node ${shell(node)}` : ""}`;
   const results = RESULTS.map(([word, , mark]) => [`${word}${first.data?.counts && (!result || word === result) ? ` ${number(first.data.counts[word])}` : ""}`, to({ result: word }), word === result, mark]);
   return html`<${Section} id="history" title="History" command=${command} between=${html`
       <${Chips} label="Time range" items=${Object.keys(RANGES).map((word) => [`A ${word}`, to({ range: word }), word === range])} />
@@ -84,7 +84,7 @@ function Columns({ title, note, buckets, partsOf, text, isNested }) {
 }
 
 /** @type {[keyof Api["Percentiles"], string, string?][]} member, heading, class */
-const RANKS = [["min", "Minimum", "m"], ["p50", "Median"], ["p90", "90 %", "m"], ["p95", "95 %"], ["p99", "99 %", "m"], ["max", "Maximum"]];
+const RANKS = [["min", "Minimum", "m"], ["p50", "Median"], ["p90", "90 %", "m"], ["p95", "95 %", "m"], ["p99", "99 %", "m"], ["max", "Maximum"]];
 
 /** @param {{ statistics: Api["RunStatistics"] }} props */
 const Percentiles = ({ statistics }) => html`<div class="more"><table>
@@ -102,7 +102,7 @@ function Records({ runs, skipped, next, isLater }) {
   const rows = [
     ...runs.filter((run) => run.state === "done").map((run) => ({ at: run.endedAt, row: html`<tr key=${run.id}>
       <th scope="row"><a href=${`${withQuery({ run: run.id, attempt: null })}#run`}>${moment(run.slot)}</a></th>
-      <td><${State} mark=${runState(run).mark}>${resultText(run)}<//> <span class="dim">${[run.attempt && `${run.attempt + 1} attempts`, run.repair].filter(Boolean).join(", ")}</span></td>
+      <td><${State} mark=${runState(run).mark}>${resultText(run)}<//> <span class="dim">${run.attempt > 0 && `after ${run.attempt + 1} attempts `}${run.repair && `in a ${run.repair}`}</span></td>
       <td class="m">${run.node && html`<a href=${withQuery({ node: run.node, before: null })} title="Only runs on this node">${run.node}</a>`}</td>
       <td class="n">${time(run.startedAt ? duration(run) : undefined)}</td><td class="n m">${time(run.lateMs)}</td><td class="n w">${time(run.usage?.cpuMs)}</td><td class="n w">${bytes(run.usage?.memoryPeakBytes)}</td></tr>` })),
     ...skipped.map((slots) => ({ at: slots.at, row: html`<tr key=${`${slots.at} ${slots.first}`}><th scope="row">${moment(slots.first)}</th><td colspan="6"><${Icon} mark="warn" /> ${skippedText(slots)}</td></tr>` })),

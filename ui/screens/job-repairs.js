@@ -61,7 +61,7 @@ function Dialog({ job, what, slot, close }) {
   return html`<${ConfirmDialog} title=${typed.failed ? `Continue as if ${job} had succeeded?` : `${what} ${job}`} confirm=${what} command=${command}
       disabled=${!hasEffect && "There is nothing to do"} onAnswer=${onAnswer}>
     ${times.length > 0 && html`<div class="fields">${times.map(input)}</div>
-      <p id="times" class="dim">A date, or a date and a time, in the time zone of the job: <code>yesterday</code>, <code>2026-12-24</code>, <code>2026-12-24 02:30</code></p>`}
+      <p id="times" class="dim">In the time zone of the job: <code>yesterday</code>, <code>2026-12-24</code>, <code>2026-12-24 02:30</code></p>`}
     ${inputs.filter((one) => !times.includes(one)).map(input)}
     ${isAsking && html`<${Loading} />`}${problem && html`<${ErrorMessage} problem=${problem} />`}
     <div role="status">${plan && html`<${Plan} plan=${plan} />`}${skipped && html`<p>${skipText(skipped)}</p>`}</div>

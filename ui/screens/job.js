@@ -250,7 +250,7 @@ const Attempts = ({ attempts }) => html`<table class="attempts">
   <tbody>${attempts.map((attempt) => {
     const { task, node, startedAt, endedAt, result, message, usage: { cpuMs, memoryPeakBytes } = {} } = attempt;
     return html`<tr key=${task}><th scope="row" class="min">${Number(task.split(":")[2]) + 1} <span class="dim">${clock(startedAt ?? endedAt, true)}</span></th><td class="m">${node}</td>
-      <td class="wrap"><${State} mark=${markOf("task", result)}>${resultText(attempt)}<//> <span class="dim">${result !== "finished" && message}</span></td>
+      <td class="wrap"><${State} mark=${markOf("task", result)}>${resultText(attempt)}<//>${result !== "finished" && html`<p class="dim">${message}</p>`}</td>
       <td class="n m">${startedAt ? span(millis(endedAt) - millis(startedAt)) : "–"}</td><td class="n w">${cpuMs === undefined ? "–" : span(cpuMs)}</td><td class="n w">${bytes(memoryPeakBytes)}</td></tr>`;
   })}</tbody></table>`;
 
