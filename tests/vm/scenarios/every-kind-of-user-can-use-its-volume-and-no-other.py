@@ -59,6 +59,19 @@ with subtest("a dynamic user writes it, and its checks see it"):
     wait_running("/shop/db", 1)
     node.succeed(f"test -s {directory_of('/shop/db')}/private/checked")
 
+with subtest("the unit of a task starts while its new volume is prepared, but not its program"):
+    # The preparation of /early succeeds once its unit is active. That of /never fails.
+    late = "until systemctl is-active --quiet 'drover-early.*'; do sleep 0.1; done; test ! -e /run/fail"
+    write_file(node, "/run/systemd/system/droverd-prepare-.service.d/late.conf", f'[Service]\nExecStartPre=/bin/sh -c "{late}"\n')
+    node.succeed("systemctl daemon-reload")
+    assert output_of("/early", "test -O data && readlink /proc/self/fd/0", volumes=data("data")) == ["/dev/null"]
+    node.succeed("touch /run/fail")
+    define("/never", "true", volumes=data("data"), backoffSeconds=60)
+    [reason] = eventually("its log has the reason", lambda: app_journal("/never"))
+    assert reason.startswith("drover: not started: droverd-prepare-"), reason
+    ask("DELETE", "/v2/apps/never?force=true")
+    node.succeed("rm -r /run/systemd/system/droverd-prepare-.service.d", "systemctl daemon-reload")
+
 with subtest("other apps of the group read it, and other tasks do not"):
     readers_read(["dynamic"])
     sandbox = f"/var/lib/drover/{running('/shop/db')[0]['id']}"
