@@ -2,6 +2,8 @@
 //! `journalctl DROVER_TASK_ID=…` on all nodes shows everything that happened to a task.
 
 use drover_core::ids::AppId;
+use drover_core::job::{AttemptReport, Skipped};
+use drover_core::repair::RepairChange;
 use drover_core::reservation::ReservationChange;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::Workload;
@@ -35,6 +37,7 @@ impl CommandLog {
             Command::KillTask { task, .. }
             | Command::KillUnhealthy { task, .. }
             | Command::KillDrained { task, .. }
+            | Command::ReportAttempt { task, .. }
             | Command::ExpungeTask { task, .. } => {
                 log.task_id = Some(task.to_string());
                 if let Some(known) = state.tasks.get(task) {
@@ -76,7 +79,11 @@ impl CommandLog {
                 log.job_id = Some(run.job.to_string());
                 log.run_id = Some(run.id.to_string());
             }
-            Command::RetryRun { run, .. } | Command::FinishRun { run, .. } => {
+            Command::SkipSlots { skipped, .. } => log.job_id = Some(skipped.job.to_string()),
+            Command::RetryRun { run, .. }
+            | Command::FinishRun { run, .. }
+            | Command::AssignNodes { run, .. }
+            | Command::StopRun { run, .. } => {
                 log.job_id = state.runs.get(run).map(|run| run.job.to_string());
                 log.run_id = Some(run.to_string());
             }
@@ -88,6 +95,7 @@ impl CommandLog {
                 log.framework_id = state.status_updates.get(task).map(|updates| updates.framework.to_string());
             }
             Command::Atomic(_)
+            | Command::ChangeRepair { .. }
             | Command::ChangeVolumes { .. }
             | Command::PutContents { .. }
             | Command::AdmitAgent { .. }
@@ -148,6 +156,22 @@ impl CommandLog {
 /// What the command does, and the reason if it has one.
 fn describe(command: &Command) -> String {
     match command {
+        Command::SkipSlots { skipped: Skipped { job, first, last, count, reason }, .. } => {
+            format!("skip {count} slots of job {job} from {first} to {last}: {reason:?}")
+        }
+        Command::AssignNodes { run, others, .. } => format!("give run {run} its nodes: {}", others.len() + 1),
+        Command::StopRun { run, reason, .. } => format!("stop run {run}: {}", reason.as_str()),
+        Command::ReportAttempt { task, report, .. } => match report {
+            AttemptReport::Ended { code } => format!("record the callback of task {task}: status {code}"),
+            AttemptReport::Progress { elements } => format!("record the progress of task {task}: {elements} elements"),
+            AttemptReport::TimedOut => format!("time out the callback of task {task}"),
+        },
+        Command::ChangeRepair { change, .. } => match change.as_ref() {
+            RepairChange::Start(repair) => format!("start {}", repair.tag),
+            RepairChange::StartJob { tag, slot, job } => format!("continue {tag} with job {job} for {slot}"),
+            RepairChange::FinishSlot { tag, slot } => format!("finish the slot {slot} of {tag}"),
+            RepairChange::Cancel { tag } => format!("cancel {tag}"),
+        },
         Command::LaunchTask { launch, .. } => format!("launch {} on {}", launch.task, launch.agent),
         Command::LaunchGroup { launches, .. } => {
             let launches: Vec<String> = launches.iter().map(|launch| format!("{} on {}", launch.task, launch.agent)).collect();
