@@ -5,7 +5,7 @@ use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Format, Listing, Screen, StatusDot, Table};
 use crate::{names, text};
-use drover_api::drover::{Cause, HISTORY_LIMIT_MAX, JobDetail, JobHistory, Run, RunState, SkippedSlots, Time};
+use drover_api::drover::{Cause, HISTORY_LIMIT_MAX, JobDetail, JobHistory, RepairKind, Run, RunState, SkippedSlots, Time};
 use drover_api::routes;
 use serde_json::{Value, json};
 
@@ -164,10 +164,13 @@ fn table(history: &JobHistory, screen: &Screen) -> Table {
 
 fn cells(run: &Run, screen: &Screen) -> Vec<String> {
     let (started_at, usage) = (run.started_at.unwrap_or(run.queued_at), run.usage.unwrap_or_default());
-    let cause = match run.cause {
-        Cause::Slot => "schedule",
-        Cause::Manual => "manual",
-        Cause::Parents => "parents",
+    let cause = match (run.repair, run.cause) {
+        (Some(RepairKind::Rerun), _) => "rerun",
+        (Some(RepairKind::Skip), _) => "skip",
+        (Some(RepairKind::Backfill), _) => "backfill",
+        (None, Cause::Slot) => "schedule",
+        (None, Cause::Manual) => "manual",
+        (None, Cause::Parents) => "parents",
     };
     let mut cells = vec![
         run.id.clone(),
@@ -176,7 +179,7 @@ fn cells(run: &Run, screen: &Screen) -> Vec<String> {
         duration(run, screen.now()),
         outcome(run),
         run.node.clone().unwrap_or_default(),
-        run.repair.as_deref().unwrap_or(cause).to_owned(),
+        cause.to_owned(),
         (run.attempt + 1).to_string(),
         run.late_ms.map(span).unwrap_or_default(),
         usage.cpu_ms.map(span).unwrap_or_default(),

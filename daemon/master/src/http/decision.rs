@@ -209,6 +209,12 @@ fn needs_committed_state(command: &Command) -> bool {
         Command::RemoveJob { children, .. } => children.iter().any(|child| child.next.is_some()),
         // A drain that has just been requested through drover's own API. It would end.
         Command::CordonAgent { .. } => true,
+        // The runs that have started or finished meanwhile.
+        Command::SkipSlots { .. }
+        | Command::AssignNodes { .. }
+        | Command::StopRun { .. }
+        | Command::ReportAttempt { .. }
+        | Command::ChangeRepair { .. } => true,
         Command::Atomic(_) | Command::By { .. } => command.members().iter().any(needs_committed_state),
         Command::AdmitAgent { .. }
         | Command::MarkAgentUnreachable { .. }
@@ -259,7 +265,7 @@ fn needs_committed_state(command: &Command) -> bool {
 fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
     let may_be_rejected = |command: &Command| match command {
         // The task may have terminated, or another client may have killed it.
-        Command::KillTask { .. } => true,
+        Command::KillTask { .. } | Command::StopRun { .. } => true,
         // The deployment may have finished. The command that is proposed with this one takes its changes back.
         Command::CancelDeployment { .. } => commands.len() > 1,
         // Nothing of a rejected list is applied.
@@ -291,6 +297,10 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::PutJob { .. }
         | Command::RemoveJob { .. }
         | Command::StartRun { .. }
+        | Command::SkipSlots { .. }
+        | Command::AssignNodes { .. }
+        | Command::ChangeRepair { .. }
+        | Command::ReportAttempt { .. }
         | Command::RetryRun { .. }
         | Command::FinishRun { .. }
         | Command::MarkJobSuccess { .. }
