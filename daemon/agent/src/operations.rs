@@ -243,7 +243,8 @@ impl Operations {
     fn unload(&self, unit: String, has_failed: bool, kill_after: Option<Duration>, usage: Option<RunUsage>) {
         let systemd = self.systemd();
         self.run(self.calls.clone(), async move {
-            let is_kept = usage.is_some() && systemd.keep_loaded(&unit, true).await.is_ok();
+            let is_run = usage.is_some();
+            let is_kept = is_run && systemd.keep_loaded(&unit, true).await.is_ok();
             let outcome = match has_failed {
                 true => systemd.reset_failed(&unit).await.map(|()| true),
                 false => stop(&systemd, &unit, kill_after).await.map(|result| result == "done"),
@@ -258,7 +259,11 @@ impl Operations {
                 Some(usage) => Completion::UsageRead { usage: usage.read(&unit, &systemd).await, unit: unit.clone() },
                 None => Completion::Stopped { unit: unit.clone(), outcome: outcome.map(drop) },
             };
-            if is_kept && let Err(error) = systemd.keep_loaded(&unit, false).await {
+            // systemd may also have executed a call that got no reply.
+            if is_run
+                && let Err(error) = systemd.keep_loaded(&unit, false).await
+                && is_kept
+            {
                 warn!(unit, "cannot release {unit}, ignoring: {}", error_chain(&error));
             }
             OperationResult::Completed(completion)

@@ -6,7 +6,7 @@
 
 use super::facts::NodeFacts;
 use super::ledger::Ledger;
-use super::name::unit_name;
+use super::name::{slice_for_one, slice_of, unit_name};
 use super::observed::ObservedUnit;
 use crate::resource_limits::UNLIMITED;
 use crate::resources::Scalars;
@@ -35,7 +35,9 @@ pub fn memory_reservations(ledger: &Ledger, units: &BTreeMap<String, ObservedUni
         let Some(unit) = units.get(&name).filter(|unit| unit.is_loaded && !unit.has_exited()) else { continue };
         let above = unit.slice.match_indices('-').map(|(end, _)| format!("{}.slice", &unit.slice[..end]));
         let slices = above.chain([unit.slice.clone()]).skip_while(|slice| slice != task_slice);
-        for name in slices.chain([name]) {
+        // systemd would keep a file in /run for the slice of each attempt. The kernel passes the protection of the job's slice down.
+        let own = slice_for_one(&slice_of(task_slice, &task.spec.workload), id);
+        for name in slices.filter(|slice| *slice != own).chain([name]) {
             let sum = reserved.entry(name).or_default();
             *sum = sum.saturating_add(task.spec.resources.mem_bytes);
         }
@@ -181,5 +183,9 @@ mod tests {
             "drover-a.service 100, drover-b.service 100, drover-c.service 100, x-d-apps-web-_1.slice 100, x-d-apps-web.slice 200, \
              x-d-apps.slice 200, x-d-jobs-etl.slice 100, x-d-jobs.slice 100, x-d.slice 300"
         );
+        let shared = slice_of("x-d.slice", &spec(None, Some(UNLIMITED)).workload);
+        let own = slice_for_one(&shared, &TaskId::new("a"));
+        let reserved = memory_reservations(&ledger, &BTreeMap::from([unit(&("a", own.as_str()))]), "x-d.slice");
+        assert!(reserved.contains_key(&shared) && !reserved.contains_key(&own), "{reserved:?}");
     }
 }
