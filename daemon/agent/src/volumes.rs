@@ -9,7 +9,7 @@
 //! ```
 //!
 //! systemd needs longer for the sandbox of a task than the first two take with a new or an unchanged volume. Then they run beside the
-//! task's unit, whose shell waits for them before it executes the program.
+//! unit of an app's task, whose shell waits for them before it executes the program.
 
 mod meter;
 mod order;
@@ -151,7 +151,8 @@ impl Volumes {
             |volume: &PlannedVolume| tokio::task::block_in_place(|| make_directory(volume.directory.as_ref())).is_ok();
         // systemd would prefer the id of the user that has made the downloads.
         let is_plain = spec.image.is_none() && spec.options.downloads.is_empty() && disk_limit(spec).is_none();
-        (is_plain && self.0.facts.manager == Manager::System && !volumes.is_empty())
+        // The waiting shell fails if the agent stops. An app gets another task, but a job would lose an attempt that never ran.
+        (is_plain && !spec.workload.is_run() && self.0.facts.manager == Manager::System && !volumes.is_empty())
             && volumes.iter().all(|volume| volume.is_own && (is_unchanged(volume) || (volume.is_new && is_made(volume))))
     }
 
