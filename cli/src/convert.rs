@@ -2,63 +2,18 @@
 
 mod cron_jobs;
 mod crontab;
+mod definition;
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::warning::warn;
-use drover_api::drover::{ApplyRequest, Time};
+use definition::{Definition, comment};
 use serde_json::{Value, json};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum ConvertCommand {
     /// Print a job for each line of crontabs, and what differs from cron
     Crontab(cron_jobs::CrontabArgs),
-}
-
-/// An app or a job that was converted.
-#[derive(Debug)]
-struct Definition {
-    /// `FILE:LINE`.
-    source: String,
-    /// `apps` or `jobs`.
-    list: &'static str,
-    /// In the order in which they are printed.
-    fields: Vec<(&'static str, Value)>,
-    /// The comments of its author.
-    comments: Vec<String>,
-    /// What is different from the original.
-    differences: Vec<String>,
-}
-
-impl Definition {
-    fn json(&self) -> Value {
-        self.fields.iter().cloned().collect()
-    }
-
-    fn errors(&self) -> Vec<String> {
-        let mut request = ApplyRequest::default();
-        if self.list == "apps" { &mut request.apps } else { &mut request.jobs }.push(self.json());
-        let errors = request.check(Time(jiff::Timestamp::now().as_microsecond()));
-        // A path is `/jobs/0/FIELD`.
-        let field = |path: &str| path.splitn(4, '/').nth(3).unwrap_or("line").to_owned();
-        errors.iter().map(|error| format!("{}: {}: {}", self.source, field(&error.path), error.message)).collect()
-    }
-
-    fn toml(&self) -> String {
-        let differences = self.differences.iter().map(|difference| format!("Differs: {difference}"));
-        let comments = [self.source.clone()].into_iter().chain(self.comments.iter().cloned()).chain(differences);
-        let mut text: String = comments.map(|line| comment(&line)).collect();
-        text.push_str(&format!("[[{}]]\n", self.list));
-        for (name, value) in &self.fields {
-            text.push_str(&format!("{name} = {}\n", toml::Value::try_from(value).expect("no field is null")));
-        }
-        text
-    }
-}
-
-/// One line of comment in TOML, which allows no control characters there.
-fn comment(text: &str) -> String {
-    format!("# {}", text.replace(char::is_control, " ")).trim_end().to_owned() + "\n"
 }
 
 pub(crate) fn run(context: &CommandContext, ConvertCommand::Crontab(args): &ConvertCommand) -> Result<Exit, Failure> {

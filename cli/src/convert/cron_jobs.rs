@@ -1,7 +1,7 @@
 //! `drover convert crontab`: a job for each line, which behaves as it did under cron as far as possible. The rest is named.
 
-use super::Definition;
 use super::crontab::{self, Entry};
+use super::definition::Definition;
 use crate::exit::{Exit, Failure};
 use crate::machine::host_name;
 use drover_api::encoding;

@@ -243,7 +243,9 @@ async fn wait_for_end(context: &CommandContext, started: &Repair) -> Result<Repa
 /// Prints the last lines of the run at which a repair has stopped. Without a response, the summary has to do.
 async fn print_log(context: &CommandContext, job: &str, repair: &Repair) {
     let Ok(detail) = context.client.read(routes::ShowJob::at(job)).await else { return };
-    let Some(run) = detail.runs.iter().find(|run| Some(run.slot) == repair.slot && super::has_failed(run)) else { return };
+    let Some(run) = detail.runs.iter().find(|run| Some(run.slot) == repair.slot && super::view::has_failed(run)) else {
+        return;
+    };
     let screen = &context.screen;
     for line in logs::newest(context, "run", &run.id, LOG_LINES, screen.err).await {
         screen.notice(&format!("  {}", line.trim_end()));
