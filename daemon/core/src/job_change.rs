@@ -3,7 +3,7 @@
 
 use crate::ids::{JobName, TaskId};
 use crate::job::{Job, StopReason, Trigger};
-use crate::job_policies::RunOn;
+use crate::job_policies::{Overlap, RunOn};
 use crate::runs::{self, PastStart};
 use crate::secret::SecretError;
 use crate::state::{ClusterState, Command, JobChange, JobEntry, NotifierConflict};
@@ -172,6 +172,9 @@ pub fn plan_remove(
         let mut job = Job { trigger: trigger_of(child), changed_at, ..child.job.clone() };
         if parents_of(&job).is_empty() {
             job.policies.run_on = RunOn::default();
+        }
+        if job.is_on_request() {
+            job.policies.overlap = Overlap::default();
         }
         if let Trigger::Schedule(_) = job.trigger {
             job.policies.more_schedules.clone_from(&entry.job.policies.more_schedules);

@@ -29,7 +29,8 @@ pub fn decide(state: &ClusterState, now: Timestamp) -> Vec<Command> {
             commands.push(Command::ChangeRepair { change: Box::new(change), at: now });
         }
         let admitted = released.into_iter().filter(|entry| admits_run(state, &entry.job.name));
-        commands.extend(admitted.map(|entry| start(state, repair, slot, entry, now)));
+        let starts = admitted.map(|entry| start(state, repair, slot, entry, now));
+        commands.extend(starts.filter(|start| state.check_size_limit(std::slice::from_ref(start)).is_ok()));
     }
     commands
 }

@@ -72,6 +72,11 @@ impl Reader {
         reader
     }
 
+    /// Whether the store could not be read, or lags behind the state.
+    pub fn has_failed(&self) -> bool {
+        self.shared.is_some() && (self.tables.is_none() || !self.is_current.load(Ordering::Relaxed))
+    }
+
     /// The finished runs and skipped slots of a job in a range of times, newest first. Includes the runs in the state.
     pub fn rows(&self, entry: &JobEntry, times: Range<Timestamp>) -> impl Iterator<Item = Row> + use<'_> {
         self.rows_before(entry, times, None)

@@ -149,6 +149,10 @@ impl Input<'_> {
 
     fn repair(&self, request: &Request, is_dry_run: bool) -> Result<Planned<api::RepairPlan>, ProblemResponse> {
         let planned = self.results(request).and_then(|results| repair_plan::plan(self.state, request, results, self.now));
+        if request.times.is_some() && !request.all && self.history.has_failed() {
+            let problem = ProblemResponse::conflict("the history cannot be read, so slots that have succeeded would run again");
+            return Err(problem.remedy("see the log of the leader, and try again"));
+        }
         let plan = planned.map_err(|error| refusal(request, &error))?;
         let describe = |slot: &RepairSlot| {
             let jobs = |steps: &[Step]| -> Vec<String> {
