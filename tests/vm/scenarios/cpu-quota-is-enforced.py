@@ -101,13 +101,18 @@ while not os.path.exists("/etc/go"):
 
 
 def start_run(job, cmd=f"exec python3 -c {shlex.quote(USER)}", mem=128):
-    ask("POST", "/drover/v1/apply", {"jobs": [{"name": job, "cmd": cmd, "mem": mem, "retries": 0}]})
+    ask("POST", "/drover/v1/apply", {"jobs": [{"name": job, "cmd": cmd, "mem": mem, "retries": 0, "parents": []}]})
     ask("POST", f"/drover/v1/jobs/{job}/run")
 
 
 def usage_of(job):
     """Seconds of CPU time, and MiB of peak memory, read and written."""
-    used = eventually("its run has ended", lambda: ask("GET", f"/drover/v1/jobs/{job}/history")["runs"], timeout=90)[0]["usage"]
+
+    def ended():
+        newest = ask("GET", f"/drover/v1/jobs/{job}/history")["runs"][0]
+        return newest["state"] == "done" and newest
+
+    used = eventually("its run has ended", ended, timeout=90)["usage"]
     log.log(f"{job} has used {used}")
     return used["cpuMs"] / 1000, *(used[name] / 2**20 for name in ("memoryPeakBytes", "ioReadBytes", "ioWriteBytes"))
 
@@ -139,7 +144,7 @@ with subtest("so has one that exits while the agent is stopped"):
 
 with subtest("the next run of the job does not inherit that, however short it is"):
     start_run("unseen", "exec dd if=/dev/zero of=file bs=2M count=1 oflag=direct status=none")
-    eventually("it has ended too", lambda: len(ask("GET", "/drover/v1/jobs/unseen/history")["runs"]) == 2)
+    eventually("the history has both", lambda: len(ask("GET", "/drover/v1/jobs/unseen/history")["runs"]) == 2)
     _, peak, read, written = usage_of("unseen")
     assert 2 < peak < 16 and read < 4 and 2 <= written < 3, (peak, read, written)
 
