@@ -34,7 +34,7 @@ with subtest("cron runs the lines"):
 with subtest("with the grants that the output names, the jobs do the same"):
     grants = "[agent.tasks]" + converted.partition("[agent.tasks]")[2].partition("# To confine")[0].replace("#", "")
     t.assertEqual(tomllib.loads(grants)["agent"]["tasks"]["users"], ["ann"])
-    write_file(node, "/etc/drover/drover.toml", config_of(node) + grants)
+    write_file(node, "/etc/drover/drover.toml", config_of(node).partition("[agent.tasks]")[0] + grants)
     node.succeed("systemctl reload droverd-agent")
     write_file(masters[0], "/root/jobs.toml", converted)
     masters[0].succeed("drover apply -f /root/jobs.toml")

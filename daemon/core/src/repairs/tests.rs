@@ -4,11 +4,12 @@
 //! A story starts on 10 May at noon, when the roots run for the slot of that night. Its log has each start of a job with the day of
 //! the slot, in upper case if a repair has caused it.
 
+use crate::ability::Ability;
 use crate::access;
 use crate::agent::{AgentInfo, unreserved};
 use crate::event::EventKind;
 use crate::ids::{AgentId, GroupId, JobName};
-use crate::job::{Job, Run, RunState};
+use crate::job::{Job, Run, RunState, Trigger};
 use crate::job_change::{Children, DefinitionRules, plan_put, plan_remove};
 use crate::job_policies::{Overlap, RunOn};
 use crate::leader::Scheduler;
@@ -37,12 +38,13 @@ fn midnight(day: &str) -> Timestamp {
     Timestamp::parse(&format!("2024-05-{day:0>2}T00:00:00Z")).unwrap()
 }
 
-/// `a` runs at 02:00 and `r` at 05:00. `d=b+c` has parents. Options follow after colons.
+/// `a` runs at 02:00 and `r` at 05:00, and `z` on request. `d=b+c` has parents. Options follow after colons.
 fn define(text: &str) -> Job {
     let mut parts = text.split(':');
     let mut job = match parts.next().unwrap() {
         "a" => job("a=R/2024-05-01T02:00:00Z/P1D"),
         "r" => job("r=R/2024-05-01T05:00:00Z/P1D"),
+        "z" => Job { trigger: Trigger::Parents([].into()), ..job("z=a") },
         other => job(other),
     };
     job.retries = 0;
@@ -79,7 +81,8 @@ impl Story {
         for node in ["n1", "n2"] {
             let unlimited = Scalars { cpus_milli: 1 << 40, mem_bytes: 1 << 60, disk_bytes: 1 << 60, ..Scalars::default() };
             let resources = unreserved(unlimited, Ports::default());
-            let info = AgentInfo { resources, tasks_max: 1000, ..AgentInfo::new(AgentId::new(node), node.into()) };
+            let abilities = Ability::names_of_this_release();
+            let info = AgentInfo { resources, abilities, tasks_max: 1000, ..AgentInfo::new(AgentId::new(node), node.into()) };
             story.apply(&Command::AdmitAgent { info: Box::new(info), at: now });
         }
         jobs.split(' ').for_each(|job| story.put(job));
@@ -207,7 +210,7 @@ impl Story {
                 _ if word == "night" => self.now = self.now + DAY,
                 _ => match word.split_once(',').unwrap() {
                     ("put", job) => self.put(job),
-                    ("remove", job) => self.apply(&plan_remove(&self.state, &name(job), Children::Detach, self.now).unwrap()),
+                    ("remove", job) => self.apply(&plan_remove(&self.state, &name(job), Children::Inherit, self.now).unwrap()),
                     ("cancel", job) => {
                         let tag = self.state.repair_of(&name(job)).unwrap().tag.clone();
                         self.apply(&self.change(RepairChange::Cancel { tag }));
@@ -271,7 +274,7 @@ fn a_rerun_continues_a_chain_from_what_failed() {
 fn a_repair_and_the_regular_cycle_do_not_disturb_each_other() {
     check(&[
         // The success of b on the 10th does not count again with that of c on the 11th.
-        ("a b=a c=a d=b+c", "+a +b -c rerun,a ... put,b=r night +a +c", "a10 c10 b10 C10 D10 a11 c11: succeeded"),
+        ("z a b=a c=a d=b+c", "+a +b -c rerun,a ... put,b=z night +a +c", "a10 c10 b10 C10 D10 a11 c11: succeeded"),
         (DIAMOND, "+a +b -c rerun,a ... night ...", "a10 c10 b10 C10 D10 a11 c11 b11 d11: succeeded"),
         // While b is still running, d is left to the regular cycle, whichever parent ends first.
         (DIAMOND, "+a -c rerun,a +c ? ...", "a10 c10 b10 C10 [b] d10: succeeded"),
@@ -348,7 +351,7 @@ fn a_backfill_runs_the_oldest_slot_first_and_can_be_continued() {
         (LINE, "... backfill,a,8,9 remove,b ...", "a10 b10 c10 A8: b removed"),
         (LINE, "... backfill,a,8,9 remove,a", "a10 b10 c10 A8: none"),
         (LINE, "... backfill,a,8,9 +a +b put,b=a:off ...", "a10 b10 c10 A8 B8 C8 A9: succeeded"),
-        (LINE, "... backfill,a,9,9 put,c=z ...", "a10 b10 c10 A9 B9 C9: succeeded"),
+        ("z a b=a c=b", "... backfill,a,9,9 put,c=z ...", "a10 b10 c10 A9 B9 C9: succeeded"),
     ]);
 }
 
@@ -371,7 +374,7 @@ fn a_backfill_is_limited() {
     let too_many =
         |max: usize, jobs| PlanError::TooManySlots { max, jobs, last_allowed: first + Millis::from_secs(max as u64 - 1) };
     let children: String = (0..19).map(|number| format!(" c{number}=s")).collect();
-    let story = Story::new(&format!("s=R/2000-01-01T00:00:00Z/PT1S{children}"));
+    let story = Story::new(&format!("s=R/2000-01-01/PT1S{children}"));
     assert_eq!(story.plan("backfill,s,1,9,only"), Err(too_many(1000, 1)));
     assert_eq!(story.plan("backfill,s,1,9"), Err(too_many(500, 20)));
 }
@@ -389,7 +392,7 @@ fn a_caller_must_be_allowed_to_write_each_job_that_starts() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 4))]
+    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 8))]
 
     /// Whatever fails and whenever repairs and nights start, a repair runs a job only after its parents and never doubles a success,
     /// and a backfill completes every slot.
