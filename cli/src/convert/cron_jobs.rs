@@ -43,6 +43,7 @@ are system crontabs, whose lines name their user. The first lines of the output 
 
 Examples:
   crontab -l | drover convert crontab > jobs.toml
+  drover convert crontab --system --node n04 --zone Europe/Berlin copied-crontab
   drover convert crontab /etc/crontab /etc/cron.d/* /var/spool/cron/crontabs/* > jobs.toml")]
 pub(crate) struct CrontabArgs {
     /// Crontabs of at most 256 KiB; - is standard input
