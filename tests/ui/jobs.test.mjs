@@ -87,8 +87,8 @@ test("a backfill starts only after a preview of the same request", async (test) 
 test("changes name their author and their fields", async (test) => {
   const changes = [
     { type: "app-changed", change: "update", fields: ["/env/MODE", "/instances"], instancesFrom: 2, instancesTo: 0 },
-    { type: "app-changed", change: "create", instancesTo: 2 }, { type: "app-removed", change: "remove" },
+    { type: "app-changed", change: "create", instancesTo: 2 }, { type: "app-removed", change: "remove" }, { type: "run-changed", state: "queued" },
   ].map((change) => ({ at: hour(10), app: "/web", by: "ann", ...change }));
   const page = await draw(test, ChangeLog, { of: { app: "/web" }, changes });
-  assert.deepEqual(page.find("tbody").all("tr").map((row) => cells(row)[1]), ["scaled from 2 to 0, changed env/MODE, by ann", "was created, by ann", "was deleted, by ann"]);
+  assert.deepEqual(page.find("tbody").all("tr").map((row) => cells(row)[1]), ["scaled from 2 to 0, changed env/MODE, by ann", "was created, by ann", "was deleted, by ann", "was started, by ann"]);
 });

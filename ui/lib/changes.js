@@ -17,6 +17,7 @@ export const useChanges = (of) => useLive("/drover/v1/changes", of, { every: 60_
 
 /** @param {Api["RecordedChange"]} change */
 function changeText({ change, fields = [], instancesFrom, instancesTo, ...event }) {
+  if (event.type === "run-changed" && event.state === "queued") return "was started";
   const others = fields.filter((path) => path !== "/instances").map((path) => path.slice(1));
   const parts = [change === "update" && instancesTo !== undefined && `scaled from ${instancesFrom} to ${instancesTo}`, others.length > 0 && `changed ${list(others)}`];
   return change === "create" ? "was created" : parts.filter(Boolean).join(", ") || describe({ ...event, by: undefined });
