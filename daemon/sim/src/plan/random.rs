@@ -50,6 +50,9 @@ impl Plan {
         operators::add_requests(agents, faults_end_at, &mut requests, &mut Rng::new(seed ^ 0x009e_4a70_25aa));
         volumes::add_requests(agents, faults_end_at, &mut requests, &mut Rng::new(seed ^ 0x0f01_0e55_da7a));
         policies::add_requests(faults_end_at, &mut requests, &mut Rng::new(seed ^ 0x0090_11c1_e536));
+        if Rng::new(seed ^ 0x00c0_ffee_4ee9).chance(100) {
+            change_strategy(&mut requests);
+        }
         if Rng::new(seed ^ 0x0007_1f1e_45ed).chance(300) {
             requests.push((2_900, Request::PutNotifier));
         }
@@ -160,6 +163,16 @@ fn isolate_during_long_run(
     let (at, span) = (rng.range(10_000, 20_000), rng.range(120_000, 160_000));
     faults.push((at, Fault::Isolate { place: Place::Agent(rng.below(agents)), span }));
     at + span + 1_000
+}
+
+/// Changes only the upgrade strategy of the first app, which keeps its instances.
+fn change_strategy(requests: &mut Vec<(Ms, Request)>) {
+    let apps = requests.iter().filter(|(_, request)| matches!(request, Request::PutApp { .. }));
+    let Some((at, mut request)) = apps.min_by_key(|(at, _)| *at).cloned() else { return };
+    if let Request::PutApp { max_over, force, .. } = &mut request {
+        (*max_over, *force) = (if *max_over == 1000 { 500 } else { 1000 }, true);
+    }
+    requests.push((at + 8_000, request));
 }
 
 fn put_app(app: u8, rng: &mut Rng) -> Request {
