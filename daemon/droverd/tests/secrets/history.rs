@@ -27,7 +27,9 @@ async fn complete_runs(master: &Master) -> Value {
 async fn complete_changes(master: &Master) -> Value {
     eventually("the changes are complete", async || {
         let page = get(master, "/drover/v1/changes?app=web").await.json();
-        (page["changes"][2].is_object() && page["incompleteUntil"].is_null()).then(|| page["changes"].clone())
+        // A forced change may also have cancelled the deployment before it.
+        let changes: Value = page["changes"].as_array()?.iter().filter(|entry| entry["change"].is_string()).cloned().collect();
+        (changes[2].is_object() && page["incompleteUntil"].is_null()).then_some(changes)
     })
     .await
 }
