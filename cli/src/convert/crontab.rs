@@ -46,7 +46,8 @@ pub(super) fn parse(text: &str, is_system: bool) -> (Vec<Entry>, Vec<(usize, &'s
 
 fn variable(line: &str) -> Option<(&str, &str)> {
     let (name, value) = line.split_once('=')?;
-    let (name, value) = (unquoted(name.trim()), unquoted(value.trim()));
+    // Debian's cron removes the blanks at the end also inside quotes.
+    let (name, value) = (unquoted(name.trim()), unquoted(value.trim()).trim_end());
     (!name.is_empty() && !name.contains(char::is_whitespace)).then_some((name, value))
 }
 

@@ -39,7 +39,7 @@ fn variables_apply_to_the_lines_below_them() {
     assert_eq!(column(&file, "owner"), ["", "ops@Example.org", ""]);
     assert_eq!(column(&file, "user"), ["ann"; 3]);
     assert_eq!(column(&file, "spread"), ["", "", "5min"]);
-    assert_eq!((&file["jobs"][0]["env"], &file["jobs"][1]["env"]), (&Value::Null, &json!({"KEEP": " 14 "})));
+    assert_eq!((&file["jobs"][0]["env"], &file["jobs"][1]["env"]), (&Value::Null, &json!({"KEEP": " 14"})));
     assert_eq!(file["jobs"][2]["args"], json!(["/bin/bash", "-c", "php /srv/cron.php"]));
     assert!(outcome.out.contains("owners = [\"example.org\"]") && outcome.out.contains("# at  night\n"), "{}", outcome.out);
     outcome.expect(0, &["crontabs/ann:5: MAILTO=root is no address", "crontabs/ann:10: */60 is written as 0"]);
