@@ -392,7 +392,7 @@ fn a_caller_must_be_allowed_to_write_each_job_that_starts() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 8))]
+    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 4))]
 
     /// Whatever fails and whenever repairs and nights start, a repair runs a job only after its parents and never doubles a success,
     /// and a backfill completes every slot.
