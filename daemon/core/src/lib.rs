@@ -9,6 +9,7 @@
 pub mod feature;
 pub mod ids;
 pub mod json;
+pub mod ordered;
 mod resource_sum;
 pub mod resources;
 pub mod table;
