@@ -84,7 +84,7 @@ pub fn spec_in_executor(
         resources: info.resources.clone(),
         kill_grace: info.kill_grace,
         executor: Some(Box::new(task)),
-        options: info.options.clone(),
+        options: info.options.clone().into(),
         ..TaskSpec::new(
             Workload::Framework { framework: framework.clone(), task: info.task.clone(), role: role.clone() },
             Program::Argv(Vec::new()),

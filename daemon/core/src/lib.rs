@@ -12,6 +12,7 @@ pub mod json;
 pub mod ordered;
 mod resource_sum;
 pub mod resources;
+pub mod sparse;
 pub mod table;
 pub mod time;
 

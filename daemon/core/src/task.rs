@@ -12,6 +12,7 @@ use crate::ids::{AgentId, AppId, FrameworkId, FrameworkTaskId, JobName, Role, Ru
 use crate::image::TaskImage;
 use crate::reservation::VolumeKey;
 use crate::resources::{Allocation, Scalars};
+use crate::sparse::Sparse;
 use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
 use crate::variables::Variables;
@@ -333,7 +334,7 @@ pub struct TaskSpec {
     pub image: Option<Box<TaskImage>>,
     /// Newer fields of its definition.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub options: TaskOptions,
+    pub options: Sparse<TaskOptions>,
 }
 
 /// Default time between SIGTERM and SIGKILL (`taskKillGracePeriodSeconds`).
@@ -395,7 +396,7 @@ impl TaskSpec {
             volumes: Vec::new(),
             executor: None,
             image: None,
-            options: TaskOptions::default(),
+            options: Sparse::default(),
         }
     }
 

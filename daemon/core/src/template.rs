@@ -235,7 +235,7 @@ impl<'a> Template<'a> {
             properties: self.properties.clone(),
             checks: self.checks.clone(),
             image: image.map(Box::new),
-            options: self.options.clone(),
+            options: self.options.clone().into(),
             ..TaskSpec::new(workload, program)
         }
     }

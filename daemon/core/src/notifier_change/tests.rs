@@ -39,7 +39,8 @@ fn put_secret(state: &ClusterState) -> Command {
 /// A job of the group `/shop`.
 fn notifying(name: &str, notifiers: &[&str], ping: Option<&str>) -> Job {
     let notifiers = notifiers.iter().map(|name| NotifierName::parse(name).unwrap()).collect();
-    let mut job = Job { notify: Notify { notifiers, after: None, ping: ping.map(plain) }, ..job(&format!("{name}=R//P1D")) };
+    let mut job =
+        Job { notify: Notify { notifiers, after: None, ping: ping.map(plain) }.into(), ..job(&format!("{name}=R//P1D")) };
     job.options.group = Some(GroupId::parse("/shop").unwrap());
     job
 }

@@ -40,7 +40,7 @@ fn app(id: &str, options: TaskOptions) -> App {
 
 fn backup(secret: &str) -> Job {
     let options = TaskOptions { group: GroupId::parse("/shop").ok(), ..in_variable(secret) };
-    Job { options, ..job("backup=R/2030-01-01T00:00:00Z/PT1H") }
+    Job { options: options.into(), ..job("backup=R/2030-01-01T00:00:00Z/PT1H") }
 }
 
 fn new_id(state: &ClusterState) -> DeploymentId {
@@ -94,7 +94,7 @@ fn check(state: &mut ClusterState, make: impl FnOnce(&ClusterState) -> Command) 
     rebuilt.rebuild_indexes();
     assert!(rebuilt == *state, "the indexes are wrong after {command:?}");
     let definitions = state.apps.values().map(|record| &record.app.options);
-    for options in definitions.chain(state.jobs.values().map(|entry| &entry.job.options)) {
+    for options in definitions.chain(state.jobs.values().map(|entry| &*entry.job.options)) {
         assert_eq!(state.replaced_secrets(options).next(), None, "after {command:?}");
     }
     result

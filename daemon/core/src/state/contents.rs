@@ -61,7 +61,7 @@ fn options_in(command: &Command) -> impl Iterator<Item = &TaskOptions> {
         Command::LaunchGroup { launches: all, .. } => launches = all.as_slice(),
         _ => {}
     }
-    let jobs = job.into_iter().chain(children.iter().map(|child| &child.job)).map(|job| &job.options);
+    let jobs = job.into_iter().chain(children.iter().map(|child| &child.job)).map(|job| &*job.options);
     let apps = apps.into_iter().flatten().map(|app| &app.options);
-    apps.chain(jobs).chain(launches.iter().map(|launch| &launch.spec.options))
+    apps.chain(jobs).chain(launches.iter().map(|launch| &*launch.spec.options))
 }

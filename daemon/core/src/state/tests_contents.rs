@@ -61,7 +61,7 @@ fn put_app(state: &ClusterState, id: &str, letters: &str) -> Command {
 }
 
 fn put_job(state: &ClusterState, name: &str, letters: &str) -> Command {
-    let job = Job { options: files(letters), ..job(&format!("{name}=R0//PT1H")) };
+    let job = Job { options: files(letters).into(), ..job(&format!("{name}=R0//PT1H")) };
     plan_put(state, job, DefinitionRules::chronos(100), NOW).unwrap()
 }
 
@@ -76,8 +76,8 @@ fn check(state: &mut ClusterState, command: Command) -> Result<(), Rejection> {
     assert!(result.is_ok() || *state == before, "a rejected command has left a trace: {command:?}");
     let versions = state.apps.values().flat_map(|record| record.versions.values().chain([&record.app]));
     let originals = state.deployments.values().flat_map(|deployment| deployment.originals.values().flatten());
-    let options = versions.chain(originals).map(|app| &app.options).chain(state.jobs.values().map(|entry| &entry.job.options));
-    let named = options.chain(state.tasks.values().map(|task| &task.spec.options)).flat_map(TaskOptions::contents);
+    let options = versions.chain(originals).map(|app| &app.options).chain(state.jobs.values().map(|entry| &*entry.job.options));
+    let named = options.chain(state.tasks.values().map(|task| &*task.spec.options)).flat_map(TaskOptions::contents);
     assert_eq!(state.contents.keys().collect::<BTreeSet<_>>(), named.collect::<BTreeSet<_>>(), "after {command:?}");
     assert!(state.index.byte_counts == state.measure(), "wrong sizes after {command:?}");
     result

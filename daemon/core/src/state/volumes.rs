@@ -44,7 +44,7 @@ impl ClusterState {
         match owner {
             VolumeOwner::App(id) => self.apps.get(id).map(|record| &record.app.options),
             VolumeOwner::Job { name, group } => {
-                self.jobs.get(name).map(|entry| &entry.job.options).filter(|options| options.group == *group)
+                self.jobs.get(name).map(|entry| &*entry.job.options).filter(|options| options.group == *group)
             }
         }
     }

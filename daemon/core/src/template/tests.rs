@@ -14,7 +14,10 @@ use crate::{app_spec, run_spec};
 fn job(group: Option<&str>) -> Job {
     let parents = Trigger::Parents([JobName::parse("dump").unwrap()].into());
     let job = Job::new(JobName::parse("backup").unwrap(), parents, Program::Shell("true".into()));
-    Job { options: TaskOptions { group: group.map(|group| GroupId::parse(group).unwrap()), ..TaskOptions::default() }, ..job }
+    Job {
+        options: TaskOptions { group: group.map(|group| GroupId::parse(group).unwrap()), ..TaskOptions::default() }.into(),
+        ..job
+    }
 }
 
 fn put(job: Job) -> Command {

@@ -82,7 +82,7 @@ fn a_late_job_has_one_notice_with_the_reason() {
         [(100_000, 0, "its run waits for a node"), (100, 0, "another run has not finished"), (100, 3600, "its slot was missed")]
     {
         let mut sim = Sim::with_webhook(&["a1"]);
-        let mut late = Job { notify: ops(), ..job("etl", "R//PT5S", sim.now) };
+        let mut late = Job { notify: ops().into(), ..job("etl", "R//PT5S", sim.now) };
         late.resources.cpus_milli = cpus_milli;
         sim.define(late);
         sim.pass(outage * 1000);
@@ -92,7 +92,7 @@ fn a_late_job_has_one_notice_with_the_reason() {
         sim.pass_with_decisions(20);
         assert_eq!(sim.headlines(), ["job etl is late"], "{why}");
         assert_eq!(sim.state.outbox.queues["ops"].notices.values().next().unwrap().detail, why);
-        sim.define(Job { notify: ops(), ..job("etl", "R/2030-01-01T00:00:00Z/P1D", sim.now) });
+        sim.define(Job { notify: ops().into(), ..job("etl", "R/2030-01-01T00:00:00Z/P1D", sim.now) });
         sim.settle();
         sim.finish_runs();
         sim.pass_with_decisions(11);
@@ -119,7 +119,7 @@ fn the_job_of_a_notifier_gets_the_last_failure_in_its_environment() {
     sim.define(Job::new(JobName::parse("page").unwrap(), Trigger::Parents(BTreeSet::new()), Program::Shell("page".into())));
     sim.put_notifier(Channel::Job(JobName::parse("page").unwrap()));
     let notify = Notify { ping: Some(Setting::Plain("http://watchdog".into())), ..ops() };
-    sim.define(Job { notify, retry_delay: Millis(0), ..job("etl", "R//P1D", sim.now) });
+    sim.define(Job { notify: notify.into(), retry_delay: Millis(0), ..job("etl", "R//P1D", sim.now) });
     sim.crashing = true;
     sim.settle();
     sim.crashing = false;
