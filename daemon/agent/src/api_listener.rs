@@ -9,22 +9,19 @@
 //!
 //! A connection is closed when the leader changes. So a framework notices that it has to subscribe again.
 
+use crate::background;
 use crate::config::ApiListen;
-use crate::metrics_listener::accept;
+use crate::listening::{Responder, accept, serve};
 use crate::streams::StreamOpener;
 use anyhow::Context;
 use bytes::Bytes;
 use drover_api::drover::{PROBLEM_JSON, Problem, code};
-use drover_pki::client::error_chain;
+use drover_pki::client::{error_chain, full};
 use drover_systemd::kept_sockets;
-use http_body_util::Full;
-use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper::{Request, Response, StatusCode};
-use hyper_util::rt::{TokioIo, TokioTimer};
-use std::convert::Infallible;
+use hyper::{Response, StatusCode};
+use hyper_util::rt::TokioTimer;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
@@ -85,7 +82,7 @@ pub(crate) async fn run(listener: TcpListener, leaders: StreamOpener, shutdown: 
     while let Some(client) = shutdown.run_until_cancelled(accept(&listener)).await {
         let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
         let (leaders, shutdown) = (leaders.clone(), shutdown.clone());
-        tokio::spawn(async move {
+        background::spawn(async move {
             shutdown.run_until_cancelled(forward(client, &leaders)).await;
             drop(permit);
         });
@@ -133,17 +130,17 @@ async fn reject(client: TcpStream, reason: String) {
         ..Problem::default()
     };
     let body = Bytes::from(serde_json::to_vec(&problem).expect("plain data encodes"));
-    let service = service_fn(move |_: Request<Incoming>| {
-        let mut response = Response::new(Full::new(body.clone()));
+    let respond: Responder = Box::new(move |_| {
+        let mut response = Response::new(full(body.clone()));
         *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(PROBLEM_JSON));
         response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
-        async move { Ok::<_, Infallible>(response) }
+        Box::pin(std::future::ready(response))
     });
     let mut server = http1::Builder::new();
     server.timer(TokioTimer::new()).keep_alive(false);
     // An error means that the client has disconnected.
-    tokio::time::timeout(REJECTION_TIMEOUT, server.serve_connection(TokioIo::new(client), service)).await.ok();
+    tokio::time::timeout(REJECTION_TIMEOUT, serve(&server, client, respond)).await.ok();
 }
 
 #[cfg(test)]

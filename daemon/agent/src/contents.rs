@@ -3,6 +3,7 @@
 
 mod covers;
 
+use crate::background;
 use crate::streams::StreamOpener;
 use drover_api::agent::{CONTENTS_PATH, contents_of, split_contents};
 use drover_core::file::{FILE_BYTES_MAX, FileContent};
@@ -84,7 +85,7 @@ impl Contents {
                         Some(all) => store(&spec, &plan, &wanted.iter().zip(all).collect::<Vec<_>>()),
                         None => Err("the leader's response is invalid".to_owned()),
                     };
-                    return tokio::task::block_in_place(write).map_or_else(FetchOutcome::Failed, |()| FetchOutcome::Present);
+                    return background::block_in_place(write).map_or_else(FetchOutcome::Failed, |()| FetchOutcome::Present);
                 }
                 StatusCode::FAILED_DEPENDENCY if attempts < KEY_ATTEMPTS => {
                     drop(permit);

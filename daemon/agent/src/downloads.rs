@@ -5,6 +5,7 @@
 //!  /var/lib/drover/downloads/<hash of owner, address and checksum>/     a state directory of the units that name this download
 //! ```
 
+use crate::background;
 use crate::programs;
 use crate::store::{FetchLimits, run};
 use drover_core::download::{Download, Source};
@@ -106,7 +107,7 @@ impl Downloads {
         let _permits = self.0.limits.acquire(&plan.workload_slice).await;
         let cached: Vec<_> = plan.downloads.iter().map(|download| cache_name(&plan.owner, download)).collect();
         let cached: Vec<_> = cached.into_iter().map(|name| Some(format!("{CACHE}/{}", name?))).collect();
-        let order = match tokio::task::block_in_place(|| self.order(&plan, &cached)) {
+        let order = match background::block_in_place(|| self.order(&plan, &cached)) {
             Ok(order) => order,
             Err(why) => return FetchOutcome::Failed(why),
         };
@@ -148,7 +149,7 @@ impl Downloads {
             units.insert(download_unit_name(id));
         }
         let (downloads, systemd) = (self.clone(), systemd.clone());
-        tokio::spawn(async move {
+        background::spawn(async move {
             if let Err(error) = downloads.trim(&units, &needed, &systemd).await {
                 warn!("cannot remove old downloads, trying again later: {}", error_chain(&error));
             }
@@ -169,7 +170,7 @@ impl Downloads {
                 systemd.stop(&unit.name).await?;
             }
         }
-        let entries = tokio::task::block_in_place(|| entries(Path::new(&self.0.state_root)));
+        let entries = background::block_in_place(|| entries(Path::new(&self.0.state_root)));
         let (names, is_enough) = surplus(entries, needed, self.0.config.max_cache_bytes);
         if !names.is_empty() {
             let directories = names.iter().map(|name| format!("{CACHE}/{name}")).collect();

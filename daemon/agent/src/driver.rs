@@ -10,6 +10,7 @@
 //!  clock ─▶ Tick ──────────────────┘
 //! ```
 
+use crate::background;
 use crate::clock::{now, sleep_until};
 use crate::config::AgentConfig;
 use crate::contents::Contents;
@@ -450,7 +451,7 @@ impl Driver {
     fn measure_usage(&mut self) {
         let now = since_boot();
         // Reads a few cgroup files per task, for which the kernel sums up its counters.
-        tokio::task::block_in_place(|| self.usage.measure(self.state.units(), now));
+        background::block_in_place(|| self.usage.measure(self.state.units(), now));
         if self.state.has_leader()
             && self.usage.is_report_due(now)
             && let Ok(permit) = self.session.to_leader.try_reserve()
@@ -522,7 +523,7 @@ impl Driver {
         let (ledger, logs) = (&mut self.ledger, &mut self.logs);
         let write = |records: &[Record], after: &Ledger| {
             // Blocks this thread for a few milliseconds; Tokio moves the other work of this thread to another one.
-            tokio::task::block_in_place(|| ledger.append(records, after))?;
+            background::block_in_place(|| ledger.append(records, after))?;
             records.iter().for_each(log_record);
             if records.iter().any(|record| matches!(record, Record::Status(status) if status.state.is_terminal())) {
                 logs.task_terminated();

@@ -7,7 +7,8 @@
 //! Executors need no credentials: existing ones send none. Instead, the kernel knows the user of each connection, which must be
 //! that of the executor's unit. Every task has a user of its own, unless its framework has chosen an account.
 
-use crate::metrics_listener::accept;
+use crate::background;
+use crate::listening::{Responder, accept, serve};
 use crate::socket_owner::owners;
 use bytes::Bytes;
 use drover_api::mesos::Encoding;
@@ -22,11 +23,8 @@ use http_body_util::{BodyExt, Limited};
 use hyper::body::{Body as _, Incoming};
 use hyper::header::{ACCEPT, ALLOW, CONTENT_TYPE, HeaderMap, HeaderValue};
 use hyper::server::conn::http1;
-use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -144,7 +142,7 @@ pub(crate) async fn run(listener: TcpListener, driver: mpsc::Sender<ExecutorRequ
             };
             let (driver, bodies) = (driver.clone(), Arc::clone(&bodies));
             let connection = Connection { uid, driver, bodies, closed: closed.clone(), executor: OnceLock::new() };
-            tokio::spawn(async move {
+            background::spawn(async move {
                 closed.run_until_cancelled(connection.serve(client)).await;
                 closed.cancel();
             });
@@ -188,8 +186,7 @@ async fn with_users(server: SocketAddrV4, clients: Vec<TcpStream>) -> Vec<(TcpSt
         _ => None,
     };
     let addresses: BTreeSet<SocketAddrV4> = clients.iter().filter_map(address).collect();
-    let found = tokio::task::spawn_blocking(move || owners(server, &addresses)).await;
-    let users = match found.unwrap_or_else(|error| Err(std::io::Error::other(error))) {
+    let users = match background::blocking(move || owners(server, &addresses)).await.flatten() {
         Ok(users) => users,
         Err(error) => {
             warn!(%error, "cannot look up the users of executors, closing their connections: {error}");
@@ -218,14 +215,14 @@ impl Connection {
             debug!(%error, "cannot switch off Nagle's algorithm, ignoring");
         }
         let connection = Arc::new(self);
-        let respond = service_fn(move |request: Request<Incoming>| {
+        let respond: Responder = Box::new(move |request| {
             let connection = Arc::clone(&connection);
-            async move { Ok::<_, Infallible>(connection.respond(request).await) }
+            Box::pin(async move { connection.respond(request).await })
         });
         let mut server = http1::Builder::new();
         // Executors keep a connection for all calls, and some fail if it was closed meanwhile.
         server.header_read_timeout(None::<Duration>).max_buf_size(64 << 10);
-        if let Err(error) = server.serve_connection(TokioIo::new(client), respond).await {
+        if let Err(error) = serve(&server, client, respond).await {
             debug!(%error, "the connection of an executor has failed");
         }
     }

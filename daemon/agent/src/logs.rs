@@ -2,6 +2,7 @@
 //!
 //! At most two batches are queued per stream. A leader that reads slowly blocks only that stream's reader.
 
+use crate::background;
 use crate::journal_health::JournalHealth;
 use crate::metrics;
 use crate::streams::StreamOpener;
@@ -75,7 +76,7 @@ impl Logs {
         // A stream that follows the journal gets late entries anyway.
         let must_synchronize = !query.follow && self.is_journal_late();
         let health = self.journal.clone();
-        tokio::task::spawn_blocking(move || {
+        background::spawn_blocking(move || {
             sender.note(LogLine::default(), LogNote::Opens);
             sender.send();
             if is_one_too_many {
@@ -99,7 +100,7 @@ impl Logs {
         });
         let guard = metrics::LOG_STREAMS.inc_until_dropped([]);
         let opener = self.opener.clone();
-        tokio::spawn(async move {
+        background::spawn(async move {
             let _guard = guard;
             tokio::select! {
                 () = opener.send(&name, batches) => {}

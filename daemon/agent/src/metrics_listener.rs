@@ -1,21 +1,21 @@
 //! Serves the agent's `/metrics` over HTTP/1.1, by default on the loopback address. The number of connections is limited.
 
+use crate::background;
 use crate::config::MetricsListen;
+use crate::listening::{accept, serve};
 use crate::metrics;
 use anyhow::Context;
-use bytes::Bytes;
+use drover_pki::client::{Body, full};
 use drover_telemetry::{Format, Instrument};
-use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{ACCEPT, ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
-use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::{TokioIo, TokioTimer};
-use std::convert::Infallible;
+use hyper_util::rt::TokioTimer;
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
@@ -56,13 +56,10 @@ pub(crate) async fn run(listener: TcpListener, others: &'static [&'static dyn In
     while let Some(stream) = shutdown.run_until_cancelled(accept(&listener)).await {
         let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
         let shutdown = shutdown.clone();
-        tokio::spawn(async move {
+        background::spawn(async move {
             let mut server = http1::Builder::new();
             server.timer(TokioTimer::new()).header_read_timeout(Duration::from_secs(10)).max_buf_size(16 << 10);
-            let connection = server.serve_connection(
-                TokioIo::new(stream),
-                service_fn(|request: Request<Incoming>| async move { Ok::<_, Infallible>(respond(&request, others)) }),
-            );
+            let connection = serve(&server, stream, Box::new(move |request| Box::pin(ready(respond(&request, others)))));
             tokio::select! {
                 result = tokio::time::timeout(CONNECTION_TIMEOUT, connection) => if let Ok(Err(error)) = result {
                     debug!(%error, "connection failed");
@@ -74,23 +71,9 @@ pub(crate) async fn run(listener: TcpListener, others: &'static [&'static dyn In
     }
 }
 
-/// Waits for the next connection.
-pub(crate) async fn accept(listener: &TcpListener) -> TcpStream {
-    loop {
-        match listener.accept().await {
-            Ok((stream, _)) => return stream,
-            Err(error) => {
-                // The process has probably run out of file descriptors. Accepting again immediately would spin.
-                warn!(%error, "cannot accept a connection");
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-        }
-    }
-}
-
-fn respond(request: &Request<Incoming>, others: &'static [&'static dyn Instrument]) -> Response<Full<Bytes>> {
+fn respond(request: &Request<Incoming>, others: &'static [&'static dyn Instrument]) -> Response<Body> {
     let text = |status: StatusCode, body: String, kind: &'static str| {
-        let mut response = Response::new(Full::new(Bytes::from(body)));
+        let mut response = Response::new(full(body));
         *response.status_mut() = status;
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
         response

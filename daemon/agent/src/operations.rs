@@ -1,6 +1,7 @@
 //! Executes the effects of [`drover_core::node`]: calls to systemd and queries of the journal. Each runs in its own
 //! Tokio task and reports its result as one [`OperationResult`]. Errors are logged here.
 
+use crate::background;
 use crate::contents::Contents;
 use crate::devices::Devices;
 use crate::downloads::Downloads;
@@ -22,6 +23,7 @@ use drover_core::unit::{
 };
 use drover_pki::client::error_chain;
 use drover_systemd::{Error, LogFieldFiles, StartResult, Systemd, UnitChangeReceiver, journal};
+use futures_util::future::BoxFuture;
 use nix::sys::signal::Signal;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -211,7 +213,7 @@ impl Operations {
     fn start(&self, task: TaskId, mut plan: UnitPlan, spec: Option<Arc<TaskSpec>>) {
         let (systemd, images, volumes) = (self.systemd(), self.images.clone(), self.volumes.clone());
         let devices = self.devices.clone();
-        self.run(self.starts.clone(), async move {
+        self.run(Some(&self.starts), async move {
             let _guard = metrics::STARTING.inc_until_dropped([]);
             let started = Instant::now();
             let unit = plan.name.clone();
@@ -242,7 +244,7 @@ impl Operations {
     /// while a reference delays that.
     fn unload(&self, unit: String, has_failed: bool, kill_after: Option<Duration>, usage: Option<RunUsage>) {
         let systemd = self.systemd();
-        self.run(self.calls.clone(), async move {
+        self.run(Some(&self.calls), async move {
             let is_run = usage.is_some();
             let is_kept = is_run && systemd.keep_loaded(&unit, true).await.is_ok();
             let outcome = match has_failed {
@@ -272,7 +274,7 @@ impl Operations {
 
     fn observe(&self, unit: String) {
         let systemd = self.systemd();
-        self.run(self.calls.clone(), async move {
+        self.run(Some(&self.calls), async move {
             let outcome = observed(&systemd, &unit).await;
             OperationResult::Completed(Completion::Observed { unit, outcome })
         });
@@ -280,7 +282,7 @@ impl Operations {
 
     fn read_usage(&self, unit: String, usage: Option<RunUsage>) {
         let systemd = self.systemd();
-        self.run(self.calls.clone(), async move {
+        self.run(Some(&self.calls), async move {
             let usage = usage.unwrap_or(RunUsage::OnlyCpu).read(&unit, &systemd).await;
             OperationResult::Completed(Completion::UsageRead { unit, usage })
         });
@@ -288,7 +290,7 @@ impl Operations {
 
     fn list(&self) {
         let (systemd, log_field_files) = (self.systemd(), self.log_field_files.clone());
-        self.run(self.calls.clone(), async move {
+        self.run(Some(&self.calls), async move {
             let listed = async {
                 systemd.resubscribe().await?;
                 systemd.list(UNIT_PATTERNS).await
@@ -306,14 +308,14 @@ impl Operations {
     /// as new, seconds apart if there are hundreds. It replies to this call only after the reload.
     fn query_journal(&self, task: TaskId, unit: String, invocation: Option<String>) {
         let (manager, systemd) = (self.facts.manager, self.systemd());
-        self.run(self.journal_queries.clone(), async move {
+        self.run(Some(&self.journal_queries), async move {
             match observed(&systemd, &unit).await {
                 Ok(seen) if !seen.as_ref().is_some_and(|seen| seen.is_start(invocation.as_deref())) => {}
                 outcome => return OperationResult::Completed(Completion::Observed { unit, outcome }),
             }
             let name = unit.clone();
             let read = move || journal::unit_result(&name, invocation.as_deref(), manager, JOURNAL_TIMEOUT);
-            let found = tokio::task::spawn_blocking(read).await.unwrap_or_else(|error| Err(std::io::Error::other(error)));
+            let found = background::blocking(read).await.flatten();
             let result = found
                 .inspect_err(|error| warn!(task_id = %task, %error, "cannot query the journal about {task}: {error}"))
                 .ok();
@@ -324,7 +326,7 @@ impl Operations {
 
     fn collect_garbage(&self, unit: String, slice: String, tasks: Vec<TaskId>, volumes: Vec<VolumeKey>) {
         let systemd = self.systemd();
-        self.run(self.calls.clone(), async move {
+        self.run(Some(&self.calls), async move {
             let directories = tasks.iter().map(sandbox_directory).chain(volumes.iter().map(volume_directory)).collect();
             let succeeded = match count_errors("sweep", systemd.remove_state_directories(&unit, &slice, directories).await) {
                 Ok(()) => {
@@ -347,7 +349,7 @@ impl Operations {
     /// Adjusts the limits of an executor's unit to these resources.
     pub(crate) fn adjust_limits(&self, executor: TaskId, unit: String, resources: Scalars) {
         let systemd = self.systemd();
-        self.run(self.calls.clone(), async move {
+        self.run(Some(&self.calls), async move {
             match systemd.adjust_limits(&unit, &limits(resources)).await {
                 Err(error) if !error.is_no_such_unit() => {
                     warn!(unit, "cannot adjust the limits of {unit}: {}", error_chain(&error));
@@ -358,54 +360,38 @@ impl Operations {
         });
     }
 
-    /// A fetch may take an hour, so it has no permit that other operations need.
     fn fetch(&self, task: TaskId, plan: FetchPlan) {
-        let (results, systemd) = (self.results.clone(), self.systemd());
-        let store = self.store.clone().expect("fetches are only decided on nodes with Nix");
-        tokio::spawn(async move {
+        let (store, systemd) = (self.store.clone().expect("fetches are only decided on nodes with Nix"), self.systemd());
+        self.run(None, async move {
             let paths = Arc::clone(&plan.paths);
-            let outcome = store.fetch(&task, plan, systemd).await;
-            if results.send(OperationResult::Completed(Completion::Fetched { paths, outcome })).await.is_err() {
-                debug!("a store path fetch finished after the driver had stopped");
-            }
+            OperationResult::Completed(Completion::Fetched { paths, outcome: store.fetch(&task, plan, systemd).await })
         });
     }
 
-    /// As [`Operations::fetch`]. `spec`: `None` if the task has left the ledger.
+    /// `spec`: `None` if the task has left the ledger.
     fn fetch_contents(&self, task: TaskId, spec: Option<Arc<TaskSpec>>, plan: ContentsPlan) {
-        let (results, contents) = (self.results.clone(), self.contents.clone());
-        tokio::spawn(async move {
+        let contents = self.contents.clone();
+        self.run(None, async move {
             let outcome = match spec {
                 Some(spec) => contents.fetch(&task, spec, plan).await,
                 None => FetchOutcome::NotRun,
             };
-            if results.send(OperationResult::Completed(Completion::ContentsFetched { task, outcome })).await.is_err() {
-                debug!("a request for secrets and files finished after the driver had stopped");
-            }
+            OperationResult::Completed(Completion::ContentsFetched { task, outcome })
         });
     }
 
-    /// As [`Operations::fetch`].
     fn pull(&self, plan: PullPlan) {
-        let (results, systemd) = (self.results.clone(), self.systemd());
-        let images = self.images.clone().expect("pulls are only decided on nodes that run images");
-        tokio::spawn(async move {
+        let (images, systemd) = (self.images.clone().expect("pulls are only decided on nodes that run images"), self.systemd());
+        self.run(None, async move {
             let (source, secret) = (plan.source.clone(), plan.secret.clone().map(|(secret, _)| secret));
-            let outcome = images.pull(plan, systemd).await;
-            if results.send(OperationResult::Completed(Completion::Pulled { source, secret, outcome })).await.is_err() {
-                debug!("a pull finished after the driver had stopped");
-            }
+            OperationResult::Completed(Completion::Pulled { source, secret, outcome: images.pull(plan, systemd).await })
         });
     }
 
-    /// As [`Operations::fetch`].
     fn download(&self, task: TaskId, plan: DownloadPlan) {
-        let (results, downloads, systemd) = (self.results.clone(), self.downloads.clone(), self.systemd());
-        tokio::spawn(async move {
-            let outcome = downloads.fetch(plan, systemd).await;
-            if results.send(OperationResult::Completed(Completion::Downloaded { task, outcome })).await.is_err() {
-                debug!("the downloads of a task finished after the driver had stopped");
-            }
+        let (downloads, systemd) = (self.downloads.clone(), self.systemd());
+        self.run(None, async move {
+            OperationResult::Completed(Completion::Downloaded { task, outcome: downloads.fetch(plan, systemd).await })
         });
     }
 
@@ -440,7 +426,7 @@ impl Operations {
     /// Connects to systemd, however many attempts that takes.
     fn connect(&self) {
         let manager = self.facts.manager;
-        self.run(self.calls.clone(), async move {
+        self.run(Some(&self.calls), async move {
             let mut wait = RECONNECT_DELAYS.0;
             loop {
                 match connect(manager).await {
@@ -453,10 +439,18 @@ impl Operations {
         });
     }
 
-    fn run(&self, semaphore: Arc<Semaphore>, operation: impl Future<Output = OperationResult> + Send + 'static) {
+    /// Starts an operation when `limit` has room. Fetches have limits of their own, because one may take an hour.
+    fn run(&self, limit: Option<&Arc<Semaphore>>, operation: impl Future<Output = OperationResult> + Send + 'static) {
+        self.run_boxed(limit.cloned(), Box::pin(operation));
+    }
+
+    fn run_boxed(&self, limit: Option<Arc<Semaphore>>, operation: BoxFuture<'static, OperationResult>) {
         let results = self.results.clone();
-        tokio::spawn(async move {
-            let permit = semaphore.acquire_owned().await.expect("the semaphores are never closed");
+        background::spawn(async move {
+            let permit = match limit {
+                Some(limit) => Some(limit.acquire_owned().await.expect("the semaphores are never closed")),
+                None => None,
+            };
             let result = operation.await;
             drop(permit);
             if results.send(result).await.is_err() {
@@ -522,10 +516,9 @@ fn label(outcome: &StartOutcome) -> &'static str {
 /// Removes the files in which systemd keeps the `LogExtraFields=` of units that no longer exist.
 async fn remove_unused_log_field_files(log_field_files: Arc<Mutex<LogFieldFiles>>, units: &[ListedUnit]) {
     let units = units.iter().map(|unit| unit.name.clone()).collect();
-    let result = tokio::task::spawn_blocking(move || {
-        log_field_files.lock().unwrap_or_else(PoisonError::into_inner).remove_unused(&units)
-    });
-    if let Err(error) = result.await.unwrap_or_else(|error| Err(std::io::Error::other(error))) {
+    let result =
+        background::blocking(move || log_field_files.lock().unwrap_or_else(PoisonError::into_inner).remove_unused(&units));
+    if let Err(error) = result.await.flatten() {
         warn!(%error, "cannot remove systemd's files of terminated tasks, trying again later: {error}");
     }
 }

@@ -1,6 +1,7 @@
 //! Replies to the leader's queries about a task: its unit, its processes, its resource usage and its files, and about
 //! the node's images. Each reply is a stream of one line.
 
+use crate::background;
 use crate::clock::now;
 use crate::files::Files;
 use crate::images::Images;
@@ -17,7 +18,10 @@ use drover_pki::batch::write_line;
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
 use drover_systemd::cgroup::{Process, Tree};
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
+use std::future::ready;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -73,19 +77,13 @@ impl NodeQueries {
 
     /// Deletes a volume unless a task uses it, and sends the reply as stream `name`. `state` must know the node's units.
     pub(crate) fn delete_volume(&self, name: String, volume: VolumeId, volumes: &Volumes, state: &AgentState) {
-        let deletion = match (user_of_volume(state.ledger(), state.units(), &volume), &self.systemd) {
-            (Some(task), _) => Err(format!("its task {task} has not stopped")),
-            (None, None) => Err("its systemd does not respond".to_owned()),
-            (None, Some(systemd)) => Ok(volumes.clone().delete(volume, systemd.clone())),
+        let failed = |reason: String| ready(NodeReply::Failed { reason }).boxed();
+        let reply = match (user_of_volume(state.ledger(), state.units(), &volume), &self.systemd) {
+            (Some(task), _) => failed(format!("its task {task} has not stopped")),
+            (None, None) => failed("its systemd does not respond".to_owned()),
+            (None, Some(systemd)) => volumes.clone().delete(volume, systemd.clone()).boxed(),
         };
-        let opener = self.opener.clone();
-        tokio::spawn(async move {
-            let reply = match deletion {
-                Ok(deletion) => deletion.await,
-                Err(reason) => NodeReply::Failed { reason },
-            };
-            send(&opener, &name, &reply).await;
-        });
+        send(self.opener.clone(), name, reply);
     }
 
     /// Sends the reply as stream `name`. `is_journal_late`: the journal may lack the last lines of a task.
@@ -102,17 +100,11 @@ impl NodeQueries {
                 NodeReply::NoFile { error: FileError::NoSandbox }
             }
             NodeQuery::Files { task, path, query } => {
-                let (opener, reply) = (self.opener.clone(), self.files.clone().reply(task, path, query, is_journal_late));
-                tokio::spawn(async move { send(&opener, &name, &reply.await).await });
-                return;
+                return send(self.opener.clone(), name, self.files.clone().reply(task, path, query, is_journal_late).boxed());
             }
             NodeQuery::Images => match &self.images {
                 None => no_images(),
-                Some(images) => {
-                    let (opener, reply) = (self.opener.clone(), images.list(ledger));
-                    tokio::spawn(async move { send(&opener, &name, &reply.await).await });
-                    return;
-                }
+                Some(images) => return send(self.opener.clone(), name, images.list(ledger).boxed()),
             },
             NodeQuery::PullImage { id, image } => match (&self.images, &self.systemd) {
                 (None, _) => no_images(),
@@ -132,14 +124,13 @@ impl NodeQueries {
                     let opener = self.opener.clone();
                     let send_reply = move |streams: Vec<String>, reply: NodeReply| {
                         for name in streams {
-                            let (opener, reply) = (opener.clone(), reply.clone());
-                            tokio::spawn(async move { send(&opener, &name, &reply).await });
+                            send(opener.clone(), name, ready(reply.clone()).boxed());
                         }
                     };
                     match self.lookups.join((task, arguments), name.clone()) {
                         Ok(None) => return,
                         Ok(Some(started)) => {
-                            tokio::spawn(started.run(lookup, tokio::time::sleep(LOOKUP_TIMEOUT), send_reply));
+                            background::spawn(started.run(lookup, tokio::time::sleep(LOOKUP_TIMEOUT), send_reply));
                             return;
                         }
                         Err(reason) => failed(reason),
@@ -147,8 +138,7 @@ impl NodeQueries {
                 }
             },
         };
-        let opener = self.opener.clone();
-        tokio::spawn(async move { send(&opener, &name, &reply).await });
+        send(self.opener.clone(), name, ready(reply).boxed());
     }
 }
 
@@ -217,16 +207,19 @@ impl StartedLookup {
     }
 }
 
-async fn send(opener: &StreamOpener, name: &str, reply: &NodeReply) {
-    let mut line = Vec::new();
-    write_line(reply, &mut line);
-    let (to_wire, batches) = mpsc::channel(1);
-    to_wire.try_send(line).expect("there is room for one");
-    drop(to_wire);
-    tokio::select! {
-        () = opener.send(name, batches) => {}
-        () = opener.leader_changed() => {}
-    }
+/// Sends a reply as the stream `name` when it is ready.
+fn send(opener: StreamOpener, name: String, reply: BoxFuture<'static, NodeReply>) {
+    background::spawn(async move {
+        let mut line = Vec::new();
+        write_line(&reply.await, &mut line);
+        let (to_wire, batches) = mpsc::channel(1);
+        to_wire.try_send(line).expect("there is room for one");
+        drop(to_wire);
+        tokio::select! {
+            () = opener.send(&name, batches) => {}
+            () = opener.leader_changed() => {}
+        }
+    });
 }
 
 async fn lookup(systemd: Systemd, tree: Option<Tree>, task: TaskId, with_arguments: bool) -> NodeReply {
@@ -238,7 +231,7 @@ async fn lookup(systemd: Systemd, tree: Option<Tree>, task: TaskId, with_argumen
     };
     let group = unit.control_group.clone();
     // Runs on a blocking thread: reading the command line of a process that is stuck in the kernel may block.
-    let processes = tokio::task::spawn_blocking(move || match tree {
+    let processes = background::blocking(move || match tree {
         Some(tree) if !group.is_empty() => tree.processes(&group, with_arguments),
         _ => Vec::new(),
     });
@@ -262,7 +255,7 @@ async fn lookup(systemd: Systemd, tree: Option<Tree>, task: TaskId, with_argumen
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::future::{pending, ready};
+    use std::future::pending;
     use tokio::sync::oneshot;
 
     const NO_UNIT: NodeReply = NodeReply::Unit { unit: None, processes: Vec::new() };

@@ -1,6 +1,7 @@
 //! Protects the reserved memory of tasks from being reclaimed for a task that uses more than its own (`MemoryLow=`). That starts with the first
 //! such task on the node, and continues until the agent stops, so that a frequent job does not change all units each time.
 
+use crate::background;
 use drover_core::unit::{Ledger, NodeFacts, ObservedUnit, memory_reservations};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
@@ -40,7 +41,7 @@ impl Reservations {
         let changes: Vec<_> =
             reserved.into_iter().filter(|(unit, _)| !protected.contains_key(unit)).take(CHANGES_MAX).collect();
         let systemd = systemd.clone();
-        tokio::spawn(async move {
+        background::spawn(async move {
             for (unit, bytes) in changes {
                 match systemd.protect_memory(&unit, bytes).await {
                     Ok(()) => _ = protected.insert(unit, bytes),

@@ -7,6 +7,7 @@
 //!     └───── session ◀────┴───────── Discovery::applied ◀───────┘
 //! ```
 
+use crate::background;
 use drover_api::agent::AgentMessage;
 use drover_core::services::{EdgeReport, ServiceChange, Services, ServicesRevision};
 use drover_telemetry::Instrument;
@@ -155,7 +156,7 @@ impl ServiceCopy {
 
     async fn save(&mut self) {
         let (path, services) = (self.path.clone(), Arc::clone(&self.services));
-        let saved = tokio::task::spawn_blocking(move || write(&path, &services)).await;
+        let saved = background::blocking(move || write(&path, &services)).await;
         if let Ok(Err(error)) = saved {
             warn!("cannot save the services to {}: {error}", self.path.display());
         }

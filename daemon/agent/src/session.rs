@@ -8,6 +8,7 @@
 //! One Tokio task, started by the agent's `run` and stopped by its token. Both channels are bounded: if the driver is
 //! stuck and its channel is full, the session stops reading from the leader. If that lasts too long, it then reconnects.
 
+use crate::background;
 use crate::last_contact::since_boot;
 use crate::masters::LearnedMasters;
 use crate::metrics;
@@ -137,7 +138,7 @@ pub(crate) fn start(
         renewal: JoinSet::new(),
         line_bytes_max,
     };
-    tokio::spawn(async move {
+    background::spawn(async move {
         tokio::select! {
             () = session.run() => {}
             () = shutdown.cancelled() => {}
@@ -379,7 +380,7 @@ impl Session {
     fn learn(&mut self, leader: &str, masters: &[String]) {
         if let Some(unsaved) = self.learned.learn(leader, masters) {
             // Saves in the background because the disk may be slow and the leader expects heartbeats.
-            tokio::task::spawn_blocking(|| unsaved.save());
+            background::spawn_blocking(|| unsaved.save());
         }
         self.detector.leader_found(leader, self.learned.addresses());
     }

@@ -19,6 +19,7 @@ pub(crate) use meter::has_project_quotas;
 pub use order::{VOLUME_SUFFIXES, VolumeOrder, VolumeUser};
 pub use tree::{TreeEntry, walk_tree};
 
+use crate::background;
 use crate::prober::output::Output;
 use crate::programs;
 use drover_api::agent::{NodeReply, VolumeUsage};
@@ -147,8 +148,7 @@ impl Volumes {
             let last = last.filter(|(_, user, _)| matches!(user, VolumeUser::Dynamic(_)) && spec.user.is_none());
             last.is_some_and(|(record, _, before)| record == volume.record && Some(before) == identity)
         };
-        let is_made =
-            |volume: &PlannedVolume| tokio::task::block_in_place(|| make_directory(volume.directory.as_ref())).is_ok();
+        let is_made = |volume: &PlannedVolume| background::block_in_place(|| make_directory(volume.directory.as_ref())).is_ok();
         // systemd would prefer the id of the user that has made the downloads.
         let is_plain = spec.image.is_none() && spec.options.downloads.is_empty() && disk_limit(spec).is_none();
         // The waiting shell fails if the agent stops. An app gets another task, but a job would lose an attempt that never ran.
@@ -209,12 +209,13 @@ impl Volumes {
         } else if !self.memory().deleting.insert(id.clone()) {
             unfinished()
         } else {
-            let deletion = tokio::spawn(async move {
+            let (done, deletion) = tokio::sync::oneshot::channel();
+            background::spawn(async move {
                 let result = self.delete_now(&id, &systemd).await;
                 let mut memory = self.memory();
                 memory.deleting.remove(&id);
                 memory.prepared.remove(&id);
-                result.inspect_err(|why| warn!("cannot delete the volume {id}: {why}"))
+                done.send(result.inspect_err(|why| warn!("cannot delete the volume {id}: {why}"))).ok();
             });
             tokio::time::timeout(DELETE_REPLY_TIMEOUT, deletion).await.ok().and_then(Result::ok).unwrap_or_else(unfinished)
         };
@@ -229,12 +230,12 @@ impl Volumes {
         let tasks = ledger.tasks.iter().filter(|(_, task)| !task.spec.options.volumes.is_empty());
         tasks.for_each(|(id, task)| self.note_needs(id, &task.spec));
         let (volumes, systemd) = (self.clone(), systemd.clone());
-        tokio::spawn(async move {
+        background::spawn(async move {
             let directory = PathBuf::from(volumes_directory(&volumes.0.facts.data_dir));
             if let Err(why) = volumes.release(&directory, &systemd).await {
                 warn!("cannot release the users and views of terminated tasks, trying again later: {why}");
             }
-            tokio::task::spawn_blocking(move || {
+            background::spawn_blocking(move || {
                 let written = std::mem::take(&mut volumes.memory().written);
                 let usage = meter.0.measure(&directory, &written);
                 meter.1 = Instant::now() + ROUND_INTERVAL;
@@ -291,7 +292,7 @@ impl Volumes {
         }
         let directory = volume_path(&self.0.facts.data_dir, id);
         let is_gone = |suffix: &&str| matches!(Path::new(&format!("{directory}{suffix}")).try_exists(), Ok(false));
-        if !tokio::task::block_in_place(|| VOLUME_SUFFIXES.iter().all(is_gone)) {
+        if !background::block_in_place(|| VOLUME_SUFFIXES.iter().all(is_gone)) {
             let order = VolumeOrder::Delete { directory: directory.into(), rm: programs::find("rm", None)? };
             self.run(&format!("droverd-delete-{id}.service"), &order, systemd).await?;
             info!("deleted the volume {id}, as the masters have ordered");
@@ -301,7 +302,7 @@ impl Volumes {
 
     async fn release(&self, directory: &Path, systemd: &Systemd) -> Result<(), String> {
         let views: Vec<fs::DirEntry> =
-            tokio::task::block_in_place(|| directory.join(VIEWS).read_dir().into_iter().flatten().flatten().collect());
+            background::block_in_place(|| directory.join(VIEWS).read_dir().into_iter().flatten().flatten().collect());
         let has_no_users = {
             let mut memory = self.memory();
             memory.needed_at.retain(|_, at| at.elapsed() < KEPT_FOR);
@@ -362,7 +363,7 @@ fn user_of(unit: &str) -> (String, PropertyValue) {
 }
 
 fn identity_of(volume: &PlannedVolume) -> Option<Identity> {
-    tokio::task::block_in_place(|| fs::symlink_metadata(&volume.directory)).ok().map(|found| (found.ino(), found.uid()))
+    background::block_in_place(|| fs::symlink_metadata(&volume.directory)).ok().map(|found| (found.ino(), found.uid()))
 }
 
 /// Its name is synced, because no agent makes it again once the masters know of the task's unit.

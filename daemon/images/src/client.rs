@@ -221,8 +221,12 @@ impl<'a> Client<'a> {
     }
 
     async fn token(&self, realm: &str, service: Option<String>) -> Result<String, Error> {
-        let query = [("scope", Some(format!("repository:{}:pull", self.repository))), ("service", service)];
-        let request = self.http.get(realm).query(&query);
+        let mut url = Url::parse(realm).map_err(|error| self.fault(&format!("named an invalid token service: {error}")))?;
+        url.query_pairs_mut().append_pair("scope", &format!("repository:{}:pull", self.repository));
+        if let Some(service) = service {
+            url.query_pairs_mut().append_pair("service", &service);
+        }
+        let request = self.http.get(url);
         let request =
             self.credentials.iter().fold(request, |request, (user, password)| request.basic_auth(user, Some(password)));
         let response = self.execute(request).await?;

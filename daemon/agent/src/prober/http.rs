@@ -16,15 +16,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{self, ClientConfig, DigitallySignedStruct, SignatureScheme};
+use tokio_util::either::Either;
 use tracing::debug;
 
 /// Longest head of a response, and longest `Content-Type` that is stored.
@@ -45,6 +47,9 @@ const USER_AGENT_VALUE: &str = concat!("drover/", env!("CARGO_PKG_VERSION"));
 /// Ports whose TLS sessions are cached. Resuming a session saves the instance a signature, the most expensive part of a
 /// handshake.
 const SESSIONS_MAX: usize = 2048;
+
+/// One type for both, so that hyper's client is compiled once.
+type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
 /// HTTP client for probes.
 pub(super) struct HttpClient {
@@ -106,20 +111,20 @@ impl HttpClient {
     ) -> Result<(), ProbeResult> {
         let target = Uri::try_from(request.target()).map_err(|error| failed(&error))?;
         let stream = connect(address).await?;
-        if request.is_tls {
+        let stream = if request.is_tls {
             // All instances of a node have the same address. Sessions are cached by name, so each port gets its own
             // name.
             let name = ServerName::try_from(format!("port-{}", address.port())).map_err(|error| failed(&error))?;
-            let stream = self.tls.connect(name, stream).await.map_err(|error| failed(&error))?;
-            exchange(stream, target, address, body_bytes, interim, partial).await
+            Either::Right(Box::new(self.tls.connect(name, stream).await.map_err(|error| failed(&error))?))
         } else {
-            exchange(stream, target, address, body_bytes, interim, partial).await
-        }
+            Either::Left(stream)
+        };
+        exchange(stream, target, address, body_bytes, interim, partial).await
     }
 }
 
 async fn exchange(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
+    stream: Stream,
     target: Uri,
     address: SocketAddr,
     body_bytes: usize,
@@ -146,7 +151,7 @@ async fn exchange(
 /// Sends a request and reads the status code, which is all that most checks need, and the body of an error. Does not use hyper, whose
 /// connection costs as much CPU time as the kernel's, because a node may run thousands of checks a second.
 async fn fetch_status(
-    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    mut stream: Stream,
     target: &Uri,
     address: SocketAddr,
     interim: &AtomicU16,
@@ -183,7 +188,7 @@ async fn fetch_status(
 }
 
 /// Returns the start of a body, as far as it arrives soon. `received` is the part that came with the head.
-async fn read_error_body(mut stream: impl AsyncRead + Unpin, head: &[u8], mut received: Vec<u8>) -> Vec<u8> {
+async fn read_error_body(mut stream: Stream, head: &[u8], mut received: Vec<u8>) -> Vec<u8> {
     let read = async {
         received.reserve(BODY_BYTES_MAX);
         // The request asks the server to close the connection.
@@ -217,7 +222,7 @@ fn read_head(bytes: &[u8]) -> Result<Option<(u16, usize)>, httparse::Error> {
 
 /// Sends a request and reads up to `body_bytes` of the response's body.
 async fn fetch_body(
-    stream: impl AsyncRead + AsyncWrite + Unpin,
+    stream: Stream,
     message: Request<Empty<Bytes>>,
     body_bytes: usize,
     partial: &mut PartialResponse,
