@@ -231,7 +231,7 @@ fn requested_properties(spec: &TaskSpec) -> Vec<(String, PropertyValue)> {
         files: _,
         downloads: _,
         is_disk_enforced: _,
-    } = &spec.options;
+    } = &*spec.options;
     let mut asked = limits(spec.resources.clone());
     if let Some(user) = &spec.user {
         asked.push(("User".to_owned(), PropertyValue::Text(user.clone())));
