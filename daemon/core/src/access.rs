@@ -283,7 +283,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
             let waiting = state.children_of(&job.name).filter(|_| before.is_none());
             let jobs = parents.into_iter().chain(waiting).filter_map(existing).chain(before.map(defined)).chain([defined(job)]);
             let is_kept = |now: &Job| *now == Job { disabled: now.disabled, changed_at: now.changed_at, ..Job::clone(job) };
-            let jobs = jobs.chain(notified(before.map(|before| &before.notify), &job.notify));
+            let jobs = jobs.chain(notified(before.map(|before| &*before.notify), &job.notify));
             jobs.chain(secrets(&job.options).filter(|_| !before.is_some_and(is_kept))).collect()
         }
         Command::RemoveJob { name, children, .. } => {

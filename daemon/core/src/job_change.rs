@@ -123,6 +123,9 @@ fn check_notifiers(state: &ClusterState, command: Command) -> Result<Command, Jo
 }
 
 fn fill_in_secrets(state: &ClusterState, job: &mut Job) -> Result<(), JobChangeError> {
+    if job.options.secrets().next().is_none() {
+        return Ok(());
+    }
     let errors = state.fill_in_secrets(&mut job.options);
     if errors.is_empty() { Ok(()) } else { Err(JobChangeError::Secrets(errors)) }
 }

@@ -107,7 +107,7 @@ impl Sender {
     fn mask_of(&self, state: &ClusterState, notice: &Notice) -> (Mask, bool) {
         let definition = match &notice.subject {
             Subject::App(id) => state.apps.get(id).map(|record| (&record.app.options, record.app.last_config_change_at)),
-            Subject::Job(name) => state.jobs.get(name).map(|entry| (&entry.job.options, entry.job.changed_at)),
+            Subject::Job(name) => state.jobs.get(name).map(|entry| (&*entry.job.options, entry.job.changed_at)),
             Subject::Node(_) => None,
         };
         let (mut mask, since) = (Mask::default(), notice.since.unwrap_or(notice.at));

@@ -24,7 +24,7 @@ pub(super) fn show(state: &ClusterState, grant: &Grant, query: &[(String, String
         (None, Some(name), None) => {
             let missing = || ProblemResponse::not_found(format!("job {name}")).remedy("drover jobs list");
             let job = &state.jobs.get(name).ok_or_else(missing)?.job;
-            (Object::Job(&job.name, job.options.group.as_ref()), &job.options)
+            (Object::Job(&job.name, job.options.group.as_ref()), &*job.options)
         }
         _ => return Err(ProblemResponse::bad_request("the query must have either app, perhaps with version, or job")),
     };

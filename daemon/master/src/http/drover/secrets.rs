@@ -40,7 +40,7 @@ pub(super) fn list(api: &Api) -> Secrets {
         };
         let mut items: BTreeMap<&SecretName, SecretItem> = state.secrets.iter().map(|entry| (entry.0, item(entry))).collect();
         let apps = state.apps.iter().map(|(id, record)| (true, id.as_str(), &record.app.options));
-        let jobs = state.jobs.iter().map(|(name, entry)| (false, name.as_str(), &entry.job.options));
+        let jobs = state.jobs.iter().map(|(name, entry)| (false, name.as_str(), &*entry.job.options));
         for (is_app, user, options) in apps.chain(jobs) {
             for secret in options.secrets() {
                 let Some(item) = items.get_mut(&secret.name) else { continue };
@@ -127,7 +127,7 @@ pub(super) fn explain_missing_key(api: &Api, why: &mut Why) {
         let name = why.subject.name.as_str();
         let options = match why.subject.kind {
             SubjectKind::App => &state.apps.get(name)?.app.options,
-            SubjectKind::Job => &state.jobs.get(name)?.job.options,
+            SubjectKind::Job => &*state.jobs.get(name)?.job.options,
             _ => return None,
         };
         let is_locked = |secret: &&SecretRef| state.sealed_value(secret).is_some_and(|value| !api.secret_keys.has(&value.key));

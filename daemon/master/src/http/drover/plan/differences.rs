@@ -33,7 +33,8 @@ pub(super) fn of_commands<'a>(state: &'a ClusterState, commands: &'a [Command]) 
                 changed.extend(apps.map(|(before, after)| (after.id.as_str(), &before.options, &after.options)));
             }
             Command::PutJob { job, .. } => {
-                changed.extend(state.jobs.get(&job.name).map(|before| (job.name.as_str(), &before.job.options, &job.options)));
+                changed
+                    .extend(state.jobs.get(&job.name).map(|before| (job.name.as_str(), &*before.job.options, &*job.options)));
             }
             _ => {}
         }
