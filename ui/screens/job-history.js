@@ -53,6 +53,7 @@ export function History({ name, history: { range, result, node, before, first, p
           ${MEASURES.slice(0, 2).map(([member, title, text]) => html`<${Columns} title=${title} note="median and maximum" buckets=${buckets} text=${text} isNested=${true}
             partsOf=${(/** @type {Api["HistoryBucket"]} */ { statistics: { [member]: of } }) => [["maximum", "many", of?.max ?? 0], ["median", "used", of?.p50 ?? 0]]} />`)}</div>
         ${statistics?.durationMs && html`<${Percentiles} statistics=${statistics} />`}
+        ${statistics?.durationMs && html`<p class="more dim">Duration, CPU time and peak memory above are those of each run's last attempt. The rows below cover all attempts.</p>`}
         ${hint && html`<p class="more"><${Icon} mark="warn" /> ${hint}</p>`}
         <details open=${Boolean(result || node || before)}><summary>Runs and skipped slots</summary><${Loaded} of=${page}>${(/** @type {Api["JobHistory"]} */ data) => html`<${Records} ...${data} isLater=${Boolean(before)} />`}<//></details>`
       : html`<p class="dim">${result || node ? "Nothing matches" : "No run has finished"} in this ${range}.</p>`}`}<//>

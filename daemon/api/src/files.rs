@@ -12,11 +12,11 @@ use drover_core::file::{Content, Contents, FileContent, TaskFile};
 pub use drover_core::file::{FILE_BYTES_MAX, FILES_BYTES_MAX, FILES_MAX};
 use drover_core::ids::ContentHash;
 use drover_core::job::Job;
+use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task_options::TaskOptions;
 use serde_json::Value;
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 
 /// The mode of a file that sets none, unless it is a secret.
 pub const MODE_DEFAULT: u32 = 0o644;
@@ -29,11 +29,16 @@ impl Given {
     /// Collects the valid contents. The reader of definitions reports the others.
     pub fn in_definitions<'a>(definitions: impl IntoIterator<Item = &'a Value>) -> Self {
         let lists = definitions.into_iter().filter_map(|definition| definition["files"].as_array());
-        let files = lists.filter(|files| files.len() <= FILES_MAX).flatten();
-        let contents = files.filter_map(|file| ["text", "base64"].into_iter().find_map(|name| decode(name, &file[name]).ok()));
-        let mut given: Contents = contents.map(|bytes| (hash_of(&bytes), Content::new(&*bytes))).collect();
-        // The reader takes an invalid content for an empty one, which must not cause a second error.
-        given.insert(hash_of(b""), Content::new(Vec::new()));
+        let mut given = Contents::new();
+        for file in lists.filter(|files| files.len() <= FILES_MAX).flatten() {
+            if given.is_empty() {
+                // The reader takes an invalid content for an empty one, which must not cause a second error.
+                given.insert(hash_of(b""), Content::new(Vec::new()));
+            }
+            if let Some(bytes) = ["text", "base64"].into_iter().find_map(|name| decode(name, &file[name]).ok()) {
+                given.insert(hash_of(&bytes), Content::new(&*bytes));
+            }
+        }
         Self(given)
     }
 
@@ -63,7 +68,7 @@ impl Given {
         path: &str,
         errors: &mut ValidationErrors,
     ) {
-        let mut unknown: BTreeSet<&ContentHash> = options.contents().filter(|hash| !self.0.contains_key(*hash)).collect();
+        let mut unknown = options.contents().filter(|hash| !self.0.contains_key(*hash)).collect_set();
         if unknown.is_empty() {
             return;
         }

@@ -25,7 +25,7 @@ mod read;
 mod template;
 mod validation;
 
-pub use drover_core::store_paths;
+pub use drover_core::{ordered, store_paths};
 pub use template::volumes::check_name as check_volume_name;
 
 /// The OpenAPI document of the [routes].

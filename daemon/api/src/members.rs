@@ -5,7 +5,7 @@
 //! So a reader asks for all members of an object before it returns, also after an error.
 
 use serde_json::{Map, Value};
-use std::cell::RefCell;
+use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -42,6 +42,8 @@ pub(crate) struct Asked(RefCell<BTreeMap<usize, Names>>);
 
 #[derive(Debug, Default)]
 struct Names {
+    /// The [`bit`] of each member that the object has. Most members that are asked for are missing, and this saves their search.
+    present: u64,
     read: Vec<&'static str>,
     /// Accepted without effect, and never suggested.
     ignored: &'static [&'static str],
@@ -51,24 +53,31 @@ struct Names {
 impl Asked {
     /// A member of `object`; `None` if it is missing or `null`, or if `object` is of another type.
     pub(crate) fn get<'a>(&self, object: &'a Value, name: &'static str) -> Option<&'a Value> {
-        self.record(object, |names| names.read.push(name));
-        object.get(name).filter(|value| !value.is_null())
+        let members = object.as_object()?;
+        let mut names = self.of(members);
+        names.read.push(name);
+        if names.present & bit(name) == 0 { None } else { members.get(name).filter(|value| !value.is_null()) }
     }
 
     /// Accepts these members of `object` without reading them.
     pub(crate) fn ignore(&self, object: &Value, ignored: &'static [&'static str]) {
-        self.record(object, |names| names.ignored = ignored);
+        if let Some(members) = object.as_object() {
+            self.of(members).ignored = ignored;
+        }
     }
 
     /// Makes unknown members of `object` errors in every API.
     pub(crate) fn reject_others(&self, object: &Value) {
-        self.record(object, |names| names.rejects_others = true);
+        if let Some(members) = object.as_object() {
+            self.of(members).rejects_others = true;
+        }
     }
 
     /// Whether `object` has one of the members that were asked for so far, other than `except`.
     pub(crate) fn has_any(&self, object: &Value, except: &str) -> bool {
-        let has = |name: &&str| *name != except && object.get(name).is_some_and(|value| !value.is_null());
-        object.as_object().and_then(|members| Some(self.0.borrow().get(&address(members))?.read.iter().any(has))) == Some(true)
+        let Some(members) = object.as_object() else { return false };
+        let names = self.of(members);
+        members.iter().any(|(name, value)| name != except && !value.is_null() && names.read.contains(&name.as_str()))
     }
 
     /// All members of `object` that were asked for or ignored.
@@ -78,11 +87,25 @@ impl Asked {
         asked.get(&address(object)).into_iter().flat_map(|names| names.read.iter().chain(names.ignored)).copied().collect()
     }
 
-    fn record(&self, object: &Value, change: impl FnOnce(&mut Names)) {
-        if let Some(members) = object.as_object() {
-            change(self.0.borrow_mut().entry(address(members)).or_default());
-        }
+    fn of(&self, object: &Map<String, Value>) -> RefMut<'_, Names> {
+        RefMut::map(self.0.borrow_mut(), |all| {
+            // The first object is the definition itself.
+            let expected = if all.is_empty() { DEFINITION_MEMBERS } else { 0 };
+            all.entry(address(object)).or_insert_with(|| Names {
+                present: object.keys().fold(0, |bits, name| bits | bit(name)),
+                read: Vec::with_capacity(expected),
+                ..Names::default()
+            })
+        })
     }
+}
+
+/// About how many members are asked for in an app or a job.
+const DEFINITION_MEMBERS: usize = 64;
+
+/// A hash of a name, as one bit.
+fn bit(name: &str) -> u64 {
+    1 << ((name.len() * 5 + usize::from(name.bytes().next().unwrap_or(0))) % 64)
 }
 
 fn address(object: &Map<String, Value>) -> usize {
@@ -104,8 +127,8 @@ impl Search {
     pub(crate) fn unknown_in(&mut self, document: &Value, asked: &Asked, item: &dyn Fn(&str, usize) -> String) -> Vec<Unknown> {
         let asked = asked.0.borrow();
         let mut found = Vec::new();
-        let mut objects = std::collections::VecDeque::from([(String::new(), document)]);
-        while let Some((path, object)) = objects.pop_front() {
+        let (mut root, mut objects) = (Some((String::new(), document)), std::collections::VecDeque::new());
+        while let Some((path, object)) = root.take().or_else(|| objects.pop_front()) {
             // Maps such as `env` may have any member.
             let Some((members, names)) = object.as_object().and_then(|members| Some((members, asked.get(&address(members))?)))
             else {

@@ -5,6 +5,7 @@ use crate::members::{Asked, Search, Unknown};
 use crate::units;
 use crate::validation::{ITEMS_MAX, ValidationErrors};
 use drover_core::ids::{GroupId, SecretName};
+use drover_core::ordered::Collect;
 use drover_core::schedule;
 use drover_core::time::Millis;
 use serde_json::Value;
@@ -242,7 +243,7 @@ impl<'a> JsonField<'a> {
     /// A map of [words](Self::word).
     pub(crate) fn texts(&self, errors: &mut ValidationErrors) -> Option<BTreeMap<String, String>> {
         let entries = self.entries(errors)?.into_iter();
-        Some(entries.filter_map(|(name, value)| Some((name.to_owned(), value.word(errors)?))).collect())
+        Some(entries.filter_map(|(name, value)| Some((name.to_owned(), value.word(errors)?))).collect_map())
     }
 
     /// One of two spellings of a field. Having both is an error. `older_name` is how the message names `older`.
@@ -266,10 +267,13 @@ impl<'a> JsonField<'a> {
     }
 
     fn member(&self, name: &str, value: &'a Value) -> Self {
-        Self { path: format!("{}/{name}", self.path), value, reading: self.reading }
+        Self { path: [self.path.as_str(), "/", name].concat(), value, reading: self.reading }
     }
 
     fn number(&self, errors: &mut ValidationErrors) -> Option<f64> {
+        if let Some(number) = self.as_number() {
+            return Some(number);
+        }
         let kind = match (self.name(), self.is_own()) {
             ("mem" | "disk", false) => "a number of MB",
             ("mem" | "disk", true) => "a number of MiB, or a size such as \"512M\"",
@@ -277,7 +281,7 @@ impl<'a> JsonField<'a> {
             (name, true) if units::is_in_seconds(name) => "a number of seconds, or a duration such as \"5min\"",
             _ => "a number",
         };
-        self.expect_type(self.as_number(), errors, kind)
+        self.expect_type(None, errors, kind)
     }
 
     fn expect_type<T>(&self, found: Option<T>, errors: &mut ValidationErrors, kind: &str) -> Option<T> {

@@ -483,7 +483,7 @@ mod tests {
         // The reader looks into only one of two spellings.
         document["container"]["docker"]["portMappings"].take();
         let at = reading.root(&document, String::new());
-        v2::definition::read(&at, None, v2::definition::Mode::Apply, |_| None, &mut ValidationErrors::default());
+        v2::definition::read(&at, None, v2::definition::Mode::Apply, &|_| None, &mut ValidationErrors::default());
         assert!(compare(&app(), &document, &reading, "app") >= 13);
         let (mut document, reading) = (example(&job()), Reading::own(Dialect::Chronos));
         document["env"].take();

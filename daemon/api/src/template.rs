@@ -33,6 +33,9 @@ use std::collections::BTreeMap;
 /// Longest time span, in seconds: a century.
 pub(crate) const SECONDS_MAX: f64 = 3_153_600_000.0;
 
+/// The kernel always accepts 28 times as much, which is more than drover makes of any text.
+const SMALL_BYTES: usize = 4 << 10;
+
 /// The shared members of a definition. `None`: the member is missing or invalid, or asks for the default.
 pub(crate) struct SharedMembers {
     /// That of a job contains `arguments`.
@@ -68,15 +71,17 @@ type ReadContainer = for<'a> fn(&JsonField<'a>, Option<JsonField<'a>>, &mut Vali
 impl SharedMembers {
     /// `at` is the app or job.
     pub(crate) fn read(at: &JsonField<'_>, read_container: ReadContainer, errors: &mut ValidationErrors) -> Self {
-        if at.is_job() {
-            // The options report an invalid one.
-            let group = at.get_own("group").and_then(|group| GroupId::parse(group.value.as_str()?).ok());
-            at.set_secret_scope(SecretScope { group: group.unwrap_or_else(GroupId::root), aliases: BTreeMap::new() });
+        // The options report an invalid group.
+        if at.is_job()
+            && let Some(group) = at.get_own("group").and_then(|group| GroupId::parse(group.value.as_str()?).ok())
+        {
+            at.set_secret_scope(SecretScope { group, aliases: BTreeMap::new() });
         }
-        let container = match (at.get("container").filter(|container| !container.is_blank()), at.get_own("image")) {
-            (Some(container), image) => Some(read_container(&container, image, errors)),
+        let given = at.get("container");
+        let container = match (given.as_ref().filter(|container| !container.is_blank()), at.get_own("image")) {
+            (Some(container), image) => Some(read_container(container, image, errors)),
             (None, Some(image)) => Some(Some(crate::container::of_image(&image, errors))),
-            (None, None) => at.get("container").map(|_| None),
+            (None, None) => given.is_some().then_some(None),
         };
         let (program, arguments) = match at.is_job() {
             true => program::of_job(at, matches!(container, Some(Some(_))), errors),
@@ -86,7 +91,7 @@ impl SharedMembers {
             |name, errors: &mut ValidationErrors| read_amount(&at.get(name)?, f64::from(1 << 20), MEBIBYTES_MAX, errors);
         let kill_grace =
             if at.is_job() { at.get_own("taskKillGracePeriodSeconds") } else { at.get("taskKillGracePeriodSeconds") };
-        let pull_secret = at.get("container").and_then(|container| secrets::read_pull_config(&container, errors));
+        let pull_secret = given.and_then(|container| secrets::read_pull_config(&container, errors));
         let (env, secret_env) = read_environment(at, errors).unzip();
         Self {
             program,
@@ -123,6 +128,17 @@ pub(crate) fn check_disk(options: &TaskOptions, disk_bytes: u64, path: &str, err
     if options.is_disk_enforced && disk_bytes == 0 {
         errors.push(&format!("{path}/enforceDisk"), "needs a disk above 0");
     }
+}
+
+/// Whether a program is so small that it exceeds no limit of the kernel, whatever drover adds. `others`: the remaining texts that get into
+/// its environment. The exact check describes a whole task, which takes as long as reading a usual definition.
+pub(crate) fn is_small(program: &Program, env: &BTreeMap<String, String>, others: &mut dyn Iterator<Item = &str>) -> bool {
+    let words = match program {
+        Program::Shell(command) => std::slice::from_ref(command),
+        Program::Argv(words) => words,
+    };
+    let own = words.iter().chain(env.keys()).chain(env.values()).map(String::len);
+    own.chain(others.map(str::len)).map(|bytes| bytes + 16).sum::<usize>() < SMALL_BYTES
 }
 
 /// Reads a time span in seconds.

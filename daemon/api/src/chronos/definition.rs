@@ -14,7 +14,6 @@ use drover_core::kernel_limits::{self, TooLarge};
 use drover_core::resources::Scalars;
 use drover_core::run_spec::largest_spec;
 use drover_core::schedule::{self, Part, Schedule};
-use drover_core::task::Program;
 use drover_core::task_options::TaskOptions;
 use drover_core::time::{Millis, Timestamp};
 use drover_core::{sandbox, store_paths};
@@ -26,9 +25,6 @@ pub const SCHEDULE_WHEN_MISSING: &str = "R1//PT24H";
 
 /// Most retries of a run.
 const RETRIES_MAX: u32 = 10_000;
-
-/// What drover adds to a program with less text than this cannot exceed a limit of the kernel.
-const PROGRAM_BYTES_CHECKED: usize = 4 << 10;
 
 /// The route that the job was posted to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -115,7 +111,10 @@ impl<'a> Reader<'a, '_> {
         let trigger = match kind {
             Kind::Scheduled => {
                 more_schedules = self.schedules(now);
-                (!more_schedules.is_empty()).then(|| Trigger::Schedule(more_schedules.remove(0)))
+                let first = (!more_schedules.is_empty()).then(|| more_schedules.remove(0));
+                // The state keeps the list, which is usually empty.
+                more_schedules.shrink_to_fit();
+                first.map(Trigger::Schedule)
             }
             Kind::Dependent => self.parents(name.as_ref()),
             Kind::OnRequest => {
@@ -160,8 +159,8 @@ impl<'a> Reader<'a, '_> {
         crate::template::downloads::check(&options, container.is_some(), "", self.errors);
         crate::template::files::check(&options, container.as_deref(), &properties, "", self.errors);
         // Chronos' API does not set the group, but a client sends back the one that it got.
-        let shown_group = self.document.value["group"].as_str().and_then(|group| GroupId::parse(group).ok());
-        if let Some(name) = &name {
+        if let Some(name) = name.as_ref().filter(|_| !options.volumes.is_empty()) {
+            let shown_group = self.document.value["group"].as_str().and_then(|group| GroupId::parse(group).ok());
             let group = shown_group.as_ref().filter(|group| **group != GroupId::root());
             crate::template::volumes::check_job(name, group, &options.volumes, container.as_deref(), self.errors);
         }
@@ -231,8 +230,7 @@ impl<'a> Reader<'a, '_> {
         if let Some(why) = store_paths::check(&store_paths::of_run(job, &[])) {
             self.errors.push("", why);
         }
-        // The check describes a whole task, which takes as long as reading a usual definition.
-        if program_bytes(job) < PROGRAM_BYTES_CHECKED {
+        if is_small(job) {
             return;
         }
         for too_large in kernel_limits::check(&largest_spec(job)) {
@@ -291,7 +289,7 @@ impl<'a> Reader<'a, '_> {
                 let items = at.list_up_to(SCHEDULES_MAX, self.errors).unwrap_or_default();
                 items.iter().filter_map(|item| Some((item.path.clone(), item.text(self.errors)?))).collect()
             }
-            Some(at) => at.text(self.errors).map(|text| (at.path.clone(), text)).into_iter().collect(),
+            Some(at) => at.text(self.errors).map(|text| (at.path, text)).into_iter().collect(),
         };
         // Chronos returns a missing time zone as the text "null", and clients post it back.
         let zone = self.text("scheduleTimeZone").filter(|zone| zone != "null").unwrap_or_default();
@@ -380,14 +378,8 @@ fn read_name(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<JobNam
     JobName::parse(&name).map_err(|bad| at.error(errors, bad.0)).ok()
 }
 
-/// Approximate size of the arguments and the environment of a job. Each text counts with more than the kernel and drover add to it.
-fn program_bytes(job: &Job) -> usize {
-    let words = match &job.program {
-        Program::Shell(command) => std::slice::from_ref(command),
-        Program::Argv(words) => words,
-    };
-    let texts = words.iter().chain([&job.contact]).chain(job.env.iter().flat_map(|(name, value)| [name, value]));
-    texts.map(|text| text.len() + 16).sum()
+fn is_small(job: &Job) -> bool {
+    crate::template::is_small(&job.program, &job.env, &mut std::iter::once(job.contact.as_str()))
 }
 
 #[cfg(test)]
@@ -408,7 +400,7 @@ mod tests {
             let mut document = json!({ "name": "x".repeat(180), "command": "true", "schedule": "R/2030-01-01T00:00:00Z/PT1H" });
             document[member] = value;
             let job = read_job(&document, Kind::Scheduled, Timestamp(0)).unwrap();
-            assert!((PROGRAM_BYTES_CHECKED * 9 / 10..PROGRAM_BYTES_CHECKED).contains(&program_bytes(&job)), "{member}");
+            assert!(is_small(&job) && !is_small(&Job { contact: "x".repeat(410), ..job.clone() }), "{member}");
             let job = Job { properties: [("LimitSTACK".to_owned(), "1K".to_owned())].into(), ..job };
             assert_eq!(kernel_limits::check(&largest_spec(&job)), [], "{member}");
         }

@@ -73,7 +73,8 @@ fn of_command(at: &JsonField<'_>, is_shell: bool, arguments: &[String], errors: 
         at.error(errors, "'cmd' runs in a shell, and must not be combined with 'shell' = false; use 'args'");
     }
     check_command(at, &command, arguments, errors);
-    Some(with_arguments(&if is_shell { Program::Shell(command) } else { Program::Argv(vec![command]) }, arguments))
+    let program = if is_shell { Program::Shell(command) } else { Program::Argv(vec![command]) };
+    Some(if arguments.is_empty() { program } else { with_arguments(&program, arguments) })
 }
 
 fn check_command(at: &JsonField<'_>, command: &str, arguments: &[String], errors: &mut ValidationErrors) {

@@ -91,6 +91,9 @@ pub(crate) fn check_job(
     container: Option<&Container>,
     errors: &mut ValidationErrors,
 ) {
+    if requests.is_empty() {
+        return;
+    }
     let user = VolumeOwner::Job { name: name.clone(), group: group.cloned() };
     check(&user, requests, container, (&|index| format!("/volumes/{index}"), ""), errors);
 }

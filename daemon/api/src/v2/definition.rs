@@ -73,7 +73,7 @@ pub fn read_app<'a>(
     search: &mut Search,
 ) -> Result<AppUpdate, Error> {
     let mut errors = ValidationErrors::default();
-    let mut updates = read_all([(String::new(), document)], url, mode, current, search, &mut errors);
+    let mut updates = read_all(vec![(String::new(), document)], url, mode, &current, search, &mut errors);
     if !document.is_object() {
         return Err(Error::WrongType(errors));
     }
@@ -98,10 +98,10 @@ pub fn read_apps<'a>(
     };
     let documents = items.iter().enumerate().map(|(index, item)| (Dialect::Marathon.item_path("/", index), item));
     if !items.iter().all(Value::is_object) {
-        read_all(documents.filter(|(_, item)| !item.is_object()), None, mode, current, search, &mut errors);
+        read_all(documents.filter(|(_, item)| !item.is_object()).collect(), None, mode, &current, search, &mut errors);
         return Err(Error::WrongType(errors));
     }
-    let updates = read_all(documents, None, mode, current, search, &mut errors);
+    let updates = read_all(documents.collect(), None, mode, &current, search, &mut errors);
     errors.check()?;
     Ok(updates)
 }
@@ -111,21 +111,22 @@ pub fn read_apps<'a>(
 pub fn read_applied<'a>(apps: &[Value], current: impl Fn(&AppId) -> Option<&'a App>) -> (Vec<AppUpdate>, ValidationErrors) {
     let mut errors = ValidationErrors::default();
     let documents = apps.iter().enumerate().map(|(index, app)| (format!("/apps/{index}"), app));
-    let updates = read_all(documents, None, Mode::Apply, current, &mut Search::default(), &mut errors);
+    let updates = read_all(documents.collect(), None, Mode::Apply, &current, &mut Search::default(), &mut errors);
     (updates, errors)
 }
 
 /// Reads documents with their paths, until there are too many errors.
-fn read_all<'a, 'd>(
-    documents: impl IntoIterator<Item = (String, &'d Value)>,
+fn read_all<'a>(
+    documents: Vec<(String, &Value)>,
     url: Option<&AppId>,
     mode: Mode,
-    current: impl Fn(&AppId) -> Option<&'a App>,
+    current: &dyn Fn(&AppId) -> Option<&'a App>,
     search: &mut Search,
     errors: &mut ValidationErrors,
 ) -> Vec<AppUpdate> {
     let mut updates: Vec<AppUpdate> = Vec::new();
     let mut ids: BTreeSet<AppId> = BTreeSet::new();
+    let has_several = documents.len() > 1;
     for (path, document) in documents {
         if errors.is_full() {
             break;
@@ -135,7 +136,7 @@ fn read_all<'a, 'd>(
         if !at.is_object(errors) {
             continue;
         }
-        let update = read(&at, url, mode, &current, errors);
+        let update = read(&at, url, mode, current, errors);
         for unknown in reading.unknown_in(document, search) {
             if mode == Mode::Apply || unknown.is_rejected {
                 errors.push(&format!("{}{}", at.path, unknown.path), unknown.why());
@@ -144,7 +145,7 @@ fn read_all<'a, 'd>(
             }
         }
         let Some(update) = update else { continue };
-        if !ids.insert(update.app().clone()) {
+        if has_several && !ids.insert(update.app().clone()) {
             errors.push(&format!("{}/id", at.path), "must not be in the list twice");
         }
         updates.push(update);
@@ -157,11 +158,12 @@ pub(crate) fn read<'a>(
     at: &JsonField<'_>,
     url: Option<&AppId>,
     mode: Mode,
-    current: impl Fn(&AppId) -> Option<&'a App>,
+    current: &dyn Fn(&AppId) -> Option<&'a App>,
     errors: &mut ValidationErrors,
 ) -> Option<AppUpdate> {
     let id = read_id(at, url, errors);
-    let kept = id.as_ref().filter(|_| mode == Mode::Partial).and_then(&current);
+    let existing = id.as_ref().and_then(current);
+    let kept = existing.filter(|_| mode == Mode::Partial);
     let members = AppMembers::read(at, id.as_ref(), kept, errors);
     at.ignore(&READ_ONLY);
     if let Some(mem) = at.get_own("mem").filter(|mem| mem.as_number() == Some(0.0)) {
@@ -186,7 +188,6 @@ pub(crate) fn read<'a>(
         members.complete(placeholder.id.clone(), current, None, &at.path, errors);
         return None;
     };
-    let existing = current(&id);
     let app = match mode {
         Mode::Full => members.complete(id, None, existing, &at.path, errors),
         Mode::Partial => members.complete(id, existing, existing, &at.path, errors),
@@ -416,14 +417,14 @@ impl AppMembers {
         set(&mut app.options.secret_env, secret_env);
         set(&mut app.options.pull_secret, pull_secret);
         crate::template::files::check(&app.options, app.container.as_deref(), &app.properties, path, errors);
-        let mappings_path = self.network.mappings_path(path);
+        let mappings_path = self.network.mappings_path();
         self.network.apply(&mut app, current.map_or(&Network::Host, App::network), path, errors);
         if let Some(container) = &app.container {
             crate::container::check(
                 &container.options,
                 Dialect::Marathon,
                 &format!("{path}/container"),
-                &mappings_path,
+                &format!("{path}{mappings_path}"),
                 errors,
             );
         }
@@ -438,9 +439,12 @@ impl AppMembers {
 }
 
 fn check_volumes(app: &App, has_residency: bool, path: &str, errors: &mut ValidationErrors) {
-    let (user, requests) = (VolumeOwner::App(app.id.clone()), &app.options.volumes);
-    let item_path = |index| Dialect::Marathon.item_path(&format!("{path}/volumes"), index);
-    volumes::check(&user, requests, app.container.as_deref(), (&item_path, &format!("{path}/container/volumes")), errors);
+    let requests = &app.options.volumes;
+    if !requests.is_empty() {
+        let user = VolumeOwner::App(app.id.clone());
+        let item_path = |index| Dialect::Marathon.item_path(&format!("{path}/volumes"), index);
+        volumes::check(&user, requests, app.container.as_deref(), (&item_path, &format!("{path}/container/volumes")), errors);
+    }
     if has_residency && !app.has_own_volumes() {
         errors.push(&format!("{path}/residency"), "must be left out, or the app needs a persistent volume");
     }
@@ -476,6 +480,9 @@ fn check_combinations(app: &App, path: &str, errors: &mut ValidationErrors) {
     if let Some(why) = store_paths::check(&store_paths::of_app(app)) {
         errors.push(path, why);
     }
+    if is_small(app) {
+        return;
+    }
     for too_large in kernel_limits::check(&app_spec::largest_spec(app)) {
         let bytes =
             |strings: &BTreeMap<String, String>| strings.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
@@ -495,12 +502,22 @@ fn check_combinations(app: &App, path: &str, errors: &mut ValidationErrors) {
     }
 }
 
+fn is_small(app: &App) -> bool {
+    let labels = app.labels.keys().chain(app.labels.values()).map(String::as_str);
+    let ports = app.ports.iter().map(|port| port.name.as_deref().unwrap_or_default());
+    let image = app.container.iter().map(|container| container.source.reference.as_str());
+    crate::template::is_small(&app.program, &app.env, &mut labels.chain(ports).chain(image).chain([app.id.as_str()]))
+}
+
 /// Validates the labels for edges. Labels that were accepted before this validation existed do not prevent other changes of the
 /// app. Labels that only marathon-lb supports are accepted, because it may run in addition to edges.
 fn check_labels(app: &App, before: Option<&App>, path: &str, errors: &mut ValidationErrors) {
+    if app.labels.is_empty() {
+        return;
+    }
     let read = |app: &App| Labels::read(&ServiceDefinition::of(app)).errors;
     let found = read(app);
-    if before.is_some_and(|before| before.labels == app.labels && read(before) == found) {
+    if found.is_empty() || before.is_some_and(|before| before.labels == app.labels && read(before) == found) {
         return;
     }
     for error in found.iter().filter(|error| !labels::is_accepted(error)) {
@@ -522,4 +539,34 @@ fn read_dependencies(at: &JsonField<'_>, id: Option<&AppId>, errors: &mut Valida
         }
     }
     Some(dependencies)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn small_apps_exceed_no_limit_of_the_kernel() {
+        let texts = |count: usize| (0..count).map(|number| (format!("a.{number:03}"), json!(""))).collect::<Value>();
+        let ports: Vec<Value> = (0..190).map(|number| json!({ "name": format!("a-{number:03}") })).collect();
+        for (member, value) in [
+            ("env", texts(107)),
+            ("labels", texts(107)),
+            ("portDefinitions", json!(ports)),
+            ("ports", json!(vec![0; 250])),
+            ("cmd", json!("$".repeat(4000))),
+        ] {
+            let mut document = json!({ "id": "/a", "cmd": "true" });
+            document[member] = value;
+            let unit = [("LimitSTACK".to_owned(), "1K".to_owned())].into();
+            let update = read_app(&document, None, Mode::Full, |_| None, &mut Search::default()).unwrap();
+            let AppUpdate::Definition(app) = update else { panic!("{update:?}") };
+            let mut app = App { properties: unit, ..*app };
+            assert!(is_small(&app), "{member}");
+            assert_eq!(kernel_limits::check(&app_spec::largest_spec(&app)), [], "{member}");
+            app.env.insert("MORE".to_owned(), "x".repeat(200));
+            assert!(!is_small(&app), "{member}");
+        }
+    }
 }

@@ -58,15 +58,15 @@ impl NetworkMembers {
         }
     }
 
-    /// The path of the port mappings in the app at `path`.
-    pub(super) fn mappings_path(&self, path: &str) -> String {
-        format!("{path}/container{}/portMappings", if self.has_mappings_in_docker { "/docker" } else { "" })
+    /// The path of the port mappings within the app.
+    pub(super) fn mappings_path(&self) -> &'static str {
+        if self.has_mappings_in_docker { "/container/docker/portMappings" } else { "/container/portMappings" }
     }
 
     /// Sets the network and the ports of an app that has its new container. `before` is the network of the app that the
     /// document updates.
     pub(super) fn apply(self, app: &mut App, before: &Network, path: &str, errors: &mut ValidationErrors) {
-        let mappings_path = self.mappings_path(path);
+        let mappings_path = self.mappings_path();
         let mode = self.mode.unwrap_or(match before {
             Network::Host => Mode::Host,
             Network::None => Mode::None,
@@ -78,10 +78,10 @@ impl NetworkMembers {
             _ => self.mappings,
         };
         if mode != Mode::Bridge && mappings.as_ref().is_some_and(|(mappings, _)| !mappings.is_empty()) {
-            errors.push(&mappings_path, "must be empty, unless 'networks' is [{\"mode\": \"container/bridge\"}]");
+            errors.push(&format!("{path}{mappings_path}"), "must be empty, unless 'networks' is [{\"mode\": \"container/bridge\"}]");
         }
         let (network, ports) = match mode {
-            Mode::Host => (Network::Host, self.definitions.clone().unwrap_or_else(|| app.ports.clone())),
+            Mode::Host => (Network::Host, self.definitions.clone().unwrap_or_else(|| std::mem::take(&mut app.ports))),
             Mode::None => (Network::None, Vec::new()),
             Mode::Bridge => {
                 let (mappings, ports) = mappings.unwrap_or_else(|| match self.has_container {

@@ -13,6 +13,7 @@ use drover_core::container::HostVolume;
 use drover_core::file::{FileContent, TaskFile};
 use drover_core::ids::{AppId, GroupId, SecretName};
 use drover_core::image::SANDBOX;
+use drover_core::ordered::{Collect, Order};
 use drover_core::secret::SecretRef;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -92,7 +93,7 @@ impl SecretMembers {
             app.secret_notation.volumes.insert(path.clone(), container_path);
             app.options.files.push(TaskFile { path, content: FileContent::Secret(secret), mode: FILE_MODE });
         }
-        app.options.files.sort_by(|a, b| a.path.cmp(&b.path));
+        app.options.files.order_by(|a, b| a.path.cmp(&b.path));
     }
 }
 
@@ -114,7 +115,7 @@ pub(super) fn remove_entries(app: &mut App) {
 pub(super) fn env(app: &App) -> BTreeMap<&str, ValueView<'_>> {
     let plain = app.env.iter().map(|(name, value)| (name.as_str(), ValueView::Plain(Secret(value.as_str()))));
     let named = app.options.secret_env.iter().map(|(name, secret)| (name.as_str(), ValueView::Named(reference(app, secret))));
-    plain.chain(named).collect()
+    plain.chain(named).collect_map()
 }
 
 /// How an app names a secret.
@@ -127,7 +128,7 @@ pub(super) fn sources(app: &App) -> BTreeMap<&str, SourceView<'_>> {
     let used = app.options.secret_env.values().chain(&app.options.pull_secret).chain(in_volumes(app).map(|(_, secret)| secret));
     let used = used.map(|secret| (reference(app, secret).secret, &secret.name));
     let aliases = app.secret_notation.aliases.iter().map(|(alias, name)| (alias.as_str(), name));
-    aliases.chain(used).map(|(alias, name)| (alias, SourceView { source: name.as_str() })).collect()
+    aliases.chain(used).map(|(alias, name)| (alias, SourceView { source: name.as_str() })).collect_map()
 }
 
 /// The secrets in `container.volumes` of an app.
