@@ -11,6 +11,7 @@ use crate::ownership::Ownership;
 use crate::repair::RepairTag;
 use crate::resources::{CustomResources, Scalars};
 use crate::schedule::Schedule;
+use crate::sparse::Sparse;
 use crate::task::{Exit, Program, TaskState, Usage};
 use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
@@ -88,13 +89,13 @@ pub struct Job {
     pub kill_grace: Option<Millis>,
     /// Which notifiers get its notices, and its watchdog.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub notify: Notify,
+    pub notify: Sparse<Notify>,
     /// Newer fields that go to its tasks.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub options: TaskOptions,
+    pub options: Sparse<TaskOptions>,
     /// What happens to missed slots, overlapping runs and failures.
     #[serde(default, skip_serializing_if = "crate::is_default")]
-    pub policies: Policies,
+    pub policies: Sparse<Policies>,
     /// Time of the last change of the definition, which is also its version.
     pub changed_at: Timestamp,
 }
@@ -126,9 +127,9 @@ impl Job {
             description: String::new(),
             lease: None,
             kill_grace: None,
-            notify: Notify::default(),
-            options: TaskOptions::default(),
-            policies: Policies::default(),
+            notify: Sparse::default(),
+            options: Sparse::default(),
+            policies: Sparse::default(),
             changed_at: Timestamp(0),
         }
     }

@@ -106,7 +106,7 @@ fn plan(state: &ClusterState, request: &Request, now: Timestamp, id: u64, mutant
                 .collect()
         }
         Request::PutJob { .. } => {
-            let job = Job { notify, ..define_job(request, now) };
+            let job = Job { notify: notify.into(), ..define_job(request, now) };
             job_change::plan_put(state, job, job_change::DefinitionRules::chronos(100), now).into_iter().collect()
         }
         Request::PutJobs(jobs) => {
@@ -266,8 +266,8 @@ fn define_job(request: &Request, now: Timestamp) -> Job {
         lease: Some(LEASE),
         // No client sends a callback.
         run_time_max: policies.is_async.then_some(Millis::from_secs(20)),
-        policies: (**policies).clone(),
-        options: volumes::options(mounts),
+        policies: (**policies).clone().into(),
+        options: volumes::options(mounts).into(),
         changed_at: now,
         ..Job::new(job_name(*job), trigger, task_program(*program))
     }

@@ -134,7 +134,7 @@ fn check(seed: u64, rows: &[Row], duration: Ms, deadline: Millis, faults: Vec<(M
             };
             let trigger = Trigger::Schedule(every(if has_several { 120 } else { 60 }, 60));
             jobs.push(Job {
-                policies,
+                policies: policies.into(),
                 concurrent: overlap.is_none(),
                 epsilon: Millis(65_000),
                 ..job(&name, trigger, 0, duration)
@@ -151,7 +151,7 @@ fn check(seed: u64, rows: &[Row], duration: Ms, deadline: Millis, faults: Vec<(M
 
 fn failures_and_places(seed: u64) {
     let each_minute = || Trigger::Schedule(every(60, 60));
-    let with = |policies, job| Job { policies, ..job };
+    let with = |policies: Policies, job| Job { policies: policies.into(), ..job };
     let backoff = Policies { retry_backoff_milli: Some(3000), retry_delay_max: Some(Millis(30_000)), ..Policies::default() };
     let retried = with(backoff, Job { retries: 4, retry_delay: Millis(2_000), ..job("retried", once(50), 1, 100) });
     let tiring = with(Policies { disable_after: Some(2), ..Policies::default() }, job("tiring", each_minute(), 1, 100));
@@ -198,7 +198,7 @@ fn failures_and_places(seed: u64) {
 /// runs the one that is missing.
 fn chains(seed: u64) {
     let on = |run_on, name, parents: &[&str]| Job {
-        policies: Policies { run_on, ..Policies::default() },
+        policies: Policies { run_on, ..Policies::default() }.into(),
         ..job(name, after(parents), 0, 100)
     };
     let load = |status| Job { retries: 1, retry_delay: Millis(1_000), ..job("load", after(&["extract"]), status, 1_000) };

@@ -13,7 +13,7 @@ fn name(text: &str) -> JobName {
 
 fn after(text: &str, parents: &[&str], policies: Policies) -> Job {
     let trigger = Trigger::Parents(parents.iter().map(|parent| name(parent)).collect());
-    Job { policies, ..Job::new(name(text), trigger, Program::Shell("true".into())) }
+    Job { policies: policies.into(), ..Job::new(name(text), trigger, Program::Shell("true".into())) }
 }
 
 fn pools(sizes: &[(&str, u32)]) -> Policies {
@@ -101,7 +101,7 @@ fn a_deposed_leader_cannot_exceed_a_pool() {
 fn a_queued_run_is_skipped_at_its_deadline_with_a_notice() {
     let mut sim = Sim::with_webhook(&["a1"]);
     let policies = Policies { start_deadline: Some(Millis::from_secs(3)), ..Policies::default() };
-    sim.define_ticking(Job { notify: notices::ops(), ..with_cpus(99, after("huge", &[], policies)) });
+    sim.define_ticking(Job { notify: notices::ops().into(), ..with_cpus(99, after("huge", &[], policies)) });
     sim.pass_with_decisions(2);
     assert_eq!(sim.state.runs.len(), 1);
     sim.pass_with_decisions(2);
@@ -116,7 +116,7 @@ fn every_fitting_node_gets_a_run_and_children_follow_the_last() {
         let mut sim = Sim::with_webhook(&["a1", "a2", "a3", "b1"]);
         sim.state.bounds.runs_live = 2;
         let constraints = vec![Constraint { field: "rack".into(), operator: Operator::Like, value: Some("a".into()) }];
-        sim.define(Job { constraints, notify: notices::ops(), ..after("all", &[], every_node()) });
+        sim.define(Job { constraints, notify: notices::ops().into(), ..after("all", &[], every_node()) });
         sim.define(after("next", &["all"], Policies::default()));
         sim.request_run("all");
         sim.settle();
@@ -188,7 +188,7 @@ fn the_notice_of_the_last_failure_says_that_the_job_is_disabled() {
     let mut sim = Sim::with_webhook(&["a1"]);
     sim.crashing = true;
     let policies = Policies { disable_after: Some(2), ..Policies::default() };
-    sim.define_ticking(Job { notify: notices::ops(), ..after("etl", &[], policies) });
+    sim.define_ticking(Job { notify: notices::ops().into(), ..after("etl", &[], policies) });
     sim.pass_with_decisions(30);
     let notices = sim.state.outbox.queues.values().flat_map(|queue| queue.notices.values());
     let says_so: Vec<bool> = notices.map(|notice| notice.detail.contains("disabled after 2 consecutive failures")).collect();

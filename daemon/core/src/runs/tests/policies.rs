@@ -21,7 +21,7 @@ fn tick(change: impl FnOnce(&mut Policies)) -> Job {
 }
 
 fn child(text: &str, parents: &[&str], run_on: RunOn) -> Job {
-    Job { retries: 0, policies: Policies { run_on, ..Policies::default() }, ..job(text, after(parents)) }
+    Job { retries: 0, policies: Policies { run_on, ..Policies::default() }.into(), ..job(text, after(parents)) }
 }
 
 fn also(texts: &[&str]) -> Vec<schedule::Schedule> {
@@ -75,7 +75,7 @@ fn after_an_outage_the_policies_choose_the_slots() {
     ] {
         let start_deadline = deadline.map(seconds);
         let policies = Policies { missed, missed_max: Some(3), overlap, start_deadline, ..Policies::default() };
-        let mut cluster = TestCluster::with(&[Job { policies, ..tick(|_| {}) }]);
+        let mut cluster = TestCluster::with(&[Job { policies: policies.into(), ..tick(|_| {}) }]);
         cluster.outage(55);
         while !cluster.tasks("tick").is_empty() {
             cluster.terminate("tick", Finished);
@@ -152,7 +152,7 @@ fn a_slot_that_waits_for_a_run_is_skipped_at_its_deadline() {
 #[test]
 fn retries_back_off_up_to_a_limit_and_each_attempt_is_recorded() {
     let policies = Policies { retry_backoff_milli: Some(2500), retry_delay_max: Some(seconds(1000)), ..Policies::default() };
-    let mut cluster = TestCluster::with(&[Job { retries: 24, policies, ..job("etl", after(&[])) }]);
+    let mut cluster = TestCluster::with(&[Job { retries: 24, policies: policies.into(), ..job("etl", after(&[])) }]);
     cluster.run_now("etl");
     let mut delays = Vec::new();
     for _ in 0..24 {
@@ -322,14 +322,19 @@ fn the_handler_of_a_failure_does_not_inherit_a_schedule() {
         TestCluster::with(&[tick, child("page", &["tick"], RunOn::Failure), child("clean", &["tick"], RunOn::Always)]);
     cluster.apply(plan_remove(&cluster.state, &name("tick"), Children::Inherit, cluster.now).unwrap());
     let (page, clean) = (&cluster.entry("page").job, &cluster.entry("clean").job);
-    assert_eq!((page.is_on_request(), &page.policies), (true, &Policies::default()));
+    assert_eq!((page.is_on_request(), &*page.policies), (true, &Policies::default()));
     assert_eq!((clean.schedules().count(), clean.policies.run_on), (2, RunOn::Success));
 }
 
 fn with_async_run(run_time_max: Option<Millis>, retries: u32) -> (TestCluster, TaskId) {
     let policies = Policies { is_async: true, ..Policies::default() };
-    let mut cluster =
-        TestCluster::with(&[Job { retries, retry_delay: SECOND, run_time_max, policies, ..job("etl", after(&[])) }]);
+    let mut cluster = TestCluster::with(&[Job {
+        retries,
+        retry_delay: SECOND,
+        run_time_max,
+        policies: policies.into(),
+        ..job("etl", after(&[]))
+    }]);
     cluster.run_now("etl");
     let task = cluster.tasks("etl").remove(0);
     (cluster, task)
@@ -410,7 +415,7 @@ proptest! {
             ..Policies::default()
         };
         let trigger = every("R/2024-05-01T12:00:30Z/PT30S");
-        let tested = Job { concurrent: overlap.is_none(), epsilon: seconds(20), policies, ..job("job", trigger) };
+        let tested = Job { concurrent: overlap.is_none(), epsilon: seconds(20), policies: policies.into(), ..job("job", trigger) };
         let mut trial = Trial { cluster: TestCluster::with(std::slice::from_ref(&tested)), delayed: Vec::new(), started: Vec::new() };
         incidents.iter().for_each(|incident| trial.apply(incident));
         let mut next = at("2024-05-01T12:00:30Z");
