@@ -5,8 +5,8 @@
 //! only the node itself reaches its tasks.
 
 use crate::background;
+use drover_core::ordered::Order;
 use drover_core::services::ServicesRevision;
-use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -44,7 +44,7 @@ pub(crate) async fn follow(
     let mut looked_up_at = Instant::now();
     // For the machine of a cluster's only master. It stays the same, so that no node that joins changes this one's address.
     let mut node = None;
-    let mut find = move |masters: &BTreeSet<IpAddr>| {
+    let mut find = move |masters: &[IpAddr]| {
         if masters.is_empty() && node.is_none() {
             let nodes = services.as_ref().map(|services| services.borrow().services.nodes.clone()).unwrap_or_default();
             node = nodes.values().map(|node| node.address).find(is_remote);
@@ -73,9 +73,9 @@ pub(crate) async fn follow(
     address
 }
 
-/// The addresses of masters on other machines.
-async fn resolve(masters: &[String]) -> BTreeSet<IpAddr> {
-    let mut found = BTreeSet::new();
+/// The addresses of masters on other machines, in ascending order.
+async fn resolve(masters: &[String]) -> Vec<IpAddr> {
+    let mut found = Vec::new();
     let all = async {
         for master in masters {
             // A name that does not resolve does not affect the others.
@@ -85,6 +85,7 @@ async fn resolve(masters: &[String]) -> BTreeSet<IpAddr> {
     // After a timeout, the addresses found so far are used.
     let _ = tokio::time::timeout(LOOKUP_TIMEOUT, all).await;
     found.retain(is_remote);
+    found.order();
     found
 }
 
@@ -111,7 +112,7 @@ mod tests {
     #[tokio::test]
     async fn masters_on_the_same_machine_are_not_used_to_find_the_address() {
         let masters = vec!["127.0.0.1:7071".to_owned(), "[::1]:7071".into(), "no.such.name.invalid:7071".into()];
-        assert_eq!(resolve(&masters).await, BTreeSet::new());
+        assert_eq!(resolve(&masters).await, Vec::<IpAddr>::new());
     }
 
     #[tokio::test]

@@ -38,6 +38,7 @@ use drover_api::membership_status::MembershipStatus;
 use drover_core::health::Health;
 use drover_core::ids::TaskId;
 use drover_core::node::{AgentState, Completion, ExecutorEffect, Input, TICK};
+use drover_core::ordered::Collect;
 use drover_core::permissions::Permissions;
 use drover_core::resources::Ports;
 use drover_core::time::Millis;
@@ -466,7 +467,7 @@ impl Driver {
     /// Removes the environment files of tasks that have terminated.
     fn remove_environments(&self) {
         let tasks = self.state.ledger().tasks.iter();
-        let needed = tasks.filter(|(_, task)| !task.is_terminal()).map(|(id, _)| environment_file_name(id)).collect();
+        let needed = tasks.filter(|(_, task)| !task.is_terminal()).map(|(id, _)| environment_file_name(id)).collect_set();
         if let Err(error) = runtime::retain_environments(&self.environments, &needed) {
             warn!(%error, "cannot remove environment files of terminated tasks, trying again: {error}");
         }
@@ -507,7 +508,7 @@ impl Driver {
 
     fn watch_ports(&mut self) {
         let tasks = self.state.ledger().tasks.values();
-        let task_ports = || tasks.flat_map(|task| task.ports.iter().copied()).collect();
+        let task_ports = || tasks.flat_map(|task| task.ports.iter().copied()).collect_set();
         match self.ports.tick(task_ports, since_boot()) {
             Ok(None) => {}
             Ok(Some(used)) => {

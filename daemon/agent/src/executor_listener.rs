@@ -24,7 +24,7 @@ use hyper::body::{Body as _, Incoming};
 use hyper::header::{ACCEPT, ALLOW, CONTENT_TYPE, HeaderMap, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::{Method, Request, Response, StatusCode};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -152,7 +152,7 @@ pub(crate) async fn run(listener: TcpListener, driver: mpsc::Sender<ExecutorRequ
 
 /// The open connections by user. Each is closed when its token is cancelled, and the other way round.
 #[derive(Default)]
-struct Connections(BTreeMap<u32, Vec<CancellationToken>>);
+struct Connections(HashMap<u32, Vec<CancellationToken>>);
 
 impl Connections {
     fn remove_closed(&mut self) {
@@ -185,7 +185,7 @@ async fn with_users(server: SocketAddrV4, clients: Vec<TcpStream>) -> Vec<(TcpSt
         Ok(SocketAddr::V4(address)) => Some(address),
         _ => None,
     };
-    let addresses: BTreeSet<SocketAddrV4> = clients.iter().filter_map(address).collect();
+    let addresses: HashSet<SocketAddrV4> = clients.iter().filter_map(address).collect();
     let users = match background::blocking(move || owners(server, &addresses)).await.flatten() {
         Ok(users) => users,
         Err(error) => {

@@ -12,7 +12,7 @@ use drover_core::task::{TaskStatus, Workload};
 use drover_core::unit::{Ledger, LedgerTask};
 use drover_systemd::Systemd;
 use hyper::StatusCode;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -48,9 +48,9 @@ pub(crate) struct Executors {
     host: String,
     /// `None`: this node runs no executors.
     requests: Option<mpsc::Receiver<ExecutorRequest>>,
-    subscriptions: BTreeMap<TaskId, Subscription>,
+    subscriptions: HashMap<TaskId, Subscription>,
     /// How often executors have called lately, also in earlier subscriptions.
-    paces: BTreeMap<TaskId, Pace>,
+    paces: HashMap<TaskId, Pace>,
     /// Number of subscriptions so far.
     count: u64,
     /// Calls to which the response is sent once the ledger is written.
@@ -75,8 +75,8 @@ impl Executors {
             agent: info.id.clone(),
             host: info.host.clone(),
             requests: None,
-            subscriptions: BTreeMap::new(),
-            paces: BTreeMap::new(),
+            subscriptions: HashMap::new(),
+            paces: HashMap::new(),
             count: 0,
             unwritten: Vec::new(),
             systemd: None,
@@ -229,7 +229,7 @@ impl Executors {
         let now = Instant::now();
         self.paces.retain(|_, pace| pace.until.is_some_and(|until| until > now));
         let is_open = |subscription: &Subscription| subscription.events.as_ref().is_some_and(|(events, _)| !events.is_closed());
-        let ended = self.subscriptions.extract_if(.., |_, subscription| !is_open(subscription));
+        let ended = self.subscriptions.extract_if(|_, subscription| !is_open(subscription));
         let disconnected = |(executor, subscription): (TaskId, Subscription)| Input::Executor {
             executor,
             event: ExecutorEvent::Disconnected { subscription: subscription.number },

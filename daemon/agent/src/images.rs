@@ -16,6 +16,7 @@ use crate::bridge::{self, BridgeConfig, NodeBridge, of_stopped_containers};
 use crate::programs;
 use crate::store::{FetchLimits, run};
 use drover_core::node::FetchOutcome;
+use drover_core::ordered::Collect;
 use drover_core::sandbox::{self, Manager};
 use drover_core::secret::SecretRef;
 use drover_core::task::TaskState;
@@ -315,9 +316,9 @@ impl Images {
     ) -> BTreeMap<String, PropertyValue> {
         let Shared { node, droverd, facts, .. } = &*self.0;
         let asked = [("CapabilityBoundingSet", "CAP_CHOWN CAP_DAC_OVERRIDE CAP_FOWNER CAP_FSETID"), ("RestrictSUIDSGID", "no")];
-        let asked = asked.map(|(name, text)| (name.to_owned(), text.to_owned())).into();
+        let asked = asked.into_iter().map(|(name, text)| (name.to_owned(), text.to_owned())).collect_map();
         let resolved = sandbox::resolve(&asked, Some("root"), Manager::System, facts.systemd);
-        let mut properties = resolved.expect("these properties are valid").into_iter().collect();
+        let mut properties = resolved.expect("these properties are valid").into_iter().collect_map();
         let hidden = [facts.runtime.as_str(), &facts.data_dir];
         sandbox::hide(&mut properties, &asked, &hidden, &format!("{}/{SKELETON}", facts.runtime));
         let directory = &node.settings.directory;
@@ -357,7 +358,7 @@ fn references_to_start(ledger: &Ledger) -> impl Iterator<Item = &String> {
 
 /// The options with which a collection keeps these.
 fn keep_options(ledger: &Ledger) -> BTreeSet<String> {
-    references_to_start(ledger).map(|reference| format!("--keep={reference}")).collect()
+    references_to_start(ledger).map(|reference| format!("--keep={reference}")).collect_set()
 }
 
 /// Finds the programs and writes [`IMAGES_FILE`]. Returns its content and the path of `droverd`.

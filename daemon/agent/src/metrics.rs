@@ -7,7 +7,7 @@ use drover_telemetry::{
     Counter, FAST_BUCKETS, Format, Gauge, Histogram, Instrument, PROCESS, SIZE_BUCKETS, SLOW_BUCKETS, Samples, observe_process,
     page as render,
 };
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 drover_telemetry::instruments! {
@@ -65,8 +65,7 @@ pub(crate) fn record_leader_message() {
 
 /// Updates the gauges that describe the ledger. Called at each tick of the driver.
 pub(crate) fn observe(ledger: &Ledger, bytes: u64, outbox: usize, has_bus: bool) {
-    let mut tasks: BTreeMap<&'static str, i64> =
-        ["assigned", "starting", "running", "killing"].into_iter().map(|label| (label, 0)).collect();
+    let mut tasks = HashMap::from(["assigned", "starting", "running", "killing"].map(|label| (label, 0_i64)));
     let mut ended = 0;
     let mut unacknowledged = 0;
     for task in ledger.tasks.values() {

@@ -13,6 +13,7 @@ use crate::volumes::Volumes;
 use crate::{executable, metrics, task_credentials};
 use drover_core::ids::TaskId;
 use drover_core::node::{CallError, Completion, Effect, FetchOutcome, STARTS_MAX, StartOutcome};
+use drover_core::ordered::Collect;
 use drover_core::reservation::VolumeKey;
 use drover_core::resources::Scalars;
 use drover_core::sandbox::Manager;
@@ -515,7 +516,7 @@ fn label(outcome: &StartOutcome) -> &'static str {
 
 /// Removes the files in which systemd keeps the `LogExtraFields=` of units that no longer exist.
 async fn remove_unused_log_field_files(log_field_files: Arc<Mutex<LogFieldFiles>>, units: &[ListedUnit]) {
-    let units = units.iter().map(|unit| unit.name.clone()).collect();
+    let units = units.iter().map(|unit| unit.name.clone()).collect_set();
     let result =
         background::blocking(move || log_field_files.lock().unwrap_or_else(PoisonError::into_inner).remove_unused(&units));
     if let Err(error) = result.await.flatten() {

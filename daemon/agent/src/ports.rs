@@ -6,7 +6,7 @@
 
 use drover_core::agent::UsedPorts;
 use drover_core::resources::Ports;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::io::{BufRead, BufReader};
 use std::time::Duration;
 
@@ -25,13 +25,13 @@ const TCP_LISTENING: &str = "0A";
 /// State of a UDP socket without a peer in the kernel's tables.
 const UDP_WITHOUT_PEER: &str = "07";
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Transport {
     Tcp,
     Udp,
 }
 
-type Sockets = BTreeSet<(Transport, u16)>;
+type Sockets = HashSet<(Transport, u16)>;
 
 /// Detects ports that other programs use.
 #[derive(Debug)]

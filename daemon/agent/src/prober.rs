@@ -35,7 +35,7 @@ use drover_systemd::Systemd;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use http::HttpClient;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +61,7 @@ pub(crate) struct Prober {
     /// The newest connection, if there is one.
     systemd: Option<Systemd>,
     /// Running tasks that have a command check.
-    command_contexts: BTreeMap<TaskId, CommandContext>,
+    command_contexts: HashMap<TaskId, CommandContext>,
 }
 
 /// Properties of the task that its command checks share.
@@ -98,7 +98,7 @@ impl Prober {
             address,
             facts: Arc::new(facts),
             systemd: None,
-            command_contexts: BTreeMap::new(),
+            command_contexts: HashMap::new(),
         }
     }
 

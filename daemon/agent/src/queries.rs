@@ -20,7 +20,7 @@ use drover_systemd::Systemd;
 use drover_systemd::cgroup::{Process, Tree};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::future::ready;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -53,7 +53,7 @@ pub(crate) struct NodeQueries {
 /// The lookups in progress. Simultaneous queries for the same share one lookup, because a stuck one cannot be
 /// cancelled.
 #[derive(Clone, Default)]
-struct Lookups(Arc<Mutex<BTreeMap<Subject, Lookup>>>);
+struct Lookups(Arc<Mutex<HashMap<Subject, Lookup>>>);
 
 /// A task, and whether the arguments of its processes are included.
 type Subject = (TaskId, bool);
@@ -162,7 +162,7 @@ impl Lookups {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Subject, Lookup>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<Subject, Lookup>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -27,7 +27,7 @@ use drover_pki::tls::Expect;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -123,7 +123,7 @@ pub(crate) fn start(
     let (to_leader_address, leader_address) = watch::channel(None);
     let session = Session {
         credentials,
-        clients: BTreeMap::new(),
+        clients: HashMap::new(),
         detector,
         learned,
         to_driver,
@@ -152,7 +152,7 @@ struct Session {
     credentials: Credentials,
     /// The masters that were tried since the last session, by address. Their connections stay open: if each attempt took another TLS
     /// handshake, those of thousands of agents would delay the election that they wait for.
-    clients: BTreeMap<String, ClusterClient>,
+    clients: HashMap<String, ClusterClient>,
     detector: MasterDetector,
     learned: LearnedMasters,
     to_driver: mpsc::Sender<FromLeader>,

@@ -2,7 +2,7 @@
 //! itself does not tell, and the agent may not read the file descriptors of other processes.
 
 use crate::ports::open;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 use std::io::BufRead;
 use std::net::SocketAddrV4;
 
@@ -12,8 +12,8 @@ use std::net::SocketAddrV4;
 ///
 /// # Errors
 /// The kernel's tables cannot be read.
-pub(crate) fn owners(server: SocketAddrV4, clients: &BTreeSet<SocketAddrV4>) -> std::io::Result<BTreeMap<SocketAddrV4, u32>> {
-    let mut owners = BTreeMap::new();
+pub(crate) fn owners(server: SocketAddrV4, clients: &HashSet<SocketAddrV4>) -> std::io::Result<HashMap<SocketAddrV4, u32>> {
+    let mut owners = HashMap::new();
     // A line can be missed if the table changes while it is read.
     for name in ["tcp", "tcp6", "tcp", "tcp6"] {
         if owners.len() < clients.len() {
@@ -27,10 +27,10 @@ pub(crate) fn owners(server: SocketAddrV4, clients: &BTreeSet<SocketAddrV4>) -> 
 fn find(
     table: impl BufRead,
     server: SocketAddrV4,
-    clients: &BTreeSet<SocketAddrV4>,
+    clients: &HashSet<SocketAddrV4>,
     is_ipv6: bool,
 ) -> std::io::Result<Vec<(SocketAddrV4, u32)>> {
-    let clients: BTreeMap<String, SocketAddrV4> = clients.iter().map(|client| (in_table(*client, is_ipv6), *client)).collect();
+    let clients: HashMap<String, SocketAddrV4> = clients.iter().map(|client| (in_table(*client, is_ipv6), *client)).collect();
     let (server, mut found) = (in_table(server, is_ipv6), Vec::new());
     for line in table.lines().skip(1) {
         let line = line?;
@@ -76,9 +76,9 @@ mod tests {
         let _accepted = listener.accept().unwrap();
         let address = v4(client.local_addr().unwrap());
         let find = || owners(server, &[address].into()).unwrap();
-        assert_eq!(find(), BTreeMap::from([(address, nix::unistd::geteuid().as_raw())]));
+        assert_eq!(find(), HashMap::from([(address, nix::unistd::geteuid().as_raw())]));
         drop(client);
-        assert_eq!(find(), BTreeMap::new());
+        assert_eq!(find(), HashMap::new());
     }
 
     #[cfg(target_endian = "little")]

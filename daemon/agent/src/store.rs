@@ -16,12 +16,13 @@ use crate::metrics;
 use drover_core::health::cut;
 use drover_core::ids::TaskId;
 use drover_core::node::FetchOutcome;
+use drover_core::ordered::Collect;
 use drover_core::sandbox::Manager;
 use drover_core::store_paths::{FETCH_TIMEOUT, StorePath};
 use drover_core::unit::{FetchPlan, ObservedUnit, PropertyValue, StartError};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd, journal, journald};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::fs::{DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::os::fd::BorrowedFd;
@@ -97,7 +98,7 @@ impl Store {
     /// # Errors
     /// The roots cannot be read or changed.
     pub(crate) fn set_roots(&self, needed: &BTreeSet<&StorePath>) -> io::Result<()> {
-        let names: BTreeSet<&str> = needed.iter().map(|path| path.name()).collect();
+        let names: BTreeSet<&str> = needed.iter().map(|path| path.name()).collect_set();
         for root in self.state.join(ROOTS).read_dir()? {
             let root = root?;
             if !root.file_name().to_str().is_some_and(|name| names.contains(name)) {
@@ -194,7 +195,7 @@ impl Store {
 pub(crate) struct FetchLimits {
     all: Arc<Semaphore>,
     /// Limits by the slice of an app or a job, for those that have a fetch running or waiting.
-    shares: Arc<Mutex<BTreeMap<String, Weak<Semaphore>>>>,
+    shares: Arc<Mutex<HashMap<String, Weak<Semaphore>>>>,
 }
 
 impl Default for FetchLimits {

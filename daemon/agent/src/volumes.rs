@@ -35,7 +35,7 @@ use drover_images::Digest;
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, StartResult, Systemd};
 use meter::Meter;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
 use std::os::fd::AsFd;
@@ -81,17 +81,17 @@ struct Shared {
 #[derive(Debug, Default)]
 struct Memory {
     /// What was last prepared for the owner of each volume, and the result.
-    prepared: BTreeMap<VolumeId, (VolumeRecord, VolumeUser, Identity)>,
+    prepared: HashMap<VolumeId, (VolumeRecord, VolumeUser, Identity)>,
     /// When a task last needed each unit of a user, and each directory of views.
-    needed_at: BTreeMap<String, Instant>,
+    needed_at: HashMap<String, Instant>,
     /// Whether the last round found no unit of a user, and none was started since.
     has_no_users: bool,
     /// The volumes that tasks may have written since the last round.
-    written: BTreeSet<VolumeId>,
+    written: HashSet<VolumeId>,
     usage: Vec<(VolumeId, VolumeUsage)>,
     /// Whether the leader lacks `usage`.
     is_unreported: bool,
-    deleting: BTreeSet<VolumeId>,
+    deleting: HashSet<VolumeId>,
 }
 
 /// The inode and the owner of a directory.

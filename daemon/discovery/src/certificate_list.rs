@@ -8,7 +8,8 @@
 //!
 //! If an ECDSA and an RSA certificate only differ in the last step, both are listed, and HAProxy takes one that the client supports.
 
-use std::collections::{BTreeMap, BTreeSet};
+use drover_core::ordered::{Collect, Order};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The file with the preferred default certificate.
 const DEFAULT_FILE: &str = "default.pem";
@@ -34,10 +35,10 @@ pub struct Certificate {
 /// The content of HAProxy's `crt-list`. Each certificate is listed with the names for which it was chosen.
 pub(crate) fn list(certificates: &[Certificate]) -> String {
     let mut sorted: Vec<&Certificate> = certificates.iter().collect();
-    sorted.sort_by_key(|certificate| (!certificate.is_valid, &certificate.file));
+    sorted.order_by_key(|&certificate| (!certificate.is_valid, &certificate.file));
     let chosen = choose(&sorted);
-    let mut names: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    let mut excluded: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut names: HashMap<&str, Vec<&str>> = HashMap::new();
+    let mut excluded: HashMap<String, Vec<String>> = HashMap::new();
     for (name, holders) in &chosen {
         holders.iter().for_each(|holder| names.entry(&holder.file).or_default().push(name));
         // HAProxy may prefer a wildcard with ECDSA to the exact name with RSA.
@@ -80,7 +81,7 @@ fn choose<'a>(sorted: &[&'a Certificate]) -> BTreeMap<&'a str, Vec<&'a Certifica
         }
     }
     let is_valid = |holders: &[&Certificate]| holders.iter().any(|holder| holder.is_valid);
-    let valid: BTreeSet<&str> = chosen.iter().filter(|(_, holders)| is_valid(holders)).map(|(name, _)| *name).collect();
+    let valid: BTreeSet<&str> = chosen.iter().filter(|(_, holders)| is_valid(holders)).map(|(name, _)| *name).collect_set();
     chosen
         .retain(|name, _| valid.contains(name) || wildcard_of(name).is_none_or(|wildcard| !valid.contains(wildcard.as_str())));
     chosen

@@ -5,7 +5,7 @@
 
 use crate::certificate_list::Certificate;
 use crate::files;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
@@ -24,7 +24,7 @@ type Stamp = (u64, u64, i64, i64);
 /// State of the directory at the last refresh.
 #[derive(Debug, Default)]
 pub(crate) struct Certificates {
-    stamps: BTreeMap<PathBuf, Stamp>,
+    stamps: HashMap<PathBuf, Stamp>,
     /// By the path in the operator's directory.
     found: BTreeMap<PathBuf, Versions>,
     /// Digests of certificates that HAProxy has rejected.
@@ -111,12 +111,12 @@ impl Certificates {
     }
 }
 
-fn stamps(directory: &Path) -> io::Result<BTreeMap<PathBuf, Stamp>> {
+fn stamps(directory: &Path) -> io::Result<HashMap<PathBuf, Stamp>> {
     let entries = match std::fs::read_dir(directory) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(HashMap::new()),
         entries => entries?,
     };
-    let mut stamps = BTreeMap::new();
+    let mut stamps = HashMap::new();
     for entry in entries {
         let path = entry?.path();
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
@@ -132,7 +132,7 @@ fn stamps(directory: &Path) -> io::Result<BTreeMap<PathBuf, Stamp>> {
 }
 
 /// Reads a certificate with its chain and its key.
-fn read(path: &Path, stamps: &BTreeMap<PathBuf, Stamp>) -> io::Result<Vec<u8>> {
+fn read(path: &Path, stamps: &HashMap<PathBuf, Stamp>) -> io::Result<Vec<u8>> {
     let mut content = std::fs::read(path)?;
     let key = path.with_extension("pem.key");
     if stamps.contains_key(&key) {

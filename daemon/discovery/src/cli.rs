@@ -1,6 +1,7 @@
 //! Sends commands to HAProxy's master process, which forwards them to its workers.
 
 use crate::check::alerts;
+use drover_core::ordered::Order;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -86,7 +87,7 @@ fn processes(response: &str) -> Processes {
             _ => {}
         }
     }
-    old.sort_unstable();
+    old.order();
     let mut old = old.into_iter().map(|(_, pid)| pid);
     // After a failed reload, HAProxy 3.1 and newer list all workers as old, although the newest one still accepts connections.
     if has_failed && processes.worker.is_none() {

@@ -5,6 +5,7 @@
 
 use drover_core::services::ServicesRevision;
 use drover_systemd::kept_sockets;
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hickory_proto::rr::Name;
 use listenfd::ListenFd;
@@ -175,8 +176,8 @@ pub fn run(
         // Dropping it stops the tasks.
         let mut tasks = JoinSet::new();
         let mut serve = |packets: Vec<UdpSocket>, streams: Vec<TcpListener>| {
-            packets.into_iter().for_each(|socket| drop(tasks.spawn(serve_packets(socket, source.clone()))));
-            streams.into_iter().for_each(|listener| drop(tasks.spawn(serve_streams(listener, source.clone()))));
+            packets.into_iter().for_each(|socket| drop(tasks.spawn(serve_packets(socket, source.clone()).boxed())));
+            streams.into_iter().for_each(|listener| drop(tasks.spawn(serve_streams(listener, source.clone()).boxed())));
         };
         let is_kept = sockets.keep_only_at(Some(config.listen));
         match sockets.open() {
@@ -242,7 +243,7 @@ async fn serve_streams(listener: TcpListener, source: Source) {
         {
             oldest.abort();
         }
-        oldest_first.push_back(connections.spawn(serve_connection(stream, source.clone())));
+        oldest_first.push_back(connections.spawn(serve_connection(stream, source.clone()).boxed()));
     }
 }
 

@@ -26,11 +26,12 @@ use crate::render::{Configuration, NodeConditions, digest_in, render};
 use crate::worker::Worker;
 use anyhow::{Context, bail};
 use drover_core::ids::{AppId, TaskId};
+use drover_core::ordered::Collect;
 use drover_core::sandbox::Manager;
 use drover_core::services::{APPS_WITH_ERRORS_MAX, EdgeReport, InstanceState, ServiceDefinition, Services, ServicesRevision};
 use drover_systemd::Systemd;
 use futures_util::future::BoxFuture;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -143,7 +144,7 @@ struct Edge {
     cli: Cli,
     conditions: NodeConditions,
     /// Apps whose configuration HAProxy has rejected, with their definition at that time and the message.
-    rejected: BTreeMap<AppId, (ServiceDefinition, String)>,
+    rejected: HashMap<AppId, (ServiceDefinition, String)>,
     rendered: Option<Rendered>,
     saved: Saved,
     certificates: Certificates,
@@ -215,7 +216,7 @@ impl Edge {
             config,
             listening_ports,
             conditions: NodeConditions::default(),
-            rejected: BTreeMap::new(),
+            rejected: HashMap::new(),
             rendered: None,
             saved: Saved { digest, ..Saved::default() },
             certificates: Certificates::default(),
@@ -329,7 +330,7 @@ impl Edge {
         let configuration = self.configuration(&current.services, &own_ports)?;
         let worker = self.worker(pid).await?;
         let draining = draining(&current.services);
-        let addresses: BTreeSet<SocketAddr> = draining.values().flatten().copied().collect();
+        let addresses: BTreeSet<SocketAddr> = draining.values().flatten().copied().collect_set();
         let lacks_servers = worker.update_instances(&configuration, &addresses).await?;
         let has_changed_structure = worker.digest != configuration.digest;
         for old in &processes.old {
@@ -419,7 +420,7 @@ impl Edge {
         if is_usable {
             self.behind = None;
         }
-        let drained = draining(&current.services).into_keys().collect();
+        let drained = draining(&current.services).into_keys().collect_set();
         let report = EdgeReport { is_down: true, ..report(current, drained, &configuration, &self.config) };
         Ok(Iteration { report: is_usable.then_some(report), pause })
     }
@@ -453,7 +454,7 @@ impl Edge {
         self.rejected
             .retain(|app, (rejected, _)| services.apps.get(app).is_some_and(|service| service.definition == *rejected));
         self.conditions.rejected_apps =
-            self.rejected.iter().map(|(app, (_, message))| (app.clone(), message.clone())).collect();
+            self.rejected.iter().map(|(app, (_, message))| (app.clone(), message.clone())).collect_map();
         if self.config.https_port.is_some() {
             let directory = &self.config.certificates;
             let found = self.certificates.refresh(directory, &self.config.directory, ASN1Time::now().timestamp());
@@ -461,7 +462,7 @@ impl Edge {
                 found.with_context(|| format!("cannot copy certificates from {}", directory.display()))?;
         }
         let configuration = self.render(services);
-        let wanted: BTreeSet<u16> = configuration.ports.difference(own_ports).copied().collect();
+        let wanted: BTreeSet<u16> = configuration.ports.difference(own_ports).copied().collect_set();
         let taken = match wanted.is_empty() {
             true => BTreeSet::new(),
             false => {
@@ -469,7 +470,7 @@ impl Edge {
                 wanted
                     .into_iter()
                     .filter(|port| listening.contains(port) || ports::is_bound(&self.config.listen, *port))
-                    .collect()
+                    .collect_set()
             }
         };
         if taken == self.conditions.taken_ports {
@@ -512,7 +513,8 @@ impl Edge {
         }
         let all = draining.len();
         let is_drained = |addresses: &BTreeSet<SocketAddr>| addresses.is_disjoint(&busy);
-        let drained: BTreeSet<TaskId> = draining.into_iter().filter(|(_, at)| is_drained(at)).map(|(task, _)| task).collect();
+        let drained: BTreeSet<TaskId> =
+            draining.into_iter().filter(|(_, at)| is_drained(at)).map(|(task, _)| task).collect_set();
         let are_all_drained = drained.len() == all;
         Ok((drained, are_all_drained))
     }
@@ -704,7 +706,7 @@ fn report(
         .iter()
         .take(APPS_WITH_ERRORS_MAX)
         .map(|(app, errors)| (app.clone(), errors.clone()))
-        .collect();
+        .collect_map();
     EdgeReport {
         revision: current.number,
         drained,
@@ -720,7 +722,7 @@ fn draining(services: &Services) -> BTreeMap<TaskId, BTreeSet<SocketAddr>> {
     let draining = instances.filter(|(_, instance)| instance.state == InstanceState::Draining);
     draining
         .map(|(task, instance)| {
-            (task.clone(), instance.ports.iter().map(|port| SocketAddr::new(instance.address, *port)).collect())
+            (task.clone(), instance.ports.iter().map(|port| SocketAddr::new(instance.address, *port)).collect_set())
         })
-        .collect()
+        .collect_map()
 }

@@ -13,9 +13,10 @@ use crate::certificate_list::{self, Certificate};
 use crate::config::EdgeConfig;
 use crate::files::digest_of;
 use drover_core::ids::AppId;
+use drover_core::ordered::{Collect, Order};
 use drover_core::services::labels::{Claim, Labels, Mode, Route};
 use drover_core::services::{InstanceState, RoutingError, ServicePort, Services};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -126,7 +127,7 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
     let statistics = config.statistics.map(|address| address.port());
     let https = config.https_port.filter(|_| !node.certificates.is_empty());
     let shared: Vec<u16> = [config.http_port, https].into_iter().flatten().collect();
-    let edge_ports: BTreeSet<u16> = [config.http_port, config.https_port, statistics].into_iter().flatten().collect();
+    let edge_ports: BTreeSet<u16> = [config.http_port, config.https_port, statistics].into_iter().flatten().collect_set();
     let mut ports = claim_ports(&mut entries, config, node, &edge_ports, &mut errors);
     ports.extend(shared.iter().copied().chain(statistics));
     let hosts = claim_hosts(&mut entries, &mut errors);
@@ -167,7 +168,7 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
         let instances = Arc::new(Instances::of(services, &apps));
         (name, Backend { apps, identity, port, hosts, instances, text: text.0 })
     };
-    let backends: BTreeMap<String, Backend> = entries.into_iter().map(backend).collect();
+    let backends: BTreeMap<String, Backend> = entries.into_iter().map(backend).collect_map();
     if !ports.iter().any(is_free) {
         // Newer releases of HAProxy reject a configuration without any listener, and would keep the ports of the last app open.
         body.section("\nfrontend idle");
@@ -209,7 +210,7 @@ impl Configuration {
         if changed.iter().any(|((_, before), after)| before.definition != after.definition) {
             return false;
         }
-        let changed: BTreeSet<&AppId> = changed.into_iter().map(|((app, _), _)| app).collect();
+        let changed: BTreeSet<&AppId> = changed.into_iter().map(|((app, _), _)| app).collect_set();
         for backend in self.backends.values_mut().filter(|backend| backend.apps.iter().any(|(app, _)| changed.contains(app))) {
             let instances = Instances::of(services, &backend.apps);
             if instances != *backend.instances {
@@ -305,10 +306,10 @@ fn entries<'a>(
         apps.push((app, &service.definition.ports, routes, deployment));
     }
     // The oldest app of a deployment group defines the settings and the names of the backends, and all provide instances.
-    apps.sort_by_cached_key(|(.., deployment)| deployment.as_ref().map(|group| group.started_at.clone()));
-    let mut oldest: BTreeMap<String, &Vec<ServicePort>> = BTreeMap::new();
+    apps.order_by_key(|(.., deployment)| deployment.as_ref().map(|group| group.started_at.clone()));
+    let mut oldest: HashMap<String, &Vec<ServicePort>> = HashMap::new();
     let mut entries: Vec<Entry<'_>> = Vec::new();
-    let mut positions: BTreeMap<String, usize> = BTreeMap::new();
+    let mut positions: HashMap<String, usize> = HashMap::new();
     for (app, ports, routes, deployment) in apps.into_iter().filter(|(_, _, routes, _)| !routes.is_empty()) {
         let key = deployment.map(|group| group.key(app));
         let group = key.as_ref().map(|key| (haproxy_name(key), *oldest.entry(key.clone()).or_insert(ports)));

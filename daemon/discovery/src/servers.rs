@@ -1,7 +1,7 @@
 //! The servers of a running HAProxy: reads their state, and computes the commands that change it.
 
 use crate::render::{Instances, UNUSED_ADDRESS};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, SocketAddr};
 
 /// A server of a backend, which can be assigned to an instance.
@@ -96,8 +96,8 @@ fn assign(
 }
 
 /// Parses the response to `show stat`: the number of connections of each server, including queued ones, by backend and name.
-pub(crate) fn connections(response: &str) -> BTreeMap<(String, String), u64> {
-    let mut connections = BTreeMap::new();
+pub(crate) fn connections(response: &str) -> HashMap<(String, String), u64> {
+    let mut connections = HashMap::new();
     for line in response.lines().filter(|line| !line.starts_with('#')) {
         let fields: Vec<&str> = line.splitn(6, ',').collect();
         let [backend, server, queued, _, sessions, _] = fields[..] else { continue };

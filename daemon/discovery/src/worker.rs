@@ -9,7 +9,8 @@ use crate::metrics::COMMANDS;
 use crate::render::{ACME, Configuration, Instances, successor};
 use crate::servers::{self, Server};
 use anyhow::{Context, bail};
-use std::collections::{BTreeMap, BTreeSet};
+use drover_core::ordered::Collect;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -28,7 +29,7 @@ pub(crate) struct Worker {
     pub(crate) ports: BTreeSet<u16>,
     backends: BTreeMap<String, LoadedBackend>,
     /// The [identity](crate::Backend::identity) of each backend, from the time when the loaded configuration was the desired one.
-    identities: BTreeMap<String, Option<String>>,
+    identities: HashMap<String, Option<String>>,
     /// When the state of all servers was last read; `None` if it must be read again.
     refreshed_at: Option<Instant>,
 }
@@ -50,14 +51,14 @@ impl Worker {
         }
         let digest = response.lines().find_map(|line| line.strip_prefix("description: drover ")).unwrap_or_default().trim();
         let frontends = response.lines().filter_map(|line| line.split_once(",FRONTEND,"));
-        let ports = frontends.filter_map(|(name, _)| name.rsplit_once('_')?.1.parse().ok()).collect();
+        let ports = frontends.filter_map(|(name, _)| name.rsplit_once('_')?.1.parse().ok()).collect_set();
         Ok(Self {
             cli,
             pid,
             digest: digest.to_owned(),
             ports,
             backends: BTreeMap::new(),
-            identities: BTreeMap::new(),
+            identities: HashMap::new(),
             refreshed_at: None,
         })
     }
@@ -147,20 +148,20 @@ impl Worker {
 
     /// Returns the addresses that have connections.
     pub(crate) async fn busy(&self, addresses: &BTreeSet<SocketAddr>) -> io::Result<BTreeSet<SocketAddr>> {
-        let mut servers = BTreeMap::new();
+        let mut servers = Vec::new();
         for (backend, loaded) in self.backends.iter().filter(|_| !addresses.is_empty()) {
             let located =
                 loaded.servers.iter().filter_map(|server| Some((server, server.address.filter(|at| addresses.contains(at))?)));
             servers.extend(located.map(|(server, address)| ((backend.clone(), server.name.clone()), address)));
         }
-        let backends: BTreeSet<&String> = servers.keys().map(|(backend, _)| backend).collect();
+        let backends: BTreeSet<&String> = servers.iter().map(|((backend, _), _)| backend).collect_set();
         if backends.is_empty() {
             return Ok(BTreeSet::new());
         }
         let commands: Vec<String> = backends.into_iter().map(|backend| format!("show stat {backend} 4 -1")).collect();
         let connections = servers::connections(&self.cli.execute(self.pid, &commands).await?);
         let has_connections = |server: &(String, String)| connections.get(server).is_some_and(|count| *count > 0);
-        Ok(servers.into_iter().filter(|(server, _)| has_connections(server)).map(|(_, address)| address).collect())
+        Ok(servers.into_iter().filter(|(server, _)| has_connections(server)).map(|(_, address)| address).collect_set())
     }
 }
 

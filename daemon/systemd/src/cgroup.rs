@@ -4,6 +4,7 @@ mod tree;
 
 pub use tree::{Counters, Process, Tree};
 
+use drover_core::ordered::Collect;
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -17,7 +18,7 @@ pub fn enforced_controllers(manager_cgroup: Option<&Path>) -> BTreeSet<String> {
     let directory = manager_cgroup.map_or(PathBuf::from(ROOT), |path| Path::new(ROOT).join(path));
     // The hierarchy of version 1 has no such file. In a hybrid setup it lists the controllers that version 1 does not use.
     let Ok(text) = std::fs::read_to_string(directory.join("cgroup.controllers")) else { return BTreeSet::new() };
-    text.split_whitespace().map(str::to_owned).collect()
+    text.split_whitespace().map(str::to_owned).collect_set()
 }
 
 /// Detects failed forks, which exceed `TasksMax=` of a unit. The counters of a control group cannot be read after its last

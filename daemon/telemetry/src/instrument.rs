@@ -3,8 +3,9 @@
 use prometheus_client::encoding::{EncodeLabelSet, EncodeMetric, LabelSetEncoder, MetricEncoder};
 use prometheus_client::metrics::family::{Family, MetricConstructor};
 use prometheus_client::metrics::{MetricType, counter, gauge, histogram};
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::fmt::Error;
+use std::hash::{Hash, Hasher};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -56,7 +57,7 @@ pub struct Description {
 /// Values that were computed for one page.
 #[derive(Debug, Default)]
 pub struct Samples {
-    by_name: BTreeMap<&'static str, Vec<(Vec<String>, f64)>>,
+    by_name: HashMap<&'static str, Vec<(Vec<String>, f64)>>,
 }
 
 impl Samples {
@@ -83,16 +84,35 @@ pub trait Instrument: Sync {
     fn encode(&self, encoder: MetricEncoder<'_>, samples: &Samples) -> Result<(), Error>;
 }
 
-/// Labels of a series.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct Labels<const N: usize> {
-    names: &'static [&'static str; N],
-    values: [&'static str; N],
+/// Most labels of a metric that is not computed.
+const LABELS_MAX: usize = 4;
+
+/// Labels of a series. One type for any number, so that the table of series is compiled once for each kind of metric.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Labels {
+    names: &'static [&'static str],
+    values: [&'static str; LABELS_MAX],
 }
 
-impl<const N: usize> EncodeLabelSet for Labels<N> {
+impl Labels {
+    fn new<const N: usize>(names: &'static [&'static str; N], given: [&'static str; N]) -> Self {
+        const { assert!(N <= LABELS_MAX) };
+        let mut values = [""; LABELS_MAX];
+        values[..N].copy_from_slice(&given);
+        Self { names, values }
+    }
+}
+
+/// All series of a metric have the same names.
+impl Hash for Labels {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        Hash::hash_slice(&self.values[..self.names.len()], state);
+    }
+}
+
+impl EncodeLabelSet for Labels {
     fn encode(&self, encoder: &mut LabelSetEncoder<'_>) -> Result<(), Error> {
-        let pairs: [(&str, &str); N] = std::array::from_fn(|at| (self.names[at], self.values[at]));
+        let pairs: Vec<(&str, &str)> = self.names.iter().copied().zip(self.values).collect();
         pairs.encode(encoder)
     }
 }
@@ -102,7 +122,7 @@ pub struct Counter<const N: usize = 0> {
     name: &'static str,
     labels: &'static [&'static str; N],
     help: &'static str,
-    family: OnceLock<Family<Labels<N>, counter::Counter>>,
+    family: OnceLock<Family<Labels, counter::Counter>>,
 }
 
 impl<const N: usize> Counter<N> {
@@ -118,10 +138,10 @@ impl<const N: usize> Counter<N> {
 
     /// Adds `more`.
     pub fn add(&self, values: [&'static str; N], more: u64) {
-        self.family().get_or_create(&Labels { names: self.labels, values }).inc_by(more);
+        self.family().get_or_create(&Labels::new(self.labels, values)).inc_by(more);
     }
 
-    fn family(&self) -> &Family<Labels<N>, counter::Counter> {
+    fn family(&self) -> &Family<Labels, counter::Counter> {
         self.family.get_or_init(Family::default)
     }
 }
@@ -145,7 +165,7 @@ pub struct Gauge<const N: usize = 0> {
     name: &'static str,
     labels: &'static [&'static str; N],
     help: &'static str,
-    family: OnceLock<Family<Labels<N>, gauge::Gauge>>,
+    family: OnceLock<Family<Labels, gauge::Gauge>>,
 }
 
 impl<const N: usize> Gauge<N> {
@@ -162,14 +182,14 @@ impl<const N: usize> Gauge<N> {
 
     /// Sets the value.
     pub fn set(&self, values: [&'static str; N], value: i64) {
-        self.family().get_or_create(&Labels { names: self.labels, values }).set(value);
+        self.family().get_or_create(&Labels::new(self.labels, values)).set(value);
     }
 
     fn add(&self, values: [&'static str; N], by: i64) {
-        self.family().get_or_create(&Labels { names: self.labels, values }).inc_by(by);
+        self.family().get_or_create(&Labels::new(self.labels, values)).inc_by(by);
     }
 
-    fn family(&self) -> &Family<Labels<N>, gauge::Gauge> {
+    fn family(&self) -> &Family<Labels, gauge::Gauge> {
         self.family.get_or_init(Family::default)
     }
 }
@@ -215,7 +235,7 @@ pub struct Histogram<const N: usize = 0> {
     labels: &'static [&'static str; N],
     help: &'static str,
     buckets: &'static [f64],
-    family: OnceLock<Family<Labels<N>, histogram::Histogram, Buckets>>,
+    family: OnceLock<Family<Labels, histogram::Histogram, Buckets>>,
 }
 
 impl<const N: usize> Histogram<N> {
@@ -231,7 +251,7 @@ impl<const N: usize> Histogram<N> {
 
     /// Records an observation.
     pub fn observe(&self, values: [&'static str; N], size: f64) {
-        self.family().get_or_create(&Labels { names: self.labels, values }).observe(size);
+        self.family().get_or_create(&Labels::new(self.labels, values)).observe(size);
     }
 
     /// Records a duration.
@@ -239,7 +259,7 @@ impl<const N: usize> Histogram<N> {
         self.observe(values, time.as_secs_f64());
     }
 
-    fn family(&self) -> &Family<Labels<N>, histogram::Histogram, Buckets> {
+    fn family(&self) -> &Family<Labels, histogram::Histogram, Buckets> {
         self.family.get_or_init(|| Family::new_with_constructor(Buckets(self.buckets)))
     }
 }
@@ -251,7 +271,7 @@ impl<const N: usize> Instrument for Histogram<N> {
 
     fn encode(&self, encoder: MetricEncoder<'_>, _: &Samples) -> Result<(), Error> {
         if N == 0 {
-            drop(self.family().get_or_create(&Labels { names: self.labels, values: [""; N] }));
+            drop(self.family().get_or_create(&Labels::new(self.labels, [""; N])));
         }
         self.family().encode(encoder)
     }
@@ -285,7 +305,7 @@ impl<const N: usize> Instrument for ComputedMetric<N> {
                 self.description.labels.iter().copied().zip(values.iter().map(String::as_str)).collect();
             let mut series = encoder.encode_family(&labels)?;
             match self.description.kind {
-                Kind::Counter => series.encode_counter::<Labels<0>, f64, f64>(value, None)?,
+                Kind::Counter => series.encode_counter::<Labels, f64, f64>(value, None)?,
                 Kind::Gauge | Kind::Histogram => series.encode_gauge(value)?,
             }
         }

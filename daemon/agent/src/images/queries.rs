@@ -8,6 +8,7 @@ use drover_api::agent::NodeReply;
 use drover_api::drover::{self as api, ApiVersion, ImageOperation, Time};
 use drover_core::ids::TaskId;
 use drover_core::node::FetchOutcome;
+use drover_core::ordered::Collect;
 use drover_core::unit::{Ledger, download_unit_name, plan_requested_pull, pull_unit_name};
 use drover_images::{Listed, Reference, Store};
 use drover_systemd::Systemd;
@@ -23,7 +24,7 @@ const REFERENCES_MAX: usize = 8;
 impl Images {
     /// Lists the store on a blocking thread.
     pub(crate) fn list(&self, ledger: &Ledger) -> impl Future<Output = NodeReply> + use<> {
-        let needed: BTreeSet<Reference> = references_to_start(ledger).filter_map(|text| text.parse().ok()).collect();
+        let needed: Vec<Reference> = references_to_start(ledger).filter_map(|text| text.parse().ok()).collect();
         let shared = Arc::clone(&self.0);
         async move {
             // Every viewer can ask for it, and each reads the configurations of all images.
@@ -104,7 +105,7 @@ impl Images {
         let node = &self.0.node;
         let digests = || {
             let all = background::block_in_place(|| stored(node)).map_err(|error| format!("{error:#}"))?;
-            Ok::<BTreeSet<String>, String>(all.iter().map(|listed| listed.digest.to_string()).collect())
+            Ok::<BTreeSet<String>, String>(all.iter().map(|listed| listed.digest.to_string()).collect_set())
         };
         let before = digests()?;
         if before.is_empty() {
@@ -127,7 +128,7 @@ fn stored(node: &NodeImages) -> anyhow::Result<Vec<Listed>> {
 }
 
 /// `needed`: the references of the tasks that are to start.
-fn list(node: &NodeImages, needed: &BTreeSet<Reference>) -> anyhow::Result<api::Images> {
+fn list(node: &NodeImages, needed: &[Reference]) -> anyhow::Result<api::Images> {
     let (all, running) = (stored(node)?, node.images_of_layers()?);
     let describe = |Listed { digest, size, references, last_used }: &Listed| api::Image {
         digest: digest.to_string(),

@@ -5,6 +5,7 @@
 use super::output::Output;
 use drover_core::health::{ProbeReport, ProbeResult};
 use drover_core::node::ProbeRequest;
+use drover_core::ordered::Collect;
 use drover_core::sandbox::Manager;
 use drover_core::task::{Program, TaskSpec};
 use drover_core::time::{Millis, Timestamp};
@@ -96,7 +97,7 @@ impl Command {
             ("StandardOutput", text("null")),
             ("LogLevelMax", V::I32(SYSLOG_LEVEL)),
         ];
-        let mut properties: BTreeMap<String, V> = planned.properties.into_iter().collect();
+        let mut properties: BTreeMap<String, V> = planned.properties.into_iter().collect_map();
         properties.retain(|name, _| !EXCLUDED_PROPERTIES.contains(&name.as_str()));
         properties.extend(own.map(|(name, value)| (name.to_owned(), value)));
         if let (Some(_), Some(images)) = (&spec.image, &facts.images) {

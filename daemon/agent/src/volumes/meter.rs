@@ -3,8 +3,9 @@
 use super::tree::walk_tree;
 use drover_api::agent::VolumeUsage;
 use drover_core::ids::VolumeId;
+use drover_core::ordered::Order;
 use drover_core::unit::is_volume_id;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -21,7 +22,7 @@ const BLOCK_BYTES: u64 = 512;
 
 /// The last measurement of each volume of the node.
 #[derive(Debug, Default)]
-pub(super) struct Meter(BTreeMap<VolumeId, Measurement>);
+pub(super) struct Meter(HashMap<VolumeId, Measurement>);
 
 #[derive(Debug)]
 struct Measurement {
@@ -34,9 +35,9 @@ struct Measurement {
 impl Meter {
     /// Measures the volumes in `directory` that are due, and returns all measurements. `written`: those that tasks may have written since
     /// the last call. Blocks.
-    pub(super) fn measure(&mut self, directory: &Path, written: &BTreeSet<VolumeId>) -> Vec<(VolumeId, VolumeUsage)> {
+    pub(super) fn measure(&mut self, directory: &Path, written: &HashSet<VolumeId>) -> Vec<(VolumeId, VolumeUsage)> {
         let names = directory.read_dir().into_iter().flatten().flatten();
-        let ids: BTreeSet<_> =
+        let ids: HashSet<_> =
             names.filter_map(|entry| entry.file_name().to_str().map(VolumeId::new)).filter(is_volume_id).collect();
         self.0.retain(|id, _| ids.contains(id));
         for id in ids {
@@ -49,7 +50,9 @@ impl Meter {
                 *last = Measurement { usage, next_at, is_outdated: is_written };
             }
         }
-        self.0.iter().filter_map(|(id, last)| Some((id.clone(), last.usage?))).collect()
+        let mut all: Vec<_> = self.0.iter().filter_map(|(id, last)| Some((id.clone(), last.usage?))).collect();
+        all.order_by(|a, b| a.0.cmp(&b.0));
+        all
     }
 }
 
@@ -99,10 +102,10 @@ mod tests {
         std::os::unix::fs::symlink(at("b.partial"), at("a/link")).unwrap();
         fs::File::create(at("a/hole")).unwrap().set_len(1 << 30).unwrap();
         let mut meter = Meter::default();
-        let measured = meter.measure(volumes.path(), &BTreeSet::new());
+        let measured = meter.measure(volumes.path(), &HashSet::new());
         let [(id, usage)] = &measured[..] else { panic!("{measured:?}") };
         assert_eq!((id.as_str(), usage.used_bytes >> 17, usage.is_enforced), ("a", 8, false));
         fs::remove_dir_all(at("a")).unwrap();
-        assert_eq!(meter.measure(volumes.path(), &BTreeSet::new()), []);
+        assert_eq!(meter.measure(volumes.path(), &HashSet::new()), []);
     }
 }

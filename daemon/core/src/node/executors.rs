@@ -16,6 +16,7 @@ use super::effect::ExecutorEffect;
 use super::input::{ExecutorEvent, ExecutorStatus};
 use super::units::Units;
 use crate::ids::{FrameworkTaskId, TaskId};
+use crate::ordered::{Collect, Order};
 use crate::resources::Scalars;
 use crate::task::{ExecutorUpdate, Reason, TaskState, TaskStatus, Workload};
 use crate::time::Now;
@@ -158,7 +159,7 @@ impl Executors {
         let connection = self.connections.entry(id.clone()).or_insert_with(|| Connection::new(executor, now));
         connection.subscription = Some(subscription);
         connection.since = now;
-        connection.undelivered = undelivered.collect();
+        connection.undelivered = undelivered.collect_set();
         connection.killed.clear();
         connection.is_shut_down = false;
     }
@@ -269,7 +270,7 @@ impl Executors {
                 if !connection.is_ready(process) {
                     continue;
                 }
-                lacking.sort_by_key(|(_, task)| task.spec.group_member().map(|member| member.position));
+                lacking.order_by_key(|(_, task)| task.spec.group_member().map(|member| member.position));
                 let tasks = lacking.iter().map(|(id, _)| (*id).clone()).collect();
                 self.effects.push((executor.clone(), ExecutorEffect::LaunchGroup { tasks }));
             }

@@ -12,6 +12,7 @@
 use super::effect::Effect;
 use crate::ids::TaskId;
 use crate::image::ImageSource;
+use crate::ordered::Collect;
 use crate::secret::SecretRef;
 use crate::store_paths::{self, StorePath};
 use crate::task::TaskSpec;
@@ -140,7 +141,7 @@ impl Fetches {
             (None, Some(_), Needs::Downloads(_)) => Fetch::SlowDownloads,
             (None, Some(_), _) => Fetch::Slow { count: needs.count() },
         };
-        waiting.map(|(id, steps)| (id.clone(), steps.next().map_or(Fetch::Present, |needs| state(id, needs)))).collect()
+        waiting.map(|(id, steps)| (id.clone(), steps.next().map_or(Fetch::Present, |needs| state(id, needs)))).collect_map()
     }
 
     /// Records the result of a fetch.
@@ -183,7 +184,7 @@ impl Fetches {
     pub(super) fn paths(&self) -> BTreeSet<&StorePath> {
         let all = self.named.values().flat_map(|steps| &steps.all);
         let all = all.filter_map(|named| if let Needs::Paths(paths) = named { Some(paths.iter()) } else { None });
-        all.flatten().collect()
+        all.flatten().collect_set()
     }
 
     /// Fetches what a task needs next, unless that is being fetched for another.

@@ -8,6 +8,7 @@ use super::status_texts::StatusTexts;
 use super::units::Units;
 use crate::health::Health;
 use crate::ids::TaskId;
+use crate::ordered::Collect;
 use crate::permissions::Permissions;
 use crate::reservation::VolumeKey;
 use crate::sandbox;
@@ -45,7 +46,7 @@ const STATUSES_PER_MESSAGE: usize = 256;
 const DATA_BYTES_PER_MESSAGE: usize = 1 << 20;
 
 /// Failed queries of the journal, a second apart, after which it is assumed to have no entry.
-const JOURNAL_QUERIES_MAX: u32 = 10;
+const JOURNAL_QUERIES_MAX: u64 = 10;
 
 /// Minimum time between two reconciliations. Each examines every task, and a single start causes a dozen inputs.
 const RECONCILE_INTERVAL_MIN: Duration = Duration::from_millis(10);
@@ -71,7 +72,7 @@ pub struct AgentState {
     units: Units,
     journal_results: BTreeMap<TaskId, JournalResult>,
     /// Number of failed queries of the journal per task, since its last start.
-    failed_queries: BTreeMap<TaskId, u32>,
+    failed_queries: BTreeMap<TaskId, u64>,
     /// See [`ReconcileInput::unconfirmed_starts`].
     unconfirmed_starts: BTreeSet<TaskId>,
     /// See [`ReconcileInput::rejected_starts`].
@@ -163,7 +164,7 @@ impl AgentState {
                 self.has_leader = true;
                 self.leaderless_since = None;
                 let tasks = self.ledger.tasks.iter();
-                self.outbox = tasks.filter(|(_, task)| task.status.is_some()).map(|(id, _)| id.clone()).collect();
+                self.outbox = tasks.filter(|(_, task)| task.status.is_some()).map(|(id, _)| id.clone()).collect_set();
                 self.sent.clear();
                 self.send_at = (!self.outbox.is_empty()).then_some(now.monotonic);
             }
@@ -356,7 +357,7 @@ impl AgentState {
     fn changes_of(&self, assignment: Assignment) -> Option<Record> {
         let Assignment { generation, full, tasks, removed, volumes } = assignment;
         let ledger = &self.ledger;
-        let listed: BTreeSet<&TaskId> = tasks.iter().map(|task| &task.id).collect();
+        let listed: BTreeSet<&TaskId> = tasks.iter().map(|task| &task.id).collect_set();
         let removed: Vec<TaskId> = if full {
             ledger
                 .tasks
@@ -599,7 +600,7 @@ impl AgentState {
             .map(|(task, _)| task)
             .filter(|task| self.status_texts.may_report(task, now))
             .cloned()
-            .collect()
+            .collect_set()
     }
 
     fn collect_garbage(&mut self, now: Timestamp) {

@@ -5,6 +5,7 @@
 use super::effect::Effect;
 use super::input::CallError;
 use crate::ids::TaskId;
+use crate::ordered::Collect;
 use crate::task::Usage;
 use crate::time::Timestamp;
 use crate::unit::{ActiveState, Ledger, ListedUnit, ObservedUnit, UnitPatch, UnitPlan, is_unit_of_a_task, unit_name};
@@ -48,7 +49,7 @@ impl Units {
 
     /// Units for which no further action is decided: their operation is in progress or has just failed.
     pub(super) fn unavailable(&self) -> BTreeSet<String> {
-        self.in_progress.union(&self.backing_off).cloned().collect()
+        self.in_progress.union(&self.backing_off).cloned().collect_set()
     }
 
     /// Whether some processes have outlived their main process so recently that they may still exit by themselves.
@@ -58,7 +59,7 @@ impl Units {
 
     /// systemd is connected and has these units.
     pub(super) fn connect(&mut self, units: Vec<ObservedUnit>) {
-        let present: BTreeSet<String> = units.iter().map(|unit| unit.name.clone()).collect();
+        let present: BTreeSet<String> = units.iter().map(|unit| unit.name.clone()).collect_set();
         self.known.values_mut().filter(|unit| !present.contains(&unit.name)).for_each(|unit| unit.is_loaded = false);
         self.known.extend(units.into_iter().map(|unit| (unit.name.clone(), unit)));
         self.has_bus = true;
@@ -265,7 +266,7 @@ impl Units {
     /// Removes units that no longer exist and that no task needs.
     pub(super) fn remove_stale(&mut self, ledger: &Ledger) {
         let live = ledger.tasks.iter().filter(|(_, task)| !task.is_terminal());
-        let needed: BTreeSet<String> = live.map(|(id, _)| unit_name(id)).collect();
+        let needed: BTreeSet<String> = live.map(|(id, _)| unit_name(id)).collect_set();
         self.known.retain(|name, unit| unit.is_loaded || self.in_progress.contains(name) || needed.contains(name));
     }
 }

@@ -14,6 +14,7 @@ use crate::container::{HostVolume, Network};
 use crate::file::TaskFile;
 use crate::ids::TaskId;
 use crate::image::{SANDBOX, TaskImage};
+use crate::ordered::Collect;
 use crate::sandbox::{OF_DROVER, PropertyError, PropertyValue};
 use crate::task::TaskSpec;
 use serde::{Deserialize, Serialize};
@@ -101,7 +102,7 @@ pub(super) fn run_image(
     devices: &[String],
 ) -> EnvironmentFile {
     use PropertyValue as V;
-    let mut env: BTreeMap<String, String> = of_node.into_iter().collect();
+    let mut env: BTreeMap<String, String> = of_node.into_iter().collect_map();
     env.extend(spec.env.iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
     env.entry("MESOS_SANDBOX".to_owned()).or_insert_with(|| SANDBOX.to_owned());
     if let Some(name) = &facts.name {

@@ -12,6 +12,7 @@ use super::name::unit_name;
 use super::observed::ObservedUnit;
 use crate::device::{self, GPUS, NodeDevice};
 use crate::ids::TaskId;
+use crate::ordered::Order;
 use crate::permissions::is_within;
 use crate::sandbox::{self, Manager, PropertyValue};
 use crate::task::TaskSpec;
@@ -115,7 +116,7 @@ pub(super) fn grant(spec: &TaskSpec, facts: &NodeFacts, holders: &Holders) -> Re
         }
         grant.paths.extend(paths);
     }
-    grant.paths.sort();
+    grant.paths.order();
     grant.paths.dedup();
     Ok(grant)
 }

@@ -10,6 +10,7 @@
 //! ```
 
 use crate::ids::{AgentId, TaskId};
+use crate::ordered::Collect;
 use crate::reservation::VolumeKey;
 use crate::task::{Reason, TaskSpec, TaskState, TaskStatus};
 use crate::time::Timestamp;
@@ -396,7 +397,7 @@ impl Ledger {
             removed: Vec::new(),
             volumes,
         };
-        let volumes = [self.volumes.union(&self.destroyed_volumes).cloned().collect(), self.volumes.clone()];
+        let volumes = [self.volumes.union(&self.destroyed_volumes).cloned().collect_set(), self.volumes.clone()];
         let needed = &volumes[usize::from(self.destroyed_volumes.is_empty())..];
         let has_volumes = |volumes: &BTreeSet<VolumeKey>| !volumes.is_empty() || !self.destroyed_volumes.is_empty();
         let assigned = needed.iter().map(|volumes| assigned(has_volumes(volumes).then(|| volumes.clone())));

@@ -12,6 +12,7 @@ use super::output::with_pipe;
 use super::volumes::{check_volumes, mount_volumes};
 use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_TASK};
 use crate::ids::TaskId;
+use crate::ordered::Collect;
 use crate::permissions::is_within;
 use crate::reservation::check_container_paths;
 use crate::sandbox::{self, Manager, PropertyError, PropertyValue};
@@ -117,7 +118,7 @@ pub fn plan_with_devices(
     let shared = || slice_with_space(&slice_of(&facts.task_slice, &spec.workload), units_per_slice);
     let slice = counting_slice(task, spec, facts).unwrap_or_else(shared);
     let description = describe(&spec.workload);
-    let mut properties = BTreeMap::from(base_properties(task, spec, facts));
+    let mut properties = base_properties(task, spec, facts).into_iter().collect_map();
     let of_node: Vec<(String, String)> = limits::variables(spec, facts).chain(grant.variables.iter().cloned()).collect();
     let environment = match spec.image.as_deref().zip(facts.images.as_ref()) {
         Some((image, images)) => run_image(&mut properties, task, spec, (image, images), facts, of_node, &grant.paths),
@@ -142,7 +143,7 @@ pub fn plan_with_devices(
         properties.insert("NotifyAccess", PropertyValue::Text("all".to_owned()));
     }
     let mut properties: BTreeMap<String, PropertyValue> =
-        properties.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+        properties.into_iter().map(|(name, value)| (name.to_owned(), value)).collect_map();
     properties.extend(requested_properties(spec));
     // The task's own properties come last and override the defaults. Those that it must not override are rejected
     // before.
@@ -255,7 +256,7 @@ fn command(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts, of_node: &[(String
     let sandbox = format!("{}/{}", facts.state_root, sandbox_directory(task));
     let api_url = facts.api.as_ref().map(|api| format!("http://{api}"));
     let of_node = of_node.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-    let mut env: BTreeMap<&str, &str> = of_node.chain(spec.env.iter()).collect();
+    let mut env: BTreeMap<&str, &str> = of_node.chain(spec.env.iter()).collect_map();
     // Their values are in another file, which systemd reads after this one.
     env.extend(spec.options.secret_env.keys().map(|name| (name.as_str(), "")));
     env.entry("MESOS_SANDBOX").or_insert(&sandbox);

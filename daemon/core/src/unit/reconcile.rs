@@ -15,6 +15,7 @@ use super::status::{
 };
 use crate::health::Health;
 use crate::ids::TaskId;
+use crate::ordered::{Collect, Order};
 use crate::sandbox;
 use crate::task::{Reason, TaskState, TaskStatus};
 use crate::time::Timestamp;
@@ -146,7 +147,7 @@ pub fn reconcile(input: &ReconcileInput<'_>) -> Vec<UnitAction> {
     }
     start_in_rotation(input, starts, &mut actions);
     if input.has_full_assignment {
-        let claimed: BTreeSet<&String> = names.iter().collect();
+        let claimed: BTreeSet<&String> = names.iter().collect_set();
         let orphans =
             input.units.values().filter(|unit| !claimed.contains(&unit.name) && !input.in_progress.contains(&unit.name));
         actions.extend(orphans.filter_map(stop_orphan));
@@ -165,14 +166,14 @@ fn start_in_rotation(input: &ReconcileInput<'_>, mut starts: Vec<StartCandidate<
     for task in input.ledger.tasks.values().filter(is_starting) {
         *turns.entry(task.spec.workload.name()).or_default() += 1;
     }
-    starts.sort_by_key(|start| (start.task_input.task.assigned_generation, start.task_input.id));
+    starts.order_by_key(|start| (start.task_input.task.assigned_generation, start.task_input.id));
     let mut rotation: Vec<(usize, StartCandidate<'_>)> = Vec::with_capacity(starts.len());
     for start in starts {
         let turn = turns.entry(start.task_input.task.spec.workload.name()).or_default();
         rotation.push((*turn, start));
         *turn += 1;
     }
-    rotation.sort_by_key(|(turn, _)| *turn);
+    rotation.order_by_key(|(turn, _)| *turn);
 
     let mut budget = StartBudget { units_per_slice: UnitsPerSlice::new(), starts: input.starts_max, devices: Holders::new() };
     for unit in input.units.values().filter(|unit| unit.is_loaded || input.in_progress.contains(&unit.name)) {

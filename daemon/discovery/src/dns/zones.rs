@@ -20,6 +20,7 @@
 //! `edge`, `leader` and `node` are reserved: they take precedence over apps with these names.
 
 use drover_core::ids::{AppId, TaskId};
+use drover_core::ordered::Collect;
 use drover_core::services::{InstanceState, Service, ServiceDefinition, ServiceInstance, ServiceNode, Services};
 use hickory_proto::rr::rdata::{PTR, SOA, SRV};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
@@ -235,7 +236,7 @@ impl Zones {
     }
 
     fn leader(&self) -> Resolution<'_> {
-        Resolution::Addresses(self.services.leader.into_iter().collect())
+        Resolution::Addresses(self.services.leader.into_iter().collect_set())
     }
 
     /// The edges whose HAProxy is running. If there are none, all edges, because clients handle a refused connection better
@@ -247,7 +248,7 @@ impl Zones {
 
     fn nodes(&self, is_wanted: impl Fn(&ServiceNode) -> bool) -> Resolution<'_> {
         let wanted = self.services.nodes.values().filter(|node| is_wanted(node));
-        Resolution::Addresses(wanted.map(|node| node.address).collect())
+        Resolution::Addresses(wanted.map(|node| node.address).collect_set())
     }
 
     /// The PTR records of a name below `arpa`.
@@ -286,7 +287,7 @@ impl Zones {
 
     fn addresses(&self, apps: &[AppId], is_all: bool) -> Resolution<'_> {
         let instances = self.services_of(apps).flat_map(|(_, service)| instances(service, is_all));
-        Resolution::Addresses(instances.map(|(_, instance)| instance.address).collect())
+        Resolution::Addresses(instances.map(|(_, instance)| instance.address).collect_set())
     }
 
     /// The host ports of the ports whose indexes `choose` returns. `None` if no app has such a port.

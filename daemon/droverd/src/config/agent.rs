@@ -5,6 +5,7 @@ use super::values::{address, fit, host_and_port, meant_as_megabytes, ports, set,
 use drover_agent::{AgentConfig, ApiListen, Manager, MetricsListen};
 use drover_core::agent::{ABSENCE_MAX, ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX};
 use drover_core::ids::{GroupId, JobName, Role};
+use drover_core::ordered::Collect;
 use drover_core::permissions::{ANY_USER, EVERYTHING, Permissions, is_within};
 use drover_core::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, ResourceName};
 use drover_core::sandbox;
@@ -197,7 +198,7 @@ fn custom_resources(reader: &mut Reader<'_>) -> CustomResources {
         let only = value.as_table().filter(|table| table.len() == 1).and_then(|table| table.iter().next());
         let value = match only {
             None if value.is_integer() || value.is_float() => CustomValue::Milli(milli(value)?),
-            Some((key, items)) if key == "set" => CustomValue::Set(BTreeSet::from_iter(texts(items)?).into()),
+            Some((key, items)) if key == "set" => CustomValue::Set(texts(items)?.into_iter().collect_set().into()),
             Some((key, ranges)) if key == "ranges" => CustomValue::Ranges(ports(ranges)?),
             _ => return Err(r#"must be a number, { set = ["a", "b"] } or { ranges = ["1-10"] }"#.to_owned()),
         };

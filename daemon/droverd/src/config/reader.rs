@@ -2,6 +2,7 @@
 //! never read are unknown, which is also an error.
 
 use drover_api::units;
+use drover_core::ordered::Collect;
 use drover_core::time::Millis;
 use std::collections::BTreeMap;
 use toml::{Table, Value};
@@ -89,7 +90,9 @@ impl<'f> Reader<'f> {
             return BTreeMap::new();
         };
         let tables = tables.into_iter();
-        tables.map(|(name, value)| (name.clone(), self.sub_table(&format!("{key}.{name}"), Some(value), &mut read))).collect()
+        tables
+            .map(|(name, value)| (name.clone(), self.sub_table(&format!("{key}.{name}"), Some(value), &mut read)))
+            .collect_map()
     }
 
     /// Reads all values below `key`, whatever their names are; `read` also gets the name. Leaves out invalid ones.
@@ -110,7 +113,7 @@ impl<'f> Reader<'f> {
                 None
             }
         };
-        values.into_iter().filter_map(read).collect()
+        values.into_iter().filter_map(read).collect_map()
     }
 
     fn sub_table<T>(&mut self, key: &str, value: Option<Value>, read: impl FnOnce(&mut Reader<'_>) -> T) -> T {
@@ -162,12 +165,16 @@ pub(crate) fn texts(value: &Value) -> Result<Vec<String>, String> {
 /// A table of texts. Numbers and booleans are converted to text.
 pub(crate) fn text_map(value: &Value) -> Result<BTreeMap<String, String>, String> {
     let table = value.as_table().ok_or("must be a table of texts")?;
-    let read = |(key, value): (&String, &Value)| match value {
-        Value::String(text) => Ok((key.clone(), text.clone())),
-        Value::Integer(_) | Value::Float(_) | Value::Boolean(_) => Ok((key.clone(), value.to_string())),
-        _ => Err(format!("{key} must be a text")),
-    };
-    table.iter().map(read).collect()
+    let mut texts = BTreeMap::new();
+    for (key, value) in table {
+        let text = match value {
+            Value::String(text) => text.clone(),
+            Value::Integer(_) | Value::Float(_) | Value::Boolean(_) => value.to_string(),
+            _ => return Err(format!("{key} must be a text")),
+        };
+        texts.insert(key.clone(), text);
+    }
+    Ok(texts)
 }
 
 /// An integer within a range.

@@ -1,6 +1,7 @@
 //! Reads and validates values that several tables use.
 
 use super::reader::{duration, size, text, texts};
+use drover_core::ordered::Collect;
 use drover_core::resources::Ports;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -85,7 +86,7 @@ pub(super) fn size_within(
 /// Reads a list of texts and validates each.
 pub(super) fn set(value: &toml::Value, check: impl Fn(&str) -> Result<(), String>) -> Result<BTreeSet<String>, String> {
     let texts = texts(value)?;
-    texts.iter().try_for_each(|text| check(text)).map(|()| texts.into_iter().collect())
+    texts.iter().try_for_each(|text| check(text)).map(|()| texts.into_iter().collect_set())
 }
 
 pub(super) fn ports(value: &toml::Value) -> Result<Ports, String> {

@@ -4,7 +4,7 @@
 use drover_agent::walk_tree;
 use drover_syscalls::{Project, files_of_project, limit_project, project_of, set_project};
 use rustix::fs::{FileType, Mode, OFlags, openat};
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::fs::{DirBuilder, File};
 use std::io;
 use std::ops::Range;
@@ -19,7 +19,7 @@ const LOCK: &str = "/var/lib/private";
 
 /// Limits the bytes of directories together, on each file system that has project quotas. Without `bytes`, a limit is removed.
 pub(crate) fn limit(directories: &[&Path], bytes: Option<u64>) -> io::Result<()> {
-    let mut projects = BTreeMap::new();
+    let mut projects = HashMap::new();
     for path in directories {
         let directory = File::open(path)?;
         if files_of_project(&directory, PROJECTS.start).is_err() {
