@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use drover_core::event::Event;
-use drover_core::state::ClusterState;
+use drover_core::state::{ClusterState, Replaced};
 
 /// Gets the progress in its order. It must not block, except in [`Progress::BeforeSnapshot`].
 pub type Observer = Arc<dyn Fn(Progress<'_>) + Send + Sync>;
@@ -22,8 +22,8 @@ pub enum Progress<'a> {
     Command {
         /// Its entry.
         index: u64,
-        /// The state before it, if a principal has requested it.
-        before: Option<&'a ClusterState>,
+        /// The definitions before it, if a principal has requested it.
+        before: Option<&'a Replaced>,
         /// The state after it.
         after: &'a ClusterState,
         /// Its events.

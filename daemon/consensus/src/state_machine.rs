@@ -6,7 +6,7 @@
 use std::io;
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
-use drover_core::state::{ClusterState, Command, check_supported};
+use drover_core::state::{ClusterState, Command, Replaced, check_supported};
 use openraft::storage::RaftStateMachine;
 use openraft::{EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder, StorageIOError};
 use tokio::sync::watch;
@@ -111,7 +111,7 @@ impl StateMachine {
         let mut results = Vec::with_capacity(payload.batch.commands().len());
         let mut apply = |state: &mut ClusterState| {
             for command in payload.batch.commands() {
-                let before = matches!(command, Command::By { .. }).then(|| state.clone());
+                let before = matches!(command, Command::By { .. }).then(|| Replaced::by(command, state));
                 let applied = state.apply(command);
                 let (index, before) = (log_id.index, before.as_ref());
                 (self.observer)(Progress::Command { index, before, after: state, events: &applied.events });

@@ -1,8 +1,8 @@
-//! The response to a request for who has changed what.
+//! Who has changed what: the record of changes, and the response to a request for them.
 
 use crate::reader::{Cursor, Reader};
-use crate::record::{CHANGES, Position, Record};
-use drover_api::drover::{ApiVersion, RecordedChanges};
+use crate::record::{CHANGES, Changes, Position, Record};
+use drover_api::drover::{ApiVersion, RecordedChange, RecordedChanges};
 use drover_core::time::Timestamp;
 use std::ops::Range;
 
@@ -23,29 +23,59 @@ pub struct ChangeFilter {
     pub before: Option<Cursor>,
 }
 
+impl Changes {
+    /// Most changes in one record.
+    pub(crate) const MAX: usize = 64;
+
+    /// `list` is not empty.
+    pub(crate) fn new(list: &[RecordedChange]) -> serde_json::Result<Self> {
+        let mut names = String::new();
+        for RecordedChange { event, .. } in list {
+            for (name, end) in [(&event.app, '\t'), (&event.job, '\t'), (&event.by, '\n')] {
+                names.extend(name.as_deref().unwrap_or_default().lines());
+                names.push(end);
+            }
+        }
+        Ok(Self { at: Timestamp(list[0].event.at.millis()), names, list: serde_json::value::to_raw_value(list)? })
+    }
+}
+
 impl Reader {
     /// A page of changes.
     pub fn changes(&self, filter: &ChangeFilter, now: Timestamp) -> RecordedChanges {
-        let decode = |at: Timestamp, tie: &str, value: &[u8]| {
-            let names = str::from_utf8(value.get(Position::BYTES..)?).ok()?.to_owned();
-            Some((Cursor { at, tie: tie.to_owned() }, Position::decode(value)?, names))
+        let decode = |at: Timestamp, _tie: &str, value: &[u8]| {
+            Some((at, Position::decode(value)?, str::from_utf8(value.get(Position::BYTES..)?).ok()?.to_owned()))
         };
         let matches = |names: &str| {
-            let mut pairs = names.splitn(3, '\n').zip([&filter.app, &filter.job, &filter.by]);
+            let mut pairs = names.splitn(3, '\t').zip([&filter.app, &filter.job, &filter.by]);
             pairs.all(|(name, wanted)| wanted.as_deref().is_none_or(|wanted| wanted == name))
         };
-        let all = self.scan(CHANGES.to_vec(), filter.times.clone(), filter.before.as_ref(), decode);
-        let mut found = all.filter(|(_, _, names)| matches(names));
-        let page: Vec<_> = found.by_ref().take(filter.limit).collect();
-        let changes = page.iter().filter_map(|(_, position, _)| match self.record(*position)? {
-            Record::Change(change) => Some(*change),
-            Record::Run { .. } | Record::Skipped { .. } => None,
-        });
+        let (mut changes, mut last, mut next) = (Vec::new(), None, None);
+        'page: for (at, first, names) in self.scan(CHANGES.to_vec(), filter.times.clone(), filter.before.as_ref(), decode) {
+            let (lines, mut list) = (names.lines().collect::<Vec<_>>(), None);
+            for number in (0..lines.len()).rev().filter(|number| matches(lines[*number])) {
+                let cursor = Cursor { at, tie: Position(first.0, first.1.saturating_add(number as u32)).tie() };
+                if filter.before.as_ref().is_some_and(|before| cursor >= *before) {
+                    continue;
+                }
+                if changes.len() == filter.limit {
+                    next = last;
+                    break 'page;
+                }
+                last = Some(cursor);
+                changes.extend(list.get_or_insert_with(|| self.changes_at(first).unwrap_or_default()).get(number).cloned());
+            }
+        }
         RecordedChanges {
             api_version: ApiVersion,
-            changes: changes.collect(),
-            next: found.next().and(page.last()).map(|(cursor, ..)| cursor.to_string()),
+            changes,
+            next: next.as_ref().map(Cursor::to_string),
             incomplete_until: self.incomplete_until(filter.times.start, now),
         }
+    }
+
+    fn changes_at(&self, position: Position) -> Option<Vec<RecordedChange>> {
+        let Record::Changes(changes) = self.record(position)? else { return None };
+        self.read(|_| Ok(serde_json::from_slice(changes.list.get().as_bytes())?))
     }
 }

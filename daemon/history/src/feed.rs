@@ -8,7 +8,7 @@ use drover_api::{chronos, secret, v2};
 use drover_core::event::{Event, EventKind};
 use drover_core::ids::JobName;
 use drover_core::notifier::Notifier;
-use drover_core::state::{AppRecord, ClusterState, JobEntry};
+use drover_core::state::{AppRecord, ClusterState, JobEntry, Replaced};
 use serde_json::Value;
 use std::sync::Arc;
 
@@ -38,8 +38,8 @@ enum Definitions {
     Notifier([Option<Arc<Notifier>>; 2]),
 }
 
-/// The facts of one command in the entry `index`. `before` is the state before it, if a principal has requested it.
-pub(crate) fn facts(index: u64, before: Option<&ClusterState>, after: &ClusterState, events: &[Event]) -> Vec<Fact> {
+/// The facts of one command in the entry `index`. `before` has the definitions before it, if a principal has requested it.
+pub(crate) fn facts(index: u64, before: Option<&Replaced>, after: &ClusterState, events: &[Event]) -> Vec<Fact> {
     let created_at = |state: &ClusterState, job: &JobName| state.jobs.get(job).map(|entry| entry.record.created_at);
     let mut facts = Vec::new();
     for event in events {
@@ -51,18 +51,20 @@ pub(crate) fn facts(index: u64, before: Option<&ClusterState>, after: &ClusterSt
                 Fact::Record(Record::Skipped { created_at, at: event.at, by: event.by.clone(), slots: slots.clone() })
             }),
             EventKind::JobRemoved(job) => {
-                before.and_then(|before| created_at(before, job)).map(|created_at| Fact::JobRemoved(subject(job, created_at)))
+                before.and_then(|before| before.job(job)).map(|entry| Fact::JobRemoved(subject(job, entry.record.created_at)))
             }
             _ => None,
         });
-        let Some(states) = before.map(|before| [before, after]) else { continue };
+        let Some(before) = before else { continue };
         let definitions = match &event.kind {
-            EventKind::AppChanged(app) => Definitions::App(states.map(|state| state.apps.share(&app.id))),
-            EventKind::AppRemoved(id) => Definitions::App(states.map(|state| state.apps.share(id))),
+            EventKind::AppChanged(app) => Definitions::App([before.app(&app.id), after.apps.share(&app.id)]),
+            EventKind::AppRemoved(id) => Definitions::App([before.app(id), after.apps.share(id)]),
             EventKind::JobChanged(job) | EventKind::JobRemoved(job) => {
-                Definitions::Job(states.map(|state| state.jobs.share(job)))
+                Definitions::Job([before.job(job), after.jobs.share(job)])
             }
-            EventKind::NotifierChanged { name, .. } => Definitions::Notifier(states.map(|state| state.notifiers.share(name))),
+            EventKind::NotifierChanged { name, .. } => {
+                Definitions::Notifier([before.notifier(name), after.notifiers.share(name)])
+            }
             // These follow from a change that has an event of its own, or a framework causes them by connecting.
             EventKind::TaskChanged(_)
             | EventKind::HealthChanged { .. }
@@ -79,7 +81,11 @@ pub(crate) fn facts(index: u64, before: Option<&ClusterState>, after: &ClusterSt
 }
 
 impl Change {
-    pub(crate) fn into_record(self) -> Record {
+    pub(crate) fn at(&self) -> api::Time {
+        self.event.at
+    }
+
+    pub(crate) fn into_recorded(self) -> RecordedChange {
         let Self { event, definitions } = self;
         let mut recorded = RecordedChange { event, change: None, fields: Vec::new(), instances_from: None, instances_to: None };
         // Hidden values are compared too. Only the paths are kept, which every viewer sees.
@@ -96,30 +102,82 @@ impl Change {
                         (recorded.change, recorded.fields) = (Some(ChangeKind::Update), vec!["/instances".to_owned()]);
                     }
                     _ => compare(&mut recorded, &records, |record| {
-                        serde_json::to_value(v2::app::App::definition(&record.app, &v2::embed::Embed::default()))
+                        serde_json::to_vec(&v2::app::App::definition(&record.app, &v2::embed::Embed::default()))
                     }),
                 }
             }
             Definitions::Job(entries) => {
-                compare(&mut recorded, &entries, |entry| serde_json::to_value(chronos::job(entry, chronos::Version::Two)));
+                compare(&mut recorded, &entries, |entry| serde_json::to_vec(&chronos::job(entry, chronos::Version::Two)));
             }
             Definitions::Notifier(notifiers) => {
-                compare(&mut recorded, &notifiers, |notifier| serde_json::to_value(NotifierDefinition::from(notifier)));
+                compare(&mut recorded, &notifiers, |notifier| serde_json::to_vec(&NotifierDefinition::from(notifier)));
             }
         });
-        Record::Change(Box::new(recorded))
+        recorded
     }
 }
 
-fn compare<T>(recorded: &mut RecordedChange, definitions: &[Option<Arc<T>>; 2], show: fn(&T) -> serde_json::Result<Value>) {
+fn compare<T>(recorded: &mut RecordedChange, definitions: &[Option<Arc<T>>; 2], show: fn(&T) -> serde_json::Result<Vec<u8>>) {
     recorded.change = Some(match definitions {
         [_, None] => ChangeKind::Remove,
         [None, _] => ChangeKind::Create,
         [Some(before), Some(after)] => {
-            let fields = changed_fields(&show(before).unwrap_or_default(), &show(after).unwrap_or_default());
+            let (before, after) = (show(before).unwrap_or_default(), show(after).unwrap_or_default());
+            let (before, after) = (members(&before), members(&after));
+            let fields = changed_fields(&without(&before, &after), &without(&after, &before));
             let paths = fields.iter().take(FIELDS_MAX).map(|field| field.path.chars().take(FIELD_CHARS_MAX).collect());
             recorded.fields = paths.collect();
             ChangeKind::Update
         }
     });
+}
+
+/// The members of an object in compact JSON, each with its name. Most are equal in two definitions, and to compare their text is ten
+/// times faster than to compare values.
+fn members(json: &[u8]) -> Vec<&[u8]> {
+    let (mut members, mut start, mut depth, mut is_text, mut is_escaped) = (Vec::with_capacity(64), 1, 0, false, false);
+    for (at, byte) in json.iter().enumerate() {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = true,
+            b'"' => is_text = !is_text,
+            _ if is_text => {}
+            b',' | b'}' if depth == 1 => members.push(&json[std::mem::replace(&mut start, at + 1)..at]),
+            b'{' | b'[' => depth += 1,
+            b'}' | b']' => depth -= 1,
+            _ => {}
+        }
+    }
+    members
+}
+
+/// The object of those `members` that are not among the `others`.
+fn without(members: &[&[u8]], others: &[&[u8]]) -> Value {
+    let mut json = Vec::with_capacity(512);
+    json.push(b'{');
+    for (at, member) in members.iter().enumerate() {
+        if others.get(at) != Some(member) && !others.contains(member) {
+            json.extend((json.len() > 1).then_some(b','));
+            json.extend_from_slice(member);
+        }
+    }
+    json.push(b'}');
+    serde_json::from_slice(&json).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn only_members_that_differ_are_parsed() {
+        let text = r#"},"a":[\"#;
+        let before = json!({"a": text, "b": {"c": [1, {"d": text}], "e": 2}, "f": [1, 2], "g": 1}).to_string();
+        let after = json!({"b": {"c": [1, {"d": text}], "e": 3}, "f": [1, 2], "g": 1, "h": null}).to_string();
+        let (before, after) = (members(before.as_bytes()), members(after.as_bytes()));
+        assert_eq!(without(&before, &after), json!({"a": text, "b": {"c": [1, {"d": text}], "e": 2}}));
+        assert_eq!(without(&after, &before), json!({"b": {"c": [1, {"d": text}], "e": 3}, "h": null}));
+        assert_eq!(without(&after, &after), json!({}));
+    }
 }

@@ -8,7 +8,7 @@ use crate::reader::Reader;
 use crate::store::Retention;
 use crate::writer::{BATCH_FACTS, Writer};
 use drover_core::event::Event;
-use drover_core::state::ClusterState;
+use drover_core::state::{ClusterState, Replaced};
 use drover_core::time::Now;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -46,8 +46,8 @@ impl History {
         self.seed(index, state.clone());
     }
 
-    /// A command of the entry `index` was applied. `before` is the state before it, if a principal has requested it. Does not block.
-    pub fn command_applied(&self, index: u64, before: Option<&ClusterState>, after: &ClusterState, events: &[Event]) {
+    /// A command of the entry `index` was applied. `before` has the definitions before it, if a principal has requested it. Does not block.
+    pub fn command_applied(&self, index: u64, before: Option<&Replaced>, after: &ClusterState, events: &[Event]) {
         let facts = feed::facts(index, before, after, events);
         if !facts.is_empty() {
             self.shared.lock().current.extend(facts);

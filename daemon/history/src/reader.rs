@@ -88,7 +88,7 @@ impl Reader {
             Source::State(run) => Some(Run::clone(run)),
             Source::Store(position) => match self.record(*position)? {
                 Record::Run { run, .. } => Some(*run),
-                Record::Skipped { .. } | Record::Change(_) => None,
+                Record::Skipped { .. } | Record::Changes(_) => None,
             },
         }
     }

@@ -1,11 +1,11 @@
 //! The records, and their keys and rows in the index. Keys are bytes that sort in the order of reading.
 
-use drover_api::drover::RecordedChange;
 use drover_core::ids::JobName;
 use drover_core::job::{Run, RunState, Skipped};
 use drover_core::task::TaskState;
 use drover_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 
 /// The subject of all changes. No job has an empty name.
 pub(crate) const CHANGES: &[u8] = &[0];
@@ -18,12 +18,23 @@ const UNKNOWN: u64 = u64::MAX;
 pub(crate) struct Position(pub(crate) u64, pub(crate) u32);
 
 /// One fact. Records of a job contain its `created_at`, so that a later job of the same name does not get them.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Record {
     Run { created_at: Timestamp, run: Box<Run> },
     Skipped { created_at: Timestamp, at: Timestamp, by: Option<String>, slots: Skipped },
-    Change(Box<RecordedChange>),
+    Changes(Changes),
+}
+
+/// Consecutive changes of one entry with the same time. To store each on its own would cost more than to apply it. Their positions
+/// start at that of the record.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Changes {
+    pub(crate) at: Timestamp,
+    /// What filters need: for each change a line with its app, its job and its principal, separated by tabs.
+    pub(crate) names: String,
+    /// The changes in the format of the API. Deleting the record does not decode them.
+    pub(crate) list: Box<RawValue>,
 }
 
 /// The result of a run, or that there was none.
@@ -80,6 +91,11 @@ impl Position {
         self.1 >= Self::FIRST_SEED
     }
 
+    /// Sorts like the position.
+    pub(crate) fn tie(self) -> String {
+        format!("{:016x}{:08x}", self.0, self.1)
+    }
+
     pub(crate) fn encode(self) -> Vec<u8> {
         [&self.0.to_be_bytes()[..], &self.1.to_be_bytes()[..]].concat()
     }
@@ -116,8 +132,13 @@ impl Record {
         match self {
             Self::Run { run, .. } => finished_at(run),
             Self::Skipped { at, .. } => *at,
-            Self::Change(change) => Timestamp(change.event.at.millis()),
+            Self::Changes(changes) => changes.at,
         }
+    }
+
+    /// What it adds to the count of its subject.
+    pub(crate) fn count(&self) -> i64 {
+        if let Self::Changes(changes) = self { changes.names.lines().count() as i64 } else { 1 }
     }
 
     /// Its subject, key and value in the index. The key of a run does not depend on the position, so a run has only one.
@@ -128,10 +149,7 @@ impl Record {
             Self::Skipped { created_at, at, slots, by: _ } => {
                 of_row(subject(&slots.job, *created_at), Row::of_skipped(slots, *at, position))
             }
-            Self::Change(change) => {
-                let names = [&change.event.app, &change.event.job, &change.event.by].map(|name| name.as_deref().unwrap_or(""));
-                (CHANGES.to_vec(), names.join("\n").into_bytes(), format!("{:016x}{:08x}", position.0, position.1))
-            }
+            Self::Changes(changes) => (CHANGES.to_vec(), changes.names.clone().into_bytes(), position.tie()),
         };
         let key = key(&subject, self.at(), &tie);
         (subject, key, [position.encode(), value].concat())

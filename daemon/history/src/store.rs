@@ -4,7 +4,7 @@
 //! |-----------|------------------------------|------------------------------------------|
 //! | `records` | position in the log          | the record, as JSON                      |
 //! | `index`   | subject, time, tie           | the position, and what filters need      |
-//! | `counts`  | subject: a job, or `CHANGES` | its number of records                    |
+//! | `counts`  | subject: a job, or `CHANGES` | its number of records, or of changes     |
 //! | `meta`    | empty                        | [`Meta`], as JSON                        |
 
 use crate::coverage::Coverage;
@@ -33,7 +33,7 @@ const FORMAT: u32 = 1;
 
 const CACHE_BYTES: usize = 16 << 20;
 
-/// Number of changes that are kept.
+/// Most changes that are kept.
 const CHANGES_MAX: u64 = 100_000;
 
 /// What a record counts towards [`Retention::bytes`] besides its JSON: about its keys and its row.
@@ -232,8 +232,13 @@ impl Tables<'_> {
         self.meta.bytes += json.len() as u64 + OVERHEAD_BYTES;
         self.changed += 1;
         let most = if subject == CHANGES { CHANGES_MAX } else { self.retention.runs_per_job };
-        let excess = self.count(&subject, 1)?.saturating_sub(most);
-        if excess > 0 { self.remove_oldest(&subject, usize::try_from(excess).unwrap_or(usize::MAX)) } else { Ok(()) }
+        let mut count = self.count(&subject, record.count())?;
+        while count > most {
+            self.remove_oldest(&subject, 1)?;
+            let left = self.counts.get(subject.as_slice())?.map_or(0, |count| decode_count(count.value()));
+            count = Some(left).filter(|left| *left < count).ok_or_else(Error::invalid)?;
+        }
+        Ok(())
     }
 
     pub(crate) fn remove_oldest(&mut self, subject: &[u8], count: usize) -> Result<(), Error> {
@@ -269,11 +274,12 @@ impl Tables<'_> {
 
     fn remove(&mut self, position: Position) -> Result<(), Error> {
         let json = self.records.remove(position.encode().as_slice())?.ok_or_else(Error::invalid)?.value().to_vec();
-        let (subject, index_key, _) = serde_json::from_slice::<Record>(&json)?.index_entry(position);
+        let record: Record = serde_json::from_slice(&json)?;
+        let (subject, index_key, _) = record.index_entry(position);
         self.index.remove(index_key.as_slice())?.ok_or_else(Error::invalid)?;
         self.meta.bytes = self.meta.bytes.saturating_sub(json.len() as u64 + OVERHEAD_BYTES);
         self.changed += 1;
-        self.count(&subject, -1).map(drop)
+        self.count(&subject, -record.count()).map(drop)
     }
 
     /// Changes the number of records of a subject, and returns it.

@@ -7,7 +7,7 @@ use drover_api::drover::JobHistory;
 use drover_core::event::{Event, EventKind};
 use drover_core::ids::{JobName, RunId, TaskId};
 use drover_core::job::{Attempt, Cause, Job, Run, RunState, SkipReason, Skipped, Trigger};
-use drover_core::state::{ClusterState, Command};
+use drover_core::state::{ClusterState, Command, Replaced};
 use drover_core::task::{Program, TaskState, Usage};
 use drover_core::time::{Millis, Now, Timestamp};
 use std::collections::BTreeSet;
@@ -98,7 +98,7 @@ impl Master {
 
     fn request(&mut self, principal: &str, command: Command) {
         self.index += 1;
-        let before = self.state.clone();
+        let before = Replaced::by(&command, &self.state);
         let applied =
             self.state.apply(&Command::By { principal: principal.into(), planned_on: None, command: Box::new(command) });
         applied.result.unwrap();
@@ -268,4 +268,28 @@ fn changes_have_names_but_no_values_and_outlive_the_runs_of_their_job() {
     drop(master);
     let file = String::from_utf8_lossy(&std::fs::read(dir.path().join(FILE)).unwrap()).into_owned();
     assert!(file.contains("PASSWORD") && !file.contains("planted"));
+}
+
+#[test]
+fn pages_of_changes_may_end_within_a_record() {
+    let dir = tempdir().unwrap();
+    let mut master = Master::start(&dir, 0, &[]);
+    let changed = |n: usize| Event {
+        at: NOW + Millis(n as u64 / 100),
+        by: Some(["ann", "bob"][n % 2].to_owned()),
+        kind: EventKind::JobChanged(JobName::parse(&format!("job-{n}")).unwrap()),
+    };
+    master.index += 1;
+    let events: Vec<Event> = (0..150).map(changed).collect();
+    master.history.command_applied(master.index, Some(&Replaced::default()), &master.state, &events);
+    master.history.entry_applied(master.index);
+
+    let mut filter = ChangeFilter { times: ALL_TIMES, app: None, job: None, by: Some("bob".into()), limit: 7, before: None };
+    let mut jobs = Vec::new();
+    for _ in 0..11 {
+        let page = master.history.reader().changes(&filter, NOW);
+        jobs.extend(page.changes.into_iter().map(|one| one.event.job.unwrap()));
+        filter.before = page.next.and_then(|next| Cursor::parse(&next));
+    }
+    assert_eq!((jobs, filter.before), ((1..150).step_by(2).rev().map(|n| format!("job-{n}")).collect(), None));
 }

@@ -4,7 +4,7 @@
 use crate::coverage::Span;
 use crate::feed::Fact;
 use crate::queue::{Item, Queue, Shared};
-use crate::record::{Position, Record, finished_at};
+use crate::record::{Changes, Position, Record, finished_at};
 use crate::store::{self, Commit, Error, FILE, Retention, Tables, guarded};
 use drover_core::job::Run;
 use drover_core::state::ClusterState;
@@ -195,11 +195,7 @@ impl Writer {
 fn add(tables: &mut Tables<'_>, item: Item) -> Result<(), Error> {
     match item {
         Item::Entry(index, _) if tables.meta.coverage.contains(index) => Ok(()),
-        Item::Entry(index, facts) => facts.into_iter().zip(0..).try_for_each(|(fact, number)| match fact {
-            Fact::Record(record) => tables.insert(Position(index, number), &record),
-            Fact::Change(change) => tables.insert(Position(index, number), &change.into_record()),
-            Fact::JobRemoved(subject) => tables.remove_oldest(&subject, usize::MAX),
-        }),
+        Item::Entry(index, facts) => add_facts(tables, index, facts),
         Item::Seed(index, _) if tables.meta.coverage.is_complete_upto(index) => Ok(()),
         Item::Seed(index, state) => {
             seeds(&state).into_iter().zip(Position::FIRST_SEED..).try_for_each(|((created_at, run), number)| {
@@ -211,6 +207,28 @@ fn add(tables: &mut Tables<'_>, item: Item) -> Result<(), Error> {
             records.iter().try_for_each(|(position, record)| tables.insert(*position, record))
         }
     }
+}
+
+fn add_facts(tables: &mut Tables<'_>, index: u64, facts: Vec<Fact>) -> Result<(), Error> {
+    let mut facts = facts.into_iter().zip(0..).peekable();
+    while let Some((fact, number)) = facts.next() {
+        match fact {
+            Fact::Record(record) => tables.insert(Position(index, number), &record)?,
+            Fact::Change(first) => {
+                let at = first.at();
+                let mut list = vec![first.into_recorded()];
+                while list.len() < Changes::MAX
+                    && let Some((Fact::Change(next), _)) =
+                        facts.next_if(|(next, _)| matches!(next, Fact::Change(next) if next.at() == at))
+                {
+                    list.push(next.into_recorded());
+                }
+                tables.insert(Position(index, number), &Record::Changes(Changes::new(&list)?))?;
+            }
+            Fact::JobRemoved(subject) => tables.remove_oldest(&subject, usize::MAX)?,
+        }
+    }
+    Ok(())
 }
 
 /// The finished runs in a state, oldest first, each with the `created_at` of its job.
