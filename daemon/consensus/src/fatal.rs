@@ -5,6 +5,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::tasks;
 use crate::types::{Fatal, Raft};
 
 /// Starts the task that notices a fatal error of openraft, and entries of a version that this build cannot read. The receiver gets the reason.
@@ -16,7 +17,7 @@ pub(crate) fn watch(
 ) -> watch::Receiver<Option<String>> {
     let (sender, receiver) = watch::channel(None);
     let mut metrics = raft.metrics();
-    tracker.spawn(async move {
+    tasks::spawn_in(tracker, async move {
         let reason = loop {
             let state = metrics.borrow_and_update().running_state.clone();
             match state {

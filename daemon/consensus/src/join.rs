@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use drover_core::ordered::Collect;
 use drover_core::state::supported_version;
 use drover_pki::client::{self, ClientError, ClusterClient};
 use drover_pki::tls::Expect;
@@ -128,7 +129,7 @@ impl Consensus {
     /// The known addresses of the other masters.
     fn other_addresses(&self) -> BTreeSet<String> {
         let members = self.members().into_iter().filter(|member| member.id != self.inner.local.id);
-        let mut addresses: BTreeSet<String> = members.map(|member| member.address).collect();
+        let mut addresses: BTreeSet<String> = members.map(|member| member.address).collect_set();
         addresses.extend(self.inner.credentials.identity.peers.iter().cloned());
         addresses.remove(&self.inner.local.address);
         addresses

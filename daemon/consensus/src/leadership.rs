@@ -9,6 +9,7 @@ use tokio_util::task::TaskTracker;
 use crate::network::Network;
 use crate::read_index::{ResumedTerm, ensure_linearizable};
 use crate::settings::Settings;
+use crate::tasks;
 use crate::types::{Master, MasterNode, Raft};
 
 type ServerMetrics = openraft::metrics::RaftServerMetrics<u64, MasterNode>;
@@ -44,7 +45,7 @@ pub(crate) fn watch(
 ) -> watch::Receiver<Leadership> {
     let (sender, receiver) = watch::channel(Leadership::default());
     let watcher = Watcher { raft: raft.clone(), network: network.clone(), settings: *settings, resumed, sender };
-    tracker.spawn(async move {
+    tasks::spawn_in(tracker, async move {
         tokio::select! {
             () = watcher.run() => {}
             () = stop.cancelled() => {}

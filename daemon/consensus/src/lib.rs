@@ -60,6 +60,7 @@ mod clock;
 mod metrics;
 
 pub mod fuzzing;
+pub mod tasks;
 
 #[cfg(test)]
 mod tests_golden;

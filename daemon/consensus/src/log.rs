@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::files::{self, LogIdentity, StoreError};
 use crate::metrics;
+use crate::tasks;
 use crate::types::{self, Entry, LogId, Raft, StorageError, Types, Vote};
 
 use crate::wal::{self, EntryLocation, Opened, Wal};
@@ -384,7 +385,7 @@ impl LogStore {
             .collect();
         let mut entries = Vec::with_capacity(locations.len() + found.len());
         if !locations.is_empty() {
-            let read = tokio::task::spawn_blocking(move || wal::read(&locations)).await;
+            let read = tasks::blocking(move || wal::read(&locations)).await;
             let bytes = read
                 .map_err(|error| StorageIOError::read_logs(&error))?
                 .map_err(|error| StorageIOError::read_logs(&io::Error::from(error)))?;

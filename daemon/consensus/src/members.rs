@@ -1,5 +1,6 @@
 //! Lists the masters, with their role and replication status.
 
+use drover_core::ordered::{Collect, Order};
 use std::collections::BTreeSet;
 
 use crate::handle::Consensus;
@@ -57,7 +58,7 @@ impl Consensus {
         let metrics = self.inner.raft.metrics();
         let known = metrics.borrow();
         let local = &self.inner.local;
-        let voters: BTreeSet<u64> = known.membership_config.voter_ids().collect();
+        let voters: BTreeSet<u64> = known.membership_config.voter_ids().collect_set();
         let describe = |(id, node): (&u64, &MasterNode)| {
             let role = match (known.current_leader == Some(*id), voters.contains(id)) {
                 (true, _) => MemberRole::Leader,
@@ -93,7 +94,7 @@ impl Consensus {
             let joining = Member::new(local.id, &local.name, &local.address, MemberRole::Learner);
             members.push(Member { supported: Some(SupportedVersion::current()), reason: Some(reason), ..joining });
         }
-        members.sort_by(|a, b| a.name.cmp(&b.name));
+        members.order_by(|a, b| a.name.cmp(&b.name));
         members
     }
 

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeSet;
 
+use drover_core::ordered::Collect;
 use openraft::{ChangeMembers, RaftMetrics};
 
 use crate::handle::Consensus;
@@ -77,7 +78,8 @@ impl Consensus {
         }
         let matched = |id: &u64| known.replication.as_ref().and_then(|all| all.get(id).copied().flatten());
         let has_caught_up = |id: &u64| matched(id).is_some_and(|matched| Some(matched.index) >= log_end);
-        let ready: BTreeSet<u64> = membership.learner_ids().filter(|id| self.is_reachable(*id) && has_caught_up(id)).collect();
+        let ready: BTreeSet<u64> =
+            membership.learner_ids().filter(|id| self.is_reachable(*id) && has_caught_up(id)).collect_set();
         if ready.is_empty() {
             return Ok(());
         }

@@ -20,6 +20,7 @@ use tokio_util::task::TaskTracker;
 use crate::batch::Batch;
 use crate::metrics;
 use crate::state_machine::SharedState;
+use crate::tasks;
 use crate::types::{EntryCommands, EntryResults, Master, MasterNode, Raft, Types};
 
 /// Most commands in one entry, unless one caller's group is larger.
@@ -144,7 +145,7 @@ impl Proposer {
         let in_flight = Arc::new(Semaphore::new(IN_FLIGHT));
         let batcher = ProposalBatcher { raft, shared: shared.clone(), queue, deferred: None, in_flight };
         let replies = tracker.clone();
-        tracker.spawn(async move {
+        tasks::spawn_in(tracker, async move {
             tokio::select! {
                 () = batcher.run(replies) => {}
                 () = stop.cancelled() => {}
@@ -246,7 +247,7 @@ impl ProposalBatcher {
             let may_be_committed = payload.may_be_committed.clone();
             // openraft appends entries in the order of these calls.
             let written = self.raft.client_write_ff(payload).await;
-            replies.spawn(async move {
+            tasks::spawn_in(&replies, async move {
                 let result = match written {
                     Ok(receiver) => receiver.await.map_err(|_| ProposeError::Unavailable),
                     Err(_fatal) => Err(ProposeError::Unavailable),

@@ -8,6 +8,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::propose::leader_of;
+use crate::tasks;
 use crate::types::{Fatal, LogId, Master, MasterNode, Raft, Vote};
 
 /// Length of the queue.
@@ -77,7 +78,7 @@ impl ReadIndex {
         stop: CancellationToken,
     ) -> Self {
         let (queue, mut requests) = mpsc::channel(QUEUE_MAX);
-        tracker.spawn(async move {
+        tasks::spawn_in(tracker, async move {
             let mut callers: Vec<oneshot::Sender<Result<u64, ReadIndexError>>> = Vec::new();
             loop {
                 // A round serves only the callers that were queued before it started.

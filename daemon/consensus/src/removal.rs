@@ -9,6 +9,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::files::{self, LogIdentity, StoreError};
 use crate::network::Network;
+use crate::tasks;
 use crate::types::{MasterNode, Raft};
 
 /// Notices that this master was removed: it was a voter once, and is not in the membership any more. Having been a voter is persisted in
@@ -28,7 +29,7 @@ pub(crate) async fn watch(raft: Raft, network: Network, marker: VoterMarker, sto
             was_voter = true;
             let marker = marker.clone();
             // Without the marker, this master learns of a later removal only from the other masters.
-            match tokio::task::spawn_blocking(move || marker.set()).await {
+            match tasks::blocking(move || marker.set()).await {
                 Ok(Ok(())) => {}
                 Ok(Err(error)) => tracing::warn!(
                     error = &error as &dyn std::error::Error,
@@ -79,7 +80,7 @@ impl VoterMarker {
 
 /// Starts the task that handles the removal of this master: it starts no more elections, and logs what the operator has to do.
 pub(crate) fn retire(raft: Raft, mut removed: watch::Receiver<bool>, tracker: &TaskTracker, stop: CancellationToken) {
-    tracker.spawn(async move {
+    tasks::spawn_in(tracker, async move {
         tokio::select! {
             changed = removed.wait_for(|removed| *removed) => if changed.is_ok() {
                 raft.runtime_config().elect(false);

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use crate::computing::computing;
 use crate::snapshot::SnapshotDir;
+use crate::tasks;
 use crate::types::{self, Raft, Types, Vote};
 use crate::wire::{self, SnapshotHeader, SupportedVersion};
 
@@ -133,7 +134,7 @@ async fn snapshot(raft: &Raft, snapshots: &SnapshotDir, sender: &PeerIdentity, m
     file.flush().await.map_err(RpcError::failed)?;
     drop(file);
     let snapshots = snapshots.clone();
-    let received = tokio::task::spawn_blocking(move || snapshots.receive(incoming)).await.map_err(RpcError::failed)?;
+    let received = tasks::blocking(move || snapshots.receive(incoming)).await.map_err(RpcError::failed)?;
     let (meta, snapshot) = received.map_err(|error| RpcError::failed(client::error_chain(&error)))?;
     // `receive` has renamed it, or removed it because there is a newer one.
     unfinished.keep();

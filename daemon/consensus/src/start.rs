@@ -22,6 +22,7 @@ use crate::removal::{self, VoterMarker};
 use crate::settings::{Settings, raft_config};
 use crate::snapshot::SnapshotDir;
 use crate::state_machine::StateMachine;
+use crate::tasks;
 use crate::types::{Master, MasterNode, Raft};
 use crate::{fatal, leadership, log, promote, recover, wal};
 
@@ -80,7 +81,7 @@ impl Consensus {
         let lock = prepare_dir(dir, log_identity, credentials, &local)?;
 
         let raft_dir = dir.to_owned();
-        let opened = tokio::task::spawn_blocking(move || -> Result<_, StoreError> {
+        let opened = tasks::blocking(move || -> Result<_, StoreError> {
             let snapshots = SnapshotDir::open(&raft_dir, log_identity.cluster)?;
             Ok((log::open(&raft_dir, log_identity, lock, wal::SEGMENT_BYTES)?, snapshots))
         });
@@ -101,16 +102,16 @@ impl Consensus {
 
         let stop = CancellationToken::new();
         let tracker = TaskTracker::new();
-        tracker.spawn(log.snapshot_by_size(raft.clone(), settings.snapshot_every_bytes, stop.clone()));
+        tasks::spawn_in(&tracker, log.snapshot_by_size(raft.clone(), settings.snapshot_every_bytes, stop.clone()));
         let proposer = Proposer::start(raft.clone(), shared.clone(), settings.proposal_bytes, &tracker, stop.clone());
         let read_index = ReadIndex::start(raft.clone(), resumed, settings.election_timeout * 2, &tracker, stop.clone());
         let marker = VoterMarker::new(dir, log_identity);
-        tracker.spawn(removal::watch(raft.clone(), network.clone(), marker, stop.clone()));
+        tasks::spawn_in(&tracker, removal::watch(raft.clone(), network.clone(), marker, stop.clone()));
         let leadership = leadership::watch(&raft, &network, &settings, resumed, &tracker, stop.clone());
         let unsupported_entry = watch::Sender::new(None);
         let fatal = fatal::watch(&raft, unsupported_entry.subscribe(), &tracker, stop.clone());
         removal::retire(raft.clone(), network.removed(), &tracker, stop.clone());
-        tracker.spawn(recover::cancel_when_led(dir.to_owned(), leadership.clone(), stop.clone()));
+        tasks::spawn_in(&tracker, recover::cancel_when_led(dir.to_owned(), leadership.clone(), stop.clone()));
         let inner = Inner {
             local,
             credentials: credentials.clone(),
@@ -132,7 +133,7 @@ impl Consensus {
             log_closed: Mutex::new(Some(log_closed)),
         };
         let consensus = Self { inner: Arc::new(inner) };
-        consensus.inner.tracker.spawn(promote::run(consensus.clone()));
+        tasks::spawn_in(&consensus.inner.tracker, promote::run(consensus.clone()));
         Ok(consensus)
     }
 }

@@ -16,6 +16,7 @@ use crate::events::EventLog;
 use crate::files::StoreError;
 use crate::progress::{Observer, Progress};
 use crate::snapshot::{Content, SnapshotDir};
+use crate::tasks;
 use crate::types::{
     Entry, EntryCommands, EntryResults, LogId, SnapshotFile, SnapshotMeta, StorageError, StoredMembership, Types,
 };
@@ -231,7 +232,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
             observer(Progress::BeforeSnapshot);
             snapshots.write(&meta, &state)
         };
-        tokio::task::spawn_blocking(write)
+        tasks::blocking(write)
             .await
             .map_err(|error| StorageIOError::write_snapshot(Some(self.meta.signature()), &error))?
             .map_err(snapshot_error(ErrorVerb::Write))?;

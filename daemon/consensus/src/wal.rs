@@ -24,6 +24,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use drover_core::ordered::Order;
 use serde::{Deserialize, Serialize};
 
 use crate::files::{self, FORMAT, LogIdentity, StoreError};
@@ -213,7 +214,7 @@ impl Wal {
             let number = name.to_str().and_then(|name| name.strip_prefix(PREFIX));
             numbers.extend(number.and_then(|number| number.parse::<u64>().ok()));
         }
-        numbers.sort_unstable();
+        numbers.order();
         Ok(numbers)
     }
 

@@ -50,6 +50,7 @@ use tokio_util::task::TaskTracker;
 use crate::connections::{ConnectionLimiter, accepted};
 use crate::http::problem::ProblemResponse;
 use crate::http::{self, json};
+use drover_consensus::tasks;
 use drover_consensus::{AddMasterRequest, AddMasterResponse, Consensus, MEMBERS_PATH, MembershipError, RAFT_PREFIX};
 use join::Admission;
 use unauthenticated::{UnauthenticatedLimiter, UnauthenticatedPermit};
@@ -120,9 +121,9 @@ impl ClusterListener {
 
     /// Accepts connections until `shutdown`, and requests membership for this master.
     pub(crate) async fn run(self: Arc<Self>, listener: TcpListener, shutdown: CancellationToken) {
-        let tasks = TaskTracker::new();
+        let tracker = TaskTracker::new();
         let (consensus, stop) = (self.consensus.clone(), shutdown.clone());
-        tasks.spawn(async move {
+        tasks::spawn_in(&tracker, async move {
             tokio::select! {
                 () = consensus.request_membership() => {}
                 () = stop.cancelled() => {}
@@ -140,11 +141,11 @@ impl ClusterListener {
                 permit = self.unauthenticated.acquire() => permit,
             };
             let (shared, shutdown) = (self.clone(), shutdown.clone());
-            tasks.spawn(shared.serve_connection(stream, peer.ip(), permit, shutdown));
+            tasks::spawn_in(&tracker, shared.serve_connection(stream, peer.ip(), permit, shutdown));
         }
         drop(listener);
-        tasks.close();
-        tasks.wait().await;
+        tracker.close();
+        tracker.wait().await;
     }
 
     async fn serve_connection(

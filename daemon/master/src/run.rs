@@ -18,6 +18,7 @@ use crate::secret_keys::KEYS_PATH;
 use crate::task_contents;
 use anyhow::{Context, bail};
 use drover_api::agent::{CONTENTS_PATH, SESSION_PATH, STREAMS_PATH, TRANSFERS_PATH};
+use drover_consensus::tasks;
 use drover_consensus::{Consensus, Settings};
 use drover_core::ids::AgentId;
 use drover_core::leader::LaunchQueue;
@@ -67,7 +68,7 @@ async fn run_master(config: MasterConfig, ready: watch::Sender<bool>, shutdown: 
     let served = serve(config, credentials, consensus.clone(), Arc::clone(&history), ready, shutdown).await;
     consensus.shutdown().await;
     // Requests in progress may keep the history open until the process exits.
-    tokio::task::spawn_blocking(move || history.sync()).await?;
+    tasks::blocking(move || history.sync()).await?;
     served
 }
 
@@ -120,7 +121,7 @@ async fn serve(
     };
     let cluster_socket = listen(config.cluster_listen, "other nodes", "cluster_listen")?;
 
-    let tasks = TaskTracker::new();
+    let tracker = TaskTracker::new();
     let stop = shutdown.child_token();
     let handler: Handler = {
         let (api, agents, consensus) = (Arc::clone(&api), Arc::clone(&agents), consensus.clone());
@@ -131,47 +132,48 @@ async fn serve(
         let limiter = ConnectionLimiter::new("node", config.limits.connections, config.limits.connections_per_peer);
         Arc::new(move |stream| Box::pin(api_listener::serve_on_node(stream, Arc::clone(&api), limiter.clone(), stop.clone())))
     };
-    tasks.spawn(stop.clone().run_until_cancelled_owned(history::fill_gaps(history, consensus.clone(), credentials.clone())));
+    let until_stop = |task: BoxFuture<'static, ()>| {
+        let task = stop.clone().run_until_cancelled_owned(task);
+        tasks::spawn_in(&tracker, async move { _ = task.await });
+    };
+    until_stop(Box::pin(history::fill_gaps(history, consensus.clone(), credentials.clone())));
     let limits = config.limits;
     let limiter = ConnectionLimiter::new("cluster", limits.cluster_connections, limits.cluster_connections_per_peer);
     let cluster_listener =
         ClusterListener::new(consensus.clone(), credentials, handler, client_handler, limiter, limits.cluster_strangers)?;
-    tasks.spawn(cluster_listener.run(cluster_socket, stop.clone()));
-    tasks.spawn({
-        let (api, stop) = (Arc::clone(&api), stop.clone());
-        async move { stop.run_until_cancelled(api.task_index.remove_unused()).await }
+    tasks::spawn_in(&tracker, cluster_listener.run(cluster_socket, stop.clone()));
+    until_stop({
+        let api = Arc::clone(&api);
+        Box::pin(async move { api.task_index.remove_unused().await })
     });
-    tasks.spawn({
-        let (transfers, stop) = (Arc::clone(&api.volume_transfers), stop.clone());
-        async move { stop.run_until_cancelled(transfers.run()).await }
+    until_stop(Box::pin(Arc::clone(&api.volume_transfers).run()));
+    until_stop({
+        let keys = Arc::clone(&api.secret_keys);
+        Box::pin(async move { keys.run().await })
     });
-    tasks.spawn({
-        let (keys, stop) = (Arc::clone(&api.secret_keys), stop.clone());
-        async move { stop.run_until_cancelled(keys.run()).await }
-    });
-    tasks.spawn({
-        let (api, deliveries, stop) = (Arc::clone(&api), Arc::clone(&api.deliveries), stop.clone());
-        let explain: Explain = Arc::new(move |notice| {
+    let explain: Explain = {
+        let api = Arc::clone(&api);
+        Arc::new(move |notice| {
             let api = Arc::clone(&api);
             Box::pin(async move { http::notice_details(&api, &notice).await })
-        });
-        async move { stop.run_until_cancelled(deliveries.run(explain)).await }
-    });
+        })
+    };
+    until_stop(Box::pin(Arc::clone(&api.deliveries).run(explain)));
     if let Some(socket) = socket {
-        tasks.spawn(socket.run(Arc::clone(&api), stop.clone()));
+        tasks::spawn_in(&tracker, socket.run(Arc::clone(&api), stop.clone()));
     }
     if let Some(network) = network {
-        tasks.spawn(api_listener::run(network, tls, api, stop.clone()));
+        tasks::spawn_in(&tracker, api_listener::run(network, tls, api, stop.clone()));
     }
-    tasks.spawn(scrape::count_leaders(consensus.clone(), stop.clone()));
-    tasks.spawn(membership_status::report(consensus.clone(), stop.clone()));
-    tasks.spawn({
-        let (agents, consensus, stop) = (Arc::clone(&agents), consensus.clone(), stop.clone());
-        async move { stop.run_until_cancelled(agents.notify_sessions(&consensus)).await }
+    tasks::spawn_in(&tracker, scrape::count_leaders(consensus.clone(), stop.clone()));
+    tasks::spawn_in(&tracker, membership_status::report(consensus.clone(), stop.clone()));
+    until_stop({
+        let (agents, consensus) = (Arc::clone(&agents), consensus.clone());
+        Box::pin(async move { agents.notify_sessions(&consensus).await })
     });
     let leader = LeaderLoop { consensus: consensus.clone(), agents, frameworks, launch_queue, config: Arc::clone(&config) };
-    tasks.spawn(leader.run(stop.clone()));
-    tasks.close();
+    tasks::spawn_in(&tracker, leader.run(stop.clone()));
+    tracker.close();
     let api = config.api_listen.map_or_else(|| "off".to_owned(), |address| address.to_string());
     let socket = config.api_socket.as_deref().map_or("off".into(), |path| path.to_string_lossy());
     info!(api, %socket, cluster = %config.cluster_listen, advertise = %config.advertise, "master {} is up", config.name);
@@ -187,7 +189,7 @@ async fn serve(
         () = feed_watchdog(&consensus) => Ok(()),
     };
     stop.cancel();
-    tasks.wait().await;
+    tracker.wait().await;
     result
 }
 

@@ -9,6 +9,7 @@ use drover_consensus::{Consensus, MemberRole};
 use drover_core::agent::Reachability;
 use drover_core::job::RunState;
 use drover_core::leader::LaunchQueue;
+use drover_core::ordered::Collect;
 use drover_core::resources::Scalars;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
@@ -55,7 +56,7 @@ fn observe_consensus(samples: &mut Samples, consensus: &Consensus, config: &Mast
     let leadership = consensus.leadership().borrow().clone();
     samples.put(&metrics::IS_LEADER, [], flag(leadership.is_me));
     samples.put(&metrics::HAS_LEADER, [], flag(leadership.leader.is_some()));
-    let mut by_role = BTreeMap::from([("leader", 0_u32), ("follower", 0), ("learner", 0)]);
+    let mut by_role = zeros(&["leader", "follower", "learner"]);
     for member in consensus.members() {
         let role = match member.role {
             MemberRole::Leader => "leader",
@@ -124,7 +125,7 @@ fn observe_state(samples: &mut Samples, state: &ClusterState, now: Timestamp) {
     samples.put(&metrics::JOBS, ["disabled"], disabled as f64);
     samples.put(&metrics::JOBS, ["enabled"], (state.jobs.len() - disabled) as f64);
 
-    let mut runs = BTreeMap::from([("queued", 0_u32), ("active", 0), ("ended", 0)]);
+    let mut runs = zeros(&["queued", "active", "ended"]);
     for run in state.runs.values() {
         let label = match run.state {
             RunState::Queued { .. } => "queued",
@@ -138,8 +139,7 @@ fn observe_state(samples: &mut Samples, state: &ClusterState, now: Timestamp) {
         samples.put(&metrics::RUNS, [label], f64::from(count));
     }
 
-    let live = ["staging", "starting", "running", "killing", "unreachable"];
-    let mut tasks: BTreeMap<&str, u32> = live.into_iter().map(|label| (label, 0)).collect();
+    let mut tasks = zeros(&["staging", "starting", "running", "killing", "unreachable"]);
     let mut allocated = Scalars::default();
     for task in state.tasks.values() {
         *tasks.entry(TaskState::from(task.state).label()).or_default() += 1;
@@ -150,7 +150,7 @@ fn observe_state(samples: &mut Samples, state: &ClusterState, now: Timestamp) {
     }
 
     let mut total = Scalars::default();
-    let mut agents: BTreeMap<&str, u32> = ["up", "unreachable", "absent", "down"].into_iter().map(|label| (label, 0)).collect();
+    let mut agents = zeros(&["up", "unreachable", "absent", "down"]);
     for agent in state.agents.values() {
         let label = match agent.reachability {
             Reachability::Up => {
@@ -195,6 +195,11 @@ pub(crate) async fn count_leaders(consensus: Consensus, shutdown: CancellationTo
             () = shutdown.cancelled() => return,
         }
     }
+}
+
+/// A count for each label, so that it has a sample even if nothing is counted.
+fn zeros(labels: &[&'static str]) -> BTreeMap<&'static str, u32> {
+    labels.iter().map(|label| (*label, 0)).collect_map()
 }
 
 #[cfg(test)]

@@ -8,8 +8,10 @@
 //! All of that is one request of the cluster listener, [`KEYS_PATH`], which only masters may send.
 
 use data_encoding::BASE64;
+use drover_consensus::tasks;
 use drover_consensus::{Consensus, Member, MemberRole};
 use drover_core::ids::{SecretKeyId, SecretName};
+use drover_core::ordered::Collect;
 use drover_core::secret::{SealedValue, SecretRef};
 use drover_core::state::ClusterState;
 use drover_pki::Credentials;
@@ -194,7 +196,7 @@ impl SecretKeys {
                 Err(why) => (StatusCode::INTERNAL_SERVER_ERROR, why),
                 Ok(()) => {
                     let keys = self.texts_of(&request.ids);
-                    let response = Exchange { keys, ids: self.known().keys.keys().cloned().collect() };
+                    let response = Exchange { keys, ids: self.known().keys.keys().cloned().collect_set() };
                     (StatusCode::OK, serde_json::to_string(&response).expect("plain data encodes"))
                 }
             },
@@ -328,7 +330,7 @@ impl SecretKeys {
         operation: impl FnOnce(PathBuf) -> Result<Vec<SealingKey>, drover_pki::Error> + Send + 'static,
     ) -> Result<(), String> {
         let (_guard, data_dir) = (self.disk.lock().await, self.data_dir.clone());
-        let keys = tokio::task::spawn_blocking(move || operation(data_dir)).await.map_err(|error| error.to_string())?;
+        let keys = tasks::blocking(move || operation(data_dir)).await.map_err(|error| error.to_string())?;
         self.remember(keys.map_err(|error| error_chain(&error))?);
         Ok(())
     }
@@ -338,7 +340,7 @@ impl SecretKeys {
     }
 
     fn missing(&self, state: &ClusterState) -> BTreeSet<SecretKeyId> {
-        named_keys(state).into_iter().filter(|id| !self.has(id)).collect()
+        named_keys(state).into_iter().filter(|id| !self.has(id)).collect_set()
     }
 
     fn key(&self, id: &SecretKeyId) -> Option<SealingKey> {
@@ -362,6 +364,5 @@ impl SecretKeys {
 /// The keys of the current values and of new ones. A lost key is not among them once all its values are set again.
 fn named_keys(state: &ClusterState) -> BTreeSet<SecretKeyId> {
     let of_values = state.secrets.values().filter_map(|record| Some(&record.current()?.key));
-    let ids: BTreeSet<&SecretKeyId> = of_values.chain(&state.secret_key).collect();
-    ids.into_iter().cloned().collect()
+    of_values.chain(&state.secret_key).cloned().collect_set()
 }

@@ -8,6 +8,7 @@
 use crate::clock;
 use crate::rush::Rush;
 use drover_api::agent::EncodedChanges;
+use drover_consensus::tasks;
 use drover_consensus::{Consensus, EventSubscriber};
 use drover_core::ids::AgentId;
 use drover_core::services::{ChangedObjects, ServiceChange, Services, Tracker};
@@ -94,7 +95,7 @@ pub(crate) struct Unconfirmed {
 impl Unconfirmed {
     fn new(permit: OwnedSemaphorePermit, timeout: Duration) -> Self {
         let (sender, dropped) = oneshot::channel();
-        tokio::spawn(async move {
+        tasks::spawn(async move {
             // Nothing is ever sent: this ends when the sender is dropped, or after the timeout.
             tokio::time::timeout(timeout, dropped).await.ok();
             // Agents of earlier releases cannot confirm, so the sender is dropped when the update is sent.
@@ -258,11 +259,11 @@ impl ServicePublisher {
         let latest = self.latest.subscribe();
         let mut is_running = self.is_running.lock().expect("nothing panics while it holds this");
         if !std::mem::replace(&mut *is_running, true) {
-            tokio::spawn(Arc::clone(self).run(watcher()));
+            tasks::spawn(Arc::clone(self).run(watcher()));
         }
         self.rush().add(clock::time_and_monotonic().monotonic);
         if self.is_rush() && !self.is_deferring.swap(true, Ordering::Relaxed) {
-            tokio::spawn(Arc::clone(self).defer_large_updates());
+            tasks::spawn(Arc::clone(self).defer_large_updates());
         }
         ServiceSubscription { publisher: Arc::clone(self), latest, sent: 0, next_permit: None }
     }

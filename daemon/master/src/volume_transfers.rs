@@ -8,9 +8,11 @@ use crate::agents::transfers::{Place, TransferError};
 use crate::clock;
 use crate::command_log::CommandLog;
 use drover_api::agent::TransferProgress;
+use drover_consensus::tasks;
 use drover_consensus::{Consensus, ProposeError};
 use drover_core::agent::Agent;
 use drover_core::ids::VolumeId;
+use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command};
 use drover_core::table::Table;
 use drover_core::volume::Volume;
@@ -146,7 +148,7 @@ impl VolumeTransfers {
             drop(state);
             running.retain(|work, task| wanted.contains(work) && !task.is_finished());
             for work in wanted {
-                let start = |work: &Work| AbortOnDropHandle::new(tokio::spawn(Arc::clone(self).carry_out(work.clone())));
+                let start = |work: &Work| AbortOnDropHandle::new(tasks::spawn(Arc::clone(self).carry_out(work.clone())));
                 running.entry(work).or_insert_with_key(start);
             }
             tokio::time::sleep(LOOK_INTERVAL).await;
@@ -169,7 +171,7 @@ impl VolumeTransfers {
         };
         let deletable = state.discarded.values().filter(|volume| state.agents.get(&volume.agent).is_some_and(Agent::is_up));
         let deletions = deletable.map(|volume| Work::Delete { directory: volume.id.clone() });
-        in_transfer.iter().filter_map(|id| of_transfer(state.volumes.get(id)?)).chain(deletions).collect()
+        in_transfer.iter().filter_map(|id| of_transfer(state.volumes.get(id)?)).chain(deletions).collect_set()
     }
 
     async fn carry_out(self: Arc<Self>, work: Work) {

@@ -14,6 +14,7 @@ use drover_consensus::{Consensus, ProposeError};
 use drover_core::ids::NotifierName;
 use drover_core::notice::Notice;
 use drover_core::notifier::{Channel, Notifier};
+use drover_core::ordered::Collect;
 use drover_core::outbox::{self, Batch, Recipient};
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
@@ -210,7 +211,7 @@ impl Deliveries {
             join_all(positions.iter().map(|position| explain(batch.notices[*position].clone())).collect::<Vec<_>>()).await;
         let (_, state) = self.consensus.copy();
         let notifier = state.notifiers.get(name).ok_or_else(|| Failure::temporary("the notifier has been deleted"))?;
-        let mut items = self.sender.items(&state, &batch.notices, positions.into_iter().zip(details).collect());
+        let mut items = self.sender.items(&state, &batch.notices, positions.into_iter().zip(details).collect_map());
         let outcome = loop {
             match self.sender.send(&state, notifier, owner, items.clone(), batch.dropped).await {
                 Err(failure) if failure.kind == FailureKind::TooLarge && items.len() > 1 => items.truncate(items.len() / 2),

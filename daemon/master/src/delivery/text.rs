@@ -1,6 +1,7 @@
 //! A message as text: for mail, for chats and for ntfy. Its parts are single lines already ([`super::mask`]).
 
 use drover_api::drover::{Notification, NotificationItem};
+use drover_core::ordered::Order;
 use std::collections::BTreeMap;
 
 /// Size limit of a text for a chat or ntfy, in bytes. Slack splits a message at 4,000 characters, and ntfy makes a file of it at 4,096 bytes.
@@ -77,7 +78,7 @@ fn lines(message: &Notification, list_max: usize) -> Vec<String> {
         *group = (position, group.1 + 1);
     }
     let mut groups: Vec<(usize, u32)> = groups.into_values().collect();
-    groups.sort_unstable();
+    groups.order();
     let (left_out, listed) = groups.split_at(groups.len().saturating_sub(list_max));
     for &(position, times) in listed {
         let notice = &message.notices[position];

@@ -12,6 +12,7 @@ use crate::config::Limits;
 use crate::metrics;
 use bytes::Bytes;
 use drover_api::routes::BodyLimit;
+use drover_consensus::tasks;
 use drover_pki::client::{self, Body};
 use futures_util::{StreamExt, stream};
 use http_body_util::{BodyExt, LengthLimitError, Limited, StreamBody};
@@ -139,12 +140,13 @@ pub(super) fn discard_rest(headers: &HeaderMap, mut body: Incoming) {
     if body.is_end_stream() || headers.contains_key(EXPECT) {
         return;
     }
-    tokio::spawn(tokio::time::timeout(DISCARD_TIMEOUT, async move {
+    let discard = async move {
         let mut bytes = 0;
         while let Some(Ok(frame)) = body.frame().await
             && bytes < DISCARD_MAX
         {
             bytes += frame.data_ref().map_or(0, |data| data.len());
         }
-    }));
+    };
+    tasks::spawn(async move { _ = tokio::time::timeout(DISCARD_TIMEOUT, discard).await });
 }

@@ -42,6 +42,7 @@ use drover_core::access::check_all;
 use drover_core::ids::{JobName, TaskId};
 use drover_core::job::{AttemptReport, Job, Trigger};
 use drover_core::job_change::{self, Children, DefinitionRules, JobChangeError};
+use drover_core::ordered::Collect;
 use drover_core::principal::Grant;
 use drover_core::runs::{self, PastStart, ReportError};
 use drover_core::state::{ClusterState, Command, JobEntry};
@@ -369,7 +370,7 @@ fn remove(request: &ParsedRequest<'_>, name: &JobName, state: &ClusterState, now
 
 /// Kills the tasks of the jobs that the grant allows to change.
 fn kill_all(state: &ClusterState, grant: &Grant, now: Timestamp) -> HandlerResult {
-    let jobs: BTreeSet<&JobName> = state.runs.values().map(|run| &run.job).collect();
+    let jobs: BTreeSet<&JobName> = state.runs.values().map(|run| &run.job).collect_set();
     let kills = jobs.into_iter().filter_map(|job| job_change::plan_kill(state, job, "requested by a client", now).ok());
     propose(kills.filter(|commands| check_all(grant, commands, state).is_ok()).flatten().collect())
 }

@@ -3,6 +3,7 @@
 
 use super::problem::ProblemResponse;
 use drover_api::drover::{ListCounts, ValidationError};
+use drover_core::ordered::Collect;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -130,7 +131,7 @@ impl ListQuery {
         let counts = ListCounts {
             total: number(states().map(|(_, items)| items.len()).sum()),
             matched: number(matched().map(BTreeSet::len).sum()),
-            states: states().map(|(state, items)| (state.to_owned(), number(items.len()))).collect(),
+            states: states().map(|(state, items)| (state.to_owned(), number(items.len()))).collect_map(),
         };
         Some((matched().flatten().skip(self.offset).take(limit).collect(), counts))
     }
@@ -154,21 +155,33 @@ impl ListQuery {
         let counts = ListCounts {
             total: in_state.iter().sum(),
             matched: u32::try_from(found.len()).unwrap_or(u32::MAX),
-            states: T::STATES.iter().zip(in_state).filter(|(_, n)| *n > 0).map(|(state, n)| ((*state).to_owned(), n)).collect(),
+            states: T::STATES
+                .iter()
+                .zip(in_state)
+                .filter(|(_, n)| *n > 0)
+                .map(|(state, n)| ((*state).to_owned(), n))
+                .collect_map(),
         };
         let end = self.limit.map_or(found.len(), |limit| self.offset.saturating_add(limit).min(found.len()));
-        if let Some(order) = self.order {
-            let compare = |a: &(usize, T), b: &(usize, T)| order.compare(a, b);
-            // Only the selected part has to be sorted, out of possibly a hundred thousand items.
-            if 0 < end && end < found.len() {
-                found.select_nth_unstable_by(end - 1, compare);
-                found.truncate(end);
-            }
-            found.sort_by(compare);
-        }
-        let selected = found.into_iter().take(end).skip(self.offset).map(|(_, item)| item);
-        (selected.collect(), counts)
+        let Some(order) = self.order else {
+            return (found.into_iter().take(end).skip(self.offset).map(|(_, item)| item).collect(), counts);
+        };
+        let positions = first_positions(found.len(), end, &|a, b| order.compare(&found[a], &found[b]));
+        let mut found: Vec<_> = found.into_iter().map(Some).collect();
+        (positions.iter().skip(self.offset).filter_map(|at| Some(found[*at].take()?.1)).collect(), counts)
     }
+}
+
+/// The positions of the first `end` of `len` items, in their order. Only these are sorted, out of possibly a hundred thousand.
+fn first_positions(len: usize, end: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
+    let mut positions: Vec<usize> = (0..len).collect();
+    let compare = |a: &usize, b: &usize| compare(*a, *b);
+    if 0 < end && end < len {
+        positions.select_nth_unstable_by(end - 1, compare);
+    }
+    positions.truncate(end);
+    positions.sort_unstable_by(compare);
+    positions
 }
 
 impl Order {

@@ -15,6 +15,7 @@
 //! and the next copy contains it.
 
 use drover_consensus::Consensus;
+use drover_consensus::tasks;
 use drover_core::state::ClusterState;
 use std::ops::{Deref, DerefMut};
 use std::pin::Pin;
@@ -144,9 +145,9 @@ impl<T: Send + 'static> Drop for Uninterrupted<T> {
     fn drop(&mut self) {
         // Without a runtime, the process exits.
         if let Some(rest) = self.0.take()
-            && let Ok(runtime) = Handle::try_current()
+            && Handle::try_current().is_ok()
         {
-            runtime.spawn(rest.in_current_span());
+            tasks::spawn(async move { drop(rest.await) }.in_current_span());
         }
     }
 }

@@ -13,6 +13,7 @@
 use super::request::is_read;
 use super::response::{empty, text};
 use bytes::Bytes;
+use drover_core::ordered::Collect;
 use drover_pki::Sha256;
 use drover_pki::client::{self, Body};
 use flate2::{Compression, write::GzEncoder};
@@ -94,7 +95,7 @@ impl WebUi {
             Some((name.into_owned(), content))
         });
         match std::env::var_os(DIRECTORY_VARIABLE).filter(|_| cfg!(debug_assertions)) {
-            None => Self::new(files.collect()),
+            None => Self::new(files.collect_map()),
             Some(directory) => Self::in_directory(directory.into()),
         }
     }
@@ -111,7 +112,7 @@ impl WebUi {
             let content = insert_assets_path(&name, content, &digest);
             (name, File::new(content))
         };
-        Self { files: files.into_iter().map(to_file).collect(), digest, directory: None }
+        Self { files: files.into_iter().map(to_file).collect_map(), digest, directory: None }
     }
 
     fn in_directory(directory: PathBuf) -> Self {

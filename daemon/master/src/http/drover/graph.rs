@@ -7,6 +7,7 @@ use drover_api::drover::{ApiVersion, GraphEdge, GraphJob, JobGraph};
 use drover_core::graph_layout::lay_out;
 use drover_core::ids::JobName;
 use drover_core::job_change::parents_of;
+use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -43,7 +44,7 @@ pub(super) fn find(state: &ClusterState, query: &[(String, String)], now: Timest
         }
     };
     let states = JobStates::new(state, now);
-    let indexes: BTreeMap<&JobName, usize> = jobs.keys().enumerate().map(|(index, name)| (*name, index)).collect();
+    let indexes: BTreeMap<&JobName, usize> = jobs.keys().enumerate().map(|(index, name)| (*name, index)).collect_map();
     let mut edges = Vec::new();
     for (from, parent) in &jobs {
         let children = state.children_of(from).filter_map(|child| Some((indexes.get(child)?, jobs.get(child)?)));

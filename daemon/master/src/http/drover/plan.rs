@@ -14,6 +14,7 @@ use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{
     ApiVersion, Change, ChangeKind, FieldChange, OwnerChange, Plan, PlannedChange, SubjectKind, changed_fields,
 };
+use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command};
 use effect::Effects;
 use std::collections::BTreeSet;
@@ -27,7 +28,7 @@ pub(super) fn plan(api: &Api, caller: &Caller, body: &[u8]) -> Result<Plan, Prob
 pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fits, .. }: &ApplyPlan) -> Plan {
     let mut effects = Effects::new(state, commands, fits.clone());
     let mut differences = differences::of_commands(state, commands);
-    let changed: BTreeSet<&str> = commands.iter().flat_map(Command::members).flat_map(names_changed_by).collect();
+    let changed: BTreeSet<&str> = commands.iter().flat_map(Command::members).flat_map(names_changed_by).collect_set();
     let mut planned = |kind, change: &Change| {
         let is_notifier = kind == SubjectKind::Notifier;
         let is_changed = if is_notifier { change.before != change.after } else { changed.contains(change.name.as_str()) };

@@ -12,12 +12,13 @@ use drover_api::drover::{
 };
 use drover_consensus::ProposeError;
 use drover_core::ids::{DeploymentId, GroupId, SecretName};
+use drover_core::ordered::{Collect, Order};
 use drover_core::secret::SecretRef;
 use drover_core::secret_change;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::sealing::{SealingKey, random_value};
 use hyper::StatusCode;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// The number of characters of a generated value. The default has 190 bits.
@@ -38,7 +39,8 @@ pub(super) fn list(api: &Api) -> Secrets {
             notifiers: Vec::new(),
             readable: record.current().is_some_and(|value| api.secret_keys.has(&value.key)),
         };
-        let mut items: BTreeMap<&SecretName, SecretItem> = state.secrets.iter().map(|entry| (entry.0, item(entry))).collect();
+        let mut items: BTreeMap<&SecretName, SecretItem> =
+            state.secrets.iter().map(|entry| (entry.0, item(entry))).collect_map();
         let apps = state.apps.iter().map(|(id, record)| (true, id.as_str(), &record.app.options));
         let jobs = state.jobs.iter().map(|(name, entry)| (false, name.as_str(), &*entry.job.options));
         for (is_app, user, options) in apps.chain(jobs) {
@@ -56,7 +58,7 @@ pub(super) fn list(api: &Api) -> Secrets {
             item.filter(is_new).into_iter().for_each(|item| item.jobs.push(name.to_string()));
         }
         for (name, notifier) in &state.notifiers {
-            for secret in notifier.secrets().collect::<BTreeSet<_>>() {
+            for secret in notifier.secrets().collect_set() {
                 items.get_mut(secret).into_iter().for_each(|item| item.notifiers.push(name.to_string()));
             }
         }
@@ -228,7 +230,7 @@ fn plan(
     let replaced = apps.deployment.apps().into_iter().flat_map(|app| state.deployments_of(app)).map(|other| &other.id);
     let mut warnings: Vec<String> =
         replaced.map(|id| format!("deployment {id} is cancelled; the new one continues it")).collect();
-    warnings.sort();
+    warnings.order();
     warnings.dedup();
     if !is_key_of(state, key) {
         let cause = if state.secret_key.is_some() { "no master had the former key, so " } else { "" };

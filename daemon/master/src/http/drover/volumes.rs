@@ -11,6 +11,7 @@ use crate::volume_transfers::{place_of, place_of_copy};
 use drover_api::drover::{self as api, ApiVersion, CONSISTENCY_HEADER, MoveRequest, TAR, VolumeDetail, Volumes, code};
 use drover_consensus::ProposeError;
 use drover_core::ids::AgentId;
+use drover_core::ordered::Order;
 use drover_core::principal::Grant;
 use drover_core::state::{ClusterState, Command};
 use drover_core::volume::Volume;
@@ -45,7 +46,7 @@ pub(super) fn list(api: &Api, parameters: &Parameters) -> Result<Volumes, Proble
     };
     api.read(|state| {
         let mut found: Vec<&Volume> = state.volumes.values().chain(state.discarded.values()).filter(is_wanted).collect();
-        found.sort_by_key(|volume| (&volume.owner, volume.instance, &volume.name));
+        found.order_by_key(|volume| (&volume.owner, volume.instance, &volume.name));
         let (volumes, counts) = query.select(found.into_iter().map(|volume| view(api, state, volume)));
         Ok(Volumes { api_version: ApiVersion, volumes, counts })
     })

@@ -19,6 +19,7 @@ use drover_core::job_change::parents_of;
 use drover_core::job_policies::RunOn;
 use drover_core::leader::{self, LaunchKey, LaunchQueue, recent_failures};
 use drover_core::matcher::NoMatchReason;
+use drover_core::ordered::Collect;
 use drover_core::quota::QuotaReason;
 use drover_core::resources::Scalars;
 use drover_core::run_spec;
@@ -364,7 +365,7 @@ impl<'a> ExplainedLaunch<'a> {
             .no_match_reasons
             .iter()
             .map(|(agent, reasons)| (agent, reasons.iter().map(to_node_reason).collect()))
-            .collect();
+            .collect_map();
         for (agent, failures) in &self.recent_failures {
             by_agent.entry(agent).or_default().push(preference(*failures));
         }

@@ -18,6 +18,8 @@ use crate::http::request::query;
 use crate::http::response::ApiResponse;
 use drover_api::mesos::operator::{self, Cluster, Master, ServerInfo, task_id};
 use drover_api::routes::Mesos;
+use drover_consensus::tasks;
+use drover_core::ordered::Order;
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
 use drover_core::time::Timestamp;
@@ -47,7 +49,7 @@ pub(super) async fn handle(api: &Arc<Api>, route: Mesos, head: &Parts) -> Respon
         let (offers, (_, state)) = (api.frameworks.offers(), api.consensus.copy());
         view(Cluster { state: &state, offers: &offers, server: &server }, &parameters)
     };
-    tokio::task::spawn_blocking(respond).await.expect("views do not panic").into()
+    tasks::blocking(respond).await.expect("views do not panic").into()
 }
 
 /// For the fuzzer: the response on a given state.
@@ -107,7 +109,7 @@ fn select_tasks<'a>(state: &'a ClusterState, parameters: &Parameters) -> Vec<&'a
             && framework.is_none_or(|id| task.spec.workload.framework().as_str() == id)
     };
     let mut tasks: Vec<&Task> = state.tasks.values().filter(is_requested).collect();
-    tasks.sort_unstable_by(|a, b| (b.staged_at, &b.id).cmp(&(a.staged_at, &a.id)));
+    tasks.order_by(|a, b| (b.staged_at, &b.id).cmp(&(a.staged_at, &a.id)));
     if find(parameters, "order") == Some("asc") {
         tasks.reverse();
     }

@@ -30,10 +30,12 @@ use drover_api::mesos::executor::encode_data;
 use drover_api::mesos::messages::call::{Accept, Acknowledge, Call, Message as MessageToExecutor, Roles, Type};
 use drover_api::mesos::messages::{Event, Filters, Id, Operation, OperationType, Reason, TaskInfo, TaskState, TaskStatus};
 use drover_consensus::ProposeError;
+use drover_consensus::tasks;
 use drover_core::framework::{self, Framework};
 use drover_core::health::cut;
 use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role};
 use drover_core::leader::frameworks::{FrameworkCall, LaunchError, NamedTask};
+use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::Task;
 use drover_core::time::Millis;
@@ -241,7 +243,7 @@ impl Handler<'_> {
     /// The roles in a call; empty: all. `None` if one is not a role of the framework. Then the call has no effect, as in Mesos.
     fn roles(&self, roles: Option<&Roles>) -> Option<BTreeSet<Role>> {
         let names = roles.iter().flat_map(|roles| &roles.roles);
-        let roles: BTreeSet<Role> = names.map(|role| Role::new(role.as_str())).collect();
+        let roles: BTreeSet<Role> = names.map(|role| Role::new(role.as_str())).collect_set();
         let is_valid = roles.is_subset(&self.framework.info.roles);
         if !is_valid {
             debug!(?roles, "ignoring a call of framework {}, which does not have these roles", self.framework.id);
@@ -324,7 +326,7 @@ impl Handler<'_> {
             }
             drop(permit);
         };
-        tokio::spawn(proposed.in_current_span());
+        tasks::spawn(proposed.in_current_span());
     }
 }
 

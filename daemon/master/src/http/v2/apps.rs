@@ -17,6 +17,7 @@ use drover_api::v2::{Error, ValidationErrors};
 use drover_core::app;
 use drover_core::change::{Edit, Plan, Request};
 use drover_core::ids::{AppId, GroupId, TaskId};
+use drover_core::ordered::Collect;
 use drover_core::state::AppRecord;
 use drover_core::task::Program;
 use drover_core::time::Timestamp;
@@ -89,7 +90,7 @@ pub(super) fn create(request: &ParsedRequest, context: &RequestContext<'_>) -> H
     if context.state.apps.contains_key(&id) {
         return Err(Error::Exists(format!("An app with id [{id}] already exists.")));
     }
-    let plan = plan(request, context, BTreeMap::from([(id.clone(), Edit::Put(app))]), &|_| String::new())?;
+    let plan = plan(request, context, one_edit(id.clone(), Edit::Put(app)), &|_| String::new())?;
     let app = plan.app(&id).expect("a new app is a change");
     let response = ApiResponse::json(StatusCode::CREATED, &App::accepted(app, &plan.deployment.id))
         .with_header(DEPLOYMENT_ID, plan.awaited_deployment().as_str())
@@ -98,7 +99,7 @@ pub(super) fn create(request: &ParsedRequest, context: &RequestContext<'_>) -> H
 }
 
 pub(super) fn put(request: &ParsedRequest, context: &RequestContext<'_>, id: &AppId) -> HandlerResult {
-    let edits = BTreeMap::from([(id.clone(), edit(context, context.updates.one()?)?)]);
+    let edits = one_edit(id.clone(), edit(context, context.updates.one()?)?);
     let plan = plan(request, context, edits, &|_| String::new())?;
     let response = match context.state.apps.contains_key(id) {
         true => deployment_started(StatusCode::OK, &plan),
@@ -109,7 +110,7 @@ pub(super) fn put(request: &ParsedRequest, context: &RequestContext<'_>, id: &Ap
 
 pub(super) fn patch(request: &ParsedRequest, context: &RequestContext<'_>, id: &AppId) -> HandlerResult {
     find_app(context, id)?;
-    let edits = BTreeMap::from([(id.clone(), edit(context, context.updates.one()?)?)]);
+    let edits = one_edit(id.clone(), edit(context, context.updates.one()?)?);
     let plan = plan(request, context, edits, &|_| String::new())?;
     Ok(propose(context, &plan, deployment_started(StatusCode::OK, &plan).with_warnings(&context.updates.ignored)))
 }
@@ -130,14 +131,14 @@ pub(super) fn change_many(request: &ParsedRequest, context: &RequestContext<'_>,
 }
 
 pub(super) fn restart(request: &ParsedRequest, context: &RequestContext<'_>, id: AppId) -> HandlerResult {
-    let plan = plan(request, context, BTreeMap::from([(id, Edit::Restart)]), &|_| String::new())?;
+    let plan = plan(request, context, one_edit(id, Edit::Restart), &|_| String::new())?;
     Ok(propose(context, &plan, deployment_started(StatusCode::OK, &plan)))
 }
 
 /// Removes an app. Unlike other changes, this cancels conflicting deployments unless the client sends `force=false`.
 pub(super) fn remove(request: &ParsedRequest, context: &RequestContext<'_>, id: AppId) -> HandlerResult {
     request.check_version(&id, current(context, &id))?;
-    let change = change_request(request, context, BTreeMap::from([(id, Edit::Remove)]));
+    let change = change_request(request, context, one_edit(id, Edit::Remove));
     plan_and_propose(context, Request { force: request.flag("force", true), ..change })
 }
 
@@ -147,7 +148,7 @@ pub(super) fn remove_all(
     context: &RequestContext<'_>,
     apps: impl Iterator<Item = AppId>,
 ) -> HandlerResult {
-    plan_and_propose(context, change_request(request, context, apps.map(|id| (id, Edit::Remove)).collect()))
+    plan_and_propose(context, change_request(request, context, apps.map(|id| (id, Edit::Remove)).collect_map()))
 }
 
 /// Rejects a definition whose id is invalid, with all other errors in it.
@@ -173,7 +174,7 @@ pub(super) fn scale_down(
         let smaller = app::App { instances: app.instances.saturating_sub(*count), ..app.clone() };
         Some((id.clone(), Edit::Put(Box::new(smaller))))
     };
-    let edits: BTreeMap<AppId, Edit> = counts.iter().filter_map(smaller).collect();
+    let edits: BTreeMap<AppId, Edit> = counts.iter().filter_map(smaller).collect_map();
     for id in edits.keys() {
         request.check_version(id, current(context, id))?;
     }
@@ -198,6 +199,10 @@ fn plan(
         return Err(Error::Invalid(errors));
     }
     plan_change(context.state, context.limits, change_request(request, context, edits), path_of)
+}
+
+fn one_edit(id: AppId, edit: Edit) -> BTreeMap<AppId, Edit> {
+    [(id, edit)].into_iter().collect_map()
 }
 
 fn change_request(request: &ParsedRequest, context: &RequestContext<'_>, edits: BTreeMap<AppId, Edit>) -> Request {

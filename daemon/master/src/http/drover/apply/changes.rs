@@ -12,6 +12,7 @@ use drover_core::definition_change;
 use drover_core::ids::{AppId, JobName, NotifierName};
 use drover_core::job::Job;
 use drover_core::notifier::Notifier;
+use drover_core::ordered::Collect;
 use drover_core::ownership::Ownership;
 use drover_core::state::{ClusterState, Command, JobEntry};
 use drover_core::task::Program;
@@ -28,7 +29,7 @@ pub(super) fn response(state: &ClusterState, definitions: &Definitions, plan: &d
         Command::RemoveJob { name, .. } => Some((name, command)),
         _ => None,
     });
-    let commands: BTreeMap<&JobName, &Command> = commands.collect();
+    let commands: BTreeMap<&JobName, &Command> = commands.collect_map();
     let removed_jobs =
         commands.iter().filter(|(_, command)| matches!(command, Command::RemoveJob { .. })).map(|(name, _)| *name);
     let jobs = definitions.valid.jobs.iter().flatten().map(|job| &job.name).chain(removed_jobs);
@@ -49,7 +50,7 @@ fn notifier_changes(state: &ClusterState, definitions: &Definitions, plan: &defi
         Command::ChangeNotifier { name, to, .. } => Some((name, to.as_deref())),
         _ => None,
     });
-    let changed: BTreeMap<&NotifierName, Option<&Notifier>> = changed.collect();
+    let changed: BTreeMap<&NotifierName, Option<&Notifier>> = changed.collect_map();
     let removed = changed.iter().filter(|(_, to)| to.is_none()).map(|(name, _)| *name);
     let change = |name: &NotifierName| {
         let before = state.notifiers.get(name);

@@ -10,6 +10,7 @@ use drover_core::definition_change::volumes::BadLoan;
 use drover_core::ids::{AppId, DeploymentId, JobName, NotifierName, OwnerName};
 use drover_core::job_change::JobChangeError;
 use drover_core::notice::Subject;
+use drover_core::ordered::Collect;
 use drover_core::state::NotifierConflict;
 use drover_core::volume::VolumeOwner;
 use hyper::StatusCode;
@@ -24,8 +25,8 @@ const LISTED_MAX: usize = 1100;
 pub(super) fn problem(request: &ApplyRequest, mut listed: Vec<ValidationError>, errors: Vec<Error>) -> ProblemResponse {
     let apps = || request.apps.iter().enumerate().filter_map(|(index, app)| Some((id_of(app)?, format!("/apps/{index}"))));
     let jobs = || request.jobs.iter().enumerate().filter_map(|(index, job)| Some((name_of(job)?, format!("/jobs/{index}"))));
-    let paths: BTreeMap<AppId, String> = apps().collect();
-    let job_paths: BTreeMap<JobName, String> = jobs().collect();
+    let paths: BTreeMap<AppId, String> = apps().collect_map();
+    let job_paths: BTreeMap<JobName, String> = jobs().collect_map();
     let path_of = |id: &AppId| paths.get(id).cloned().unwrap_or_default();
     let job_path = |name: &JobName| job_paths.get(name).cloned().unwrap_or_default();
     let notifier_path = |name: &NotifierName| {

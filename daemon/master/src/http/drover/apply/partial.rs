@@ -2,6 +2,7 @@
 //! own result, and the next attempt makes the remaining changes.
 
 use drover_api::drover::{Applied, Change};
+use drover_core::ordered::Collect;
 use drover_core::state::Command;
 use drover_core::time::Timestamp;
 use std::collections::BTreeMap;
@@ -38,7 +39,8 @@ impl EarlierAttempts {
     pub(super) fn complete(&self, last: Applied) -> Applied {
         let Some(first) = self.response.clone() else { return last };
         let merge = |first: Vec<Change>, last: Vec<Change>| -> Vec<Change> {
-            let mut first: BTreeMap<String, Change> = first.into_iter().map(|change| (change.name.clone(), change)).collect();
+            let mut first: BTreeMap<String, Change> =
+                first.into_iter().map(|change| (change.name.clone(), change)).collect_map();
             let since_first = |last: Change| match first.remove(&last.name) {
                 Some(first) => Change { before: first.before, owner: first.owner.or(last.owner), ..last },
                 None => last,

@@ -5,9 +5,11 @@ use drover_api::files::as_text;
 use drover_consensus::computing;
 use drover_core::file::{Content, FileContent};
 use drover_core::ids::ContentHash;
+use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task_options::TaskOptions;
-use similar::{Algorithm, ChangeTag};
+use similar::ChangeTag;
+use similar::algorithms::{Capture, Compact, Replace, myers};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -47,7 +49,7 @@ pub(super) fn of_commands<'a>(state: &'a ClusterState, commands: &'a [Command]) 
     let mut all = BTreeMap::new();
     for (name, before, after) in changed {
         let (before, after) = (hashes(before), hashes(after));
-        let paths: BTreeSet<&str> = before.keys().chain(after.keys()).copied().collect();
+        let paths: BTreeSet<&str> = before.keys().chain(after.keys()).copied().collect_set();
         let paths = paths.into_iter().filter(|path| before.get(path) != after.get(path));
         all.insert(name, paths.map(|path| budget.compare(path, bytes(before.get(path)), bytes(after.get(path)))).collect());
     }
@@ -60,7 +62,7 @@ fn hashes(options: &TaskOptions) -> BTreeMap<&str, &ContentHash> {
         FileContent::Stored(hash) => Some((file.path.as_str(), hash)),
         FileContent::Secret(_) => None,
     });
-    stored.collect()
+    stored.collect_map()
 }
 
 /// What is left for the differences of a plan.
@@ -91,7 +93,10 @@ impl Budget {
         }
         // Only `\n` ends a line, as for `diff`.
         let [before, after] = [before, after].map(|text| text.split_inclusive('\n').collect::<Vec<_>>());
-        let operations = similar::capture_diff_slices_deadline(Algorithm::Myers, &before, &after, Some(self.deadline));
+        // `similar::capture_diff` would compile all algorithms.
+        let mut hook = Compact::new(Replace::new(Capture::new()), &before[..], &after[..]);
+        myers::diff_deadline(&mut hook, &before[..], 0..before.len(), &after[..], 0..after.len(), Some(self.deadline)).ok()?;
+        let operations = hook.into_inner().into_inner().into_ops();
         let mut push = |line: String| (diff.len() + line.len() <= max).then(|| diff.push_str(&line));
         for hunk in similar::group_diff_ops(operations, CONTEXT_LINES) {
             push(format!("{}\n", similar::udiff::UnifiedHunkHeader::new(&hunk)))?;

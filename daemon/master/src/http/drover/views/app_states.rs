@@ -10,6 +10,7 @@ use drover_core::deployment::{ActionKind, Deployment};
 use drover_core::ids::{AgentId, AppId, DeploymentId};
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch};
 use drover_core::matcher::NoMatchReason;
+use drover_core::ordered::Collect;
 use drover_core::scaling;
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::task::TaskFailure;
@@ -47,7 +48,7 @@ pub(super) struct AppRow<'a> {
 impl<'a> AppStates<'a> {
     pub(super) fn new(state: &'a ClusterState, queue: &'a LaunchQueue, now: Timestamp) -> Self {
         let held_back = state.deployments.values().map(|deployment| (&deployment.id, deployment.waiting_apps()));
-        Self { state, now, queue, held_back: held_back.collect() }
+        Self { state, now, queue, held_back: held_back.collect_map() }
     }
 
     /// All apps, in the order of their ids.

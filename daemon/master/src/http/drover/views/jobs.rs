@@ -12,6 +12,7 @@ use drover_api::drover::{ApiVersion, Job, JobDetail, Jobs, Repair, Run};
 use drover_core::ids::JobName;
 use drover_core::job::{self, Trigger};
 use drover_core::job_policies::RunOn;
+use drover_core::ordered::Order;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
 use std::cmp::Ordering;
@@ -93,7 +94,7 @@ fn to_api(state: &ClusterState, entry: &JobEntry, states: &JobStates<'_>) -> Job
         Trigger::Parents(names) => parents = names.iter().map(ToString::to_string).collect(),
     }
     let mut live: Vec<&job::Run> = states.live(&job.name).to_vec();
-    live.sort_by_key(|run| run.slot);
+    live.order_by_key(|run| run.slot);
     let (reason, since) = states.cause(state, entry);
     Job {
         name: job.name.to_string(),

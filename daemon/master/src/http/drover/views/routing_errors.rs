@@ -3,6 +3,7 @@
 use drover_api::drover::NotServed;
 use drover_core::app::App;
 use drover_core::ids::AgentId;
+use drover_core::ordered::Collect;
 use drover_core::services::labels::{Labels, Route};
 use drover_core::services::{EdgeReport, RoutingError, ServiceDefinition};
 use drover_core::state::ClusterState;
@@ -18,7 +19,7 @@ pub(in crate::http::drover) fn routing_errors(
     let labels = Labels::read(&ServiceDefinition::of(app));
     let without_edge = labels.routes.iter().filter_map(|(index, route)| no_edge_for(*index, route, edges, &host));
     let found_here = without_edge.chain(labels.errors);
-    let mut errors: BTreeMap<RoutingError, Vec<String>> = found_here.map(|error| (error, Vec::new())).collect();
+    let mut errors: BTreeMap<RoutingError, Vec<String>> = found_here.map(|error| (error, Vec::new())).collect_map();
     for (edge, report) in edges {
         for error in report.routing_errors.get(&app.id).into_iter().flatten() {
             errors.entry(error.clone()).or_default().push(host(edge));

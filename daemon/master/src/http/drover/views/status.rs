@@ -19,6 +19,7 @@ use drover_core::job::Trigger;
 use drover_core::job_policies::RunOn;
 use drover_core::leader::LaunchQueue;
 use drover_core::leader::edges::Edges;
+use drover_core::ordered::{Collect, Order};
 use drover_core::resources::Scalars;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
@@ -42,7 +43,7 @@ pub(crate) fn status(api: &Api) -> Status {
     let mut status = api.read(|state| summary(state, &mut api.task_index.lock(), &queue, &masters, &edges, clock::now()));
     status.warnings.extend(key_warnings::of_masters(api));
     status.warnings.extend(notifier_warnings::of_notifiers(api));
-    status.warnings.sort_by_key(|warning| warning.severity);
+    status.warnings.order_by_key(|warning| warning.severity);
     Status {
         cluster: api.cluster.to_string(),
         name: api.config.cluster_name.clone(),
@@ -116,7 +117,7 @@ fn agent_counts(state: &ClusterState) -> AgentCounts {
     let count_of = |cordon: CordonState| states.get(cordon.label()).copied().unwrap_or_default();
     counts.draining = count_of(CordonState::Draining);
     counts.cordoned = count_of(CordonState::Cordoned) + count_of(CordonState::Drained);
-    counts.states = states.into_iter().map(|(word, n)| (word.to_owned(), n)).collect();
+    counts.states = states.into_iter().map(|(word, n)| (word.to_owned(), n)).collect_map();
     counts
 }
 
@@ -185,7 +186,7 @@ fn job_counts(state: &ClusterState, jobs: &[(&JobEntry, JobState)]) -> JobCounts
         *states.entry(state.label().to_owned()).or_default() += 1;
     }
     let mut listed: Vec<&(&JobEntry, JobState)> = if total as usize <= CELLS_MAX { jobs.iter().collect() } else { Vec::new() };
-    listed.sort_by_key(|(_, state)| *state);
+    listed.order_by_key(|(_, state)| *state);
     let (upcoming, next_of_each) = (upcoming(state, u32::MAX), upcoming(state, 1));
     JobCounts {
         total,

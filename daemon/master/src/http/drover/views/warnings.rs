@@ -14,6 +14,7 @@ use drover_core::ids::{AppId, JobName};
 use drover_core::job::{Run, RunState};
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch, drains};
+use drover_core::ordered::{Collect, Order};
 use drover_core::runs::{self, Wait};
 use drover_core::scaling;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
@@ -54,7 +55,7 @@ impl Warnings {
 
     /// Sorts the warnings, the worst first.
     pub(super) fn sorted(mut self) -> Self {
-        self.list.sort_by_key(|warning| warning.severity);
+        self.list.order_by_key(|warning| warning.severity);
         self
     }
 }
@@ -67,7 +68,7 @@ pub(super) fn warning(kind: SubjectKind, name: &str, severity: Severity, message
 /// Masters that do not respond, voters first.
 pub(super) fn add_masters(masters: &[Master], warnings: &mut Warnings) {
     let mut unresponsive: Vec<&Master> = masters.iter().filter(|master| !master.responds()).collect();
-    unresponsive.sort_by_key(|master| !master.is_voter());
+    unresponsive.order_by_key(|master| !master.is_voter());
     let voters = masters.iter().filter(|master| master.is_voter()).count();
     let responding = masters.iter().filter(|master| master.is_voter() && master.responds()).count();
     let majority = voters / 2 + 1;
@@ -147,9 +148,9 @@ pub(super) fn add_nodes(state: &ClusterState, now: Timestamp, warnings: &mut War
     if not_up.is_empty() {
         return;
     }
-    not_up.sort_by_key(|agent| Reverse(agent.reachability.since()));
+    not_up.order_by_key(|agent| Reverse(agent.reachability.since()));
     let up: BTreeSet<&str> =
-        state.agents.values().filter(|agent| agent.is_up()).map(|agent| agent.info.host.as_str()).collect();
+        state.agents.values().filter(|agent| agent.is_up()).map(|agent| agent.info.host.as_str()).collect_set();
     warnings.add(not_up, |agent| node_warning(state, agent, up.contains(agent.info.host.as_str()), now));
 }
 
@@ -273,7 +274,7 @@ fn next_start(state: &ClusterState, tasks: &[&Task], now: Timestamp) -> String {
 pub(super) fn add_apps(states: &AppStates<'_>, rows: &[AppRow<'_>], warnings: &mut Warnings) {
     let mut affected: Vec<&AppRow<'_>> =
         rows.iter().filter(|row| matches!(row.state, AppState::Failing | AppState::Waiting)).collect();
-    affected.sort_by_key(|row| row.state != AppState::Failing);
+    affected.order_by_key(|row| row.state != AppState::Failing);
     warnings.add(affected, |row| app_warning(states, row));
 }
 
@@ -404,7 +405,7 @@ pub(super) fn add_jobs(
 ) {
     let mut failed: Vec<&JobEntry> =
         jobs.iter().filter(|(_, state)| *state == JobState::Failed).map(|(entry, _)| *entry).collect();
-    failed.sort_by_key(|entry| Reverse(entry.record.last_error));
+    failed.order_by_key(|entry| Reverse(entry.record.last_error));
     warnings.add(failed, |entry| Some(job_warning(state, entry, waiting_dependents(&entry.job.name), now)));
 }
 
@@ -446,9 +447,9 @@ pub(super) fn add_runs(state: &ClusterState, queue: &LaunchQueue, now: Timestamp
     });
     let mut waiting: Vec<(&JobName, &LaunchKey, &QueuedLaunch)> = waiting.collect();
     // One warning for each job.
-    waiting.sort_by_key(|(job, _, queued)| (*job, queued.since));
+    waiting.order_by_key(|(job, _, queued)| (*job, queued.since));
     waiting.dedup_by_key(|(job, ..)| *job);
-    waiting.sort_by_key(|(.., queued)| queued.since);
+    waiting.order_by_key(|(.., queued)| queued.since);
     warnings.add(waiting, |(job, key, queued)| {
         let reasons = queue.no_match_reasons(state, key);
         let closest = ClosestMatch::new(state, &reasons);

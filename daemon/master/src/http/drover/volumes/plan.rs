@@ -10,6 +10,7 @@ use drover_core::feature::Feature;
 use drover_core::ids::{AgentId, VolumeId};
 use drover_core::leader::placement_preview::for_move;
 use drover_core::matcher::NoMatchReason;
+use drover_core::ordered::Collect;
 use drover_core::principal::Grant;
 use drover_core::resources::Scalars;
 use drover_core::state::ClusterState;
@@ -226,7 +227,7 @@ fn choose_node<'a>(
     let size = room.disk_bytes;
     let free_disk = |agent: &Agent| state.free_on(&agent.info.id).total().disk_bytes;
     let mut nodes: BTreeMap<&AgentId, (&Agent, BTreeSet<NoMatchReason>)> = BTreeMap::new();
-    let instances: BTreeSet<(&VolumeOwner, u32)> = volumes.iter().map(|volume| (&volume.owner, volume.instance)).collect();
+    let instances: BTreeSet<(&VolumeOwner, u32)> = volumes.iter().map(|volume| (&volume.owner, volume.instance)).collect_set();
     for (agent, reasons) in instances.into_iter().flat_map(|(owner, instance)| for_move(state, owner, instance, room)) {
         if is_candidate(&agent.info.id) {
             nodes.entry(&agent.info.id).or_insert_with(|| (agent, BTreeSet::new())).1.extend(reasons);

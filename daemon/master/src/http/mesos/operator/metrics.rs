@@ -4,6 +4,7 @@ use crate::metrics::STATUSES;
 use drover_api::drover;
 use drover_api::mesos::operator::Cluster;
 use drover_core::agent::Reachability;
+use drover_core::ordered::Collect;
 use drover_core::resources::Scalars;
 use drover_core::state::ClusterState;
 use drover_core::task::TaskState;
@@ -35,14 +36,13 @@ pub(super) fn snapshot(cluster: Cluster<'_>, now: Timestamp) -> BTreeMap<String,
     let state = if is_leader { cluster.state } else { &nothing };
     let terminated = if is_leader { reported_statuses() } else { BTreeMap::new() };
 
-    let mut metrics = BTreeMap::from([
-        ("master/elected".to_owned(), f64::from(u8::from(is_leader))),
-        ("master/uptime_secs".to_owned(), uptime),
-        ("master/outstanding_offers".to_owned(), cluster.offers.len() as f64),
-    ]);
+    let mut metrics = BTreeMap::new();
     let mut put = |name: &str, value: f64| {
         metrics.insert(name.to_owned(), value);
     };
+    put("master/elected", f64::from(u8::from(is_leader)));
+    put("master/uptime_secs", uptime);
+    put("master/outstanding_offers", cluster.offers.len() as f64);
     add_resources(state, &mut put);
 
     let agents = |is_counted: fn(Reachability) -> bool| {
@@ -65,7 +65,7 @@ pub(super) fn snapshot(cluster: Cluster<'_>, now: Timestamp) -> BTreeMap<String,
     put("master/frameworks_disconnected", disconnected as f64);
     put("master/frameworks_inactive", disconnected as f64);
 
-    let mut live: BTreeMap<TaskState, f64> = LIVE.into_iter().map(|state| (state, 0.0)).collect();
+    let mut live: BTreeMap<TaskState, f64> = LIVE.into_iter().map(|state| (state, 0.0)).collect_map();
     for task in state.tasks.values().filter(|task| !task.spec.is_executor()) {
         *live.entry(task.visible_state()).or_default() += 1.0;
     }
@@ -105,5 +105,5 @@ fn reported_statuses() -> BTreeMap<String, f64> {
         let (state, count) = line.split_once("{state=\"")?.1.split_once("\"} ")?;
         Some((state.to_owned(), count.parse().ok()?))
     };
-    page.lines().filter_map(read).collect()
+    page.lines().filter_map(read).collect_map()
 }

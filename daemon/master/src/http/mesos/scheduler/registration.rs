@@ -22,6 +22,7 @@ use drover_core::feature::Feature;
 use drover_core::framework::{Framework, FrameworkInfo};
 use drover_core::ids::{FrameworkId, Role};
 use drover_core::leader::frameworks::FrameworkCall;
+use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::Timestamp;
 use drover_pki::client::Body;
@@ -73,7 +74,7 @@ impl Registration {
 /// What a framework sends about itself, and the roles for which it wants no offers.
 fn read_info(subscribe: &Subscribe) -> Result<(FrameworkInfo, BTreeSet<Role>), String> {
     let info = convert::framework_info(&subscribe.framework_info)?;
-    let suppressed: BTreeSet<Role> = subscribe.suppressed_roles.iter().map(|role| Role::new(role.as_str())).collect();
+    let suppressed: BTreeSet<Role> = subscribe.suppressed_roles.iter().map(|role| Role::new(role.as_str())).collect_set();
     match suppressed.difference(&info.roles).next() {
         Some(other) => Err(format!("suppressed_roles contains {other}, which is not a role of the framework")),
         None => Ok((info, suppressed)),
@@ -202,7 +203,7 @@ pub(super) async fn update(
     if has_other_id || (&info.principal, &info.user, info.checkpoint) != (&known.principal, &known.user, known.checkpoint) {
         return Err(CallError::bad_request("the id, principal, user and checkpoint of a framework cannot be changed"));
     }
-    let wanted: BTreeSet<Role> = info.roles.difference(&suppressed).cloned().collect();
+    let wanted: BTreeSet<Role> = info.roles.difference(&suppressed).cloned().collect_set();
     let command = Command::SubscribeFramework { id: framework.id.clone(), info: Box::new(info), at: clock::now() };
     let proposed = api.propose(caller, command).await;
     proposed.map_err(|error| match error {
