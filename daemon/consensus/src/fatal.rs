@@ -16,18 +16,21 @@ pub(crate) fn watch(
     stop: CancellationToken,
 ) -> watch::Receiver<Option<String>> {
     let (sender, receiver) = watch::channel(None);
-    let mut metrics = raft.metrics();
+    // `metrics` changes several times for each entry. openraft drops the senders of both when it has reported its error.
+    let (metrics, mut server) = (raft.metrics(), raft.server_metrics());
     tasks::spawn_in(tracker, async move {
+        let mut has_exited = false;
         let reason = loop {
-            let state = metrics.borrow_and_update().running_state.clone();
+            let state = metrics.borrow().running_state.clone();
             match state {
                 Err(Fatal::Stopped) if stop.is_cancelled() => return,
                 Err(Fatal::StorageError(error)) => break format!("the log or a snapshot failed: {error}"),
                 Err(error) => break format!("consensus stopped: {error}"),
+                Ok(()) if has_exited => break "consensus stopped: openraft has ended".to_owned(),
                 Ok(()) => {}
             }
             tokio::select! {
-                changed = metrics.changed() => if changed.is_err() { break "consensus stopped: openraft has ended".to_owned() },
+                changed = server.changed() => has_exited = changed.is_err(),
                 () = stop.cancelled() => return,
                 Ok(()) = unsupported_entry.changed() => {
                     if let Some(too_new) = &*unsupported_entry.borrow_and_update() {

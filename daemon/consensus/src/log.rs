@@ -15,11 +15,12 @@ use std::ops::{Bound, RangeBounds};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, RwLock, mpsc};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
 use openraft::{EntryPayload, OptionalSend, RaftLogReader, StorageIOError};
 use tokio::sync::oneshot;
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::files::{self, LogIdentity, StoreError};
@@ -34,6 +35,9 @@ const CACHE_BYTES: usize = 32 << 20;
 
 /// Size limit of the entries in one message to a follower. A single entry may be larger.
 const REPLICATION_BYTES: u64 = 1 << 20;
+
+/// Shortest time between two checks whether the size of the log calls for a snapshot.
+const SIZE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 // Names of the small files next to the log. Each also has a kind, such as "raft log". It is stored in the file's header, and
 // checked when the file is read.
@@ -360,8 +364,12 @@ impl LogStore {
                     return;
                 }
             }
+            let changed = async {
+                sleep(SIZE_CHECK_INTERVAL).await;
+                metrics.changed().await
+            };
             tokio::select! {
-                changed = metrics.changed() => if changed.is_err() { return },
+                changed = changed => if changed.is_err() { return },
                 () = stop.cancelled() => return,
             }
         }

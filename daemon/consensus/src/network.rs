@@ -9,7 +9,7 @@ use drover_pki::Credentials;
 use drover_pki::client::{self, ClientError, ClusterClient};
 use drover_pki::tls::Expect;
 use hyper::Request;
-use openraft::error::{NetworkError, RPCError, RaftError, RemoteError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::error::{NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RPCTypes, RaftNetwork, RaftNetworkFactory};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
 use openraft::{OptionalSend, Snapshot};
@@ -165,15 +165,15 @@ impl RaftNetwork<Types> for Connection {
         line.push(b'\n');
         let body = wire::file_body(Some(line), tokio::fs::File::from_std(snapshot.snapshot.file));
         let sending = self.peer.call(&self.peer.bulk, wire::SNAPSHOT, body, option.hard_ttl());
-        let response: Result<Result<SnapshotResponse<u64>, Fatal>, CallError> = tokio::select! {
+        let response: Result<SnapshotResponse<u64>, CallError> = tokio::select! {
             response = sending => response,
             closed = cancel => return Err(closed.into()),
             // The peer would reject the snapshot, so the transfer is cancelled.
             higher = self.peer.send_heartbeats(vote) => return Ok(SnapshotResponse::new(higher)),
         };
         match response {
-            Ok(Ok(response)) => Ok(response),
-            Ok(Err(error)) => Err(RemoteError::new_with_node(self.peer.id, self.peer.node.clone(), error).into()),
+            Ok(response) => Ok(response),
+            Err(CallError::Remote(error)) => Err(Unreachable::new(&error).into()),
             Err(CallError::Timeout(timeout)) => Err(self.peer.timeout(RPCTypes::InstallSnapshot, timeout).into()),
             Err(CallError::Client(error)) => Err(Unreachable::new(&error).into()),
             Err(CallError::Status(status)) => Err(Unreachable::new(&status_error(status)).into()),

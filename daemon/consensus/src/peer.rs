@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 
 use drover_pki::client::{self, Body, ClientError, ClusterClient};
 use hyper::{Request, StatusCode};
-use openraft::error::{RPCError, RaftError, RemoteError, Timeout, Unreachable};
+use openraft::error::{RPCError, RaftError, Timeout, Unreachable};
 use openraft::network::RPCTypes;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -85,6 +86,8 @@ pub(crate) enum CallError {
     Client(ClientError),
     Status(StatusCode),
     Invalid(serde_json::Error),
+    /// Consensus has stopped on the peer. The reason is only logged, so it is not decoded.
+    Remote(io::Error),
 }
 
 impl Peer {
@@ -111,10 +114,9 @@ impl Peer {
         timeout: Duration,
     ) -> Result<A, AppendError> {
         let body = client::full(serde_json::to_vec(request).expect("Raft's messages are plain data"));
-        let response: Result<Result<A, RaftError<u64>>, _> = self.call(client, path, body, timeout).await;
-        match response {
-            Ok(Ok(response)) => Ok(response),
-            Ok(Err(error)) => Err(RemoteError::new_with_node(self.id, self.node.clone(), error).into()),
+        match self.call(client, path, body, timeout).await {
+            Ok(response) => Ok(response),
+            Err(CallError::Remote(error)) => Err(Unreachable::new(&error).into()),
             Err(CallError::Timeout(timeout)) => Err(self.timeout(action, timeout).into()),
             // `Unreachable` makes openraft back off. It would repeat a `NetworkError` immediately, for ever.
             Err(CallError::Client(error)) => Err(Unreachable::new(&error).into()),
@@ -166,7 +168,9 @@ impl Peer {
         };
         self.report_response(sent_at, SupportedVersion::read(response.headers()));
         match response.status() {
-            StatusCode::OK => serde_json::from_slice(response.body()).map_err(CallError::Invalid),
+            StatusCode::OK => serde_json::from_slice::<Result<A, &RawValue>>(response.body())
+                .map_err(CallError::Invalid)?
+                .map_err(|error| CallError::Remote(io::Error::other(format!("consensus has stopped there: {error}")))),
             StatusCode::GONE => {
                 self.removed.send_if_modified(|removed| !std::mem::replace(removed, true));
                 Err(CallError::Status(StatusCode::GONE))

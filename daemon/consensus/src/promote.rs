@@ -28,13 +28,12 @@ pub(crate) async fn run(consensus: Consensus) {
 }
 
 async fn watch(consensus: &Consensus) {
-    let mut metrics = consensus.inner.raft.metrics();
+    let metrics = consensus.inner.raft.metrics();
     loop {
-        let log_end = match metrics.wait_for(|known| consensus.is_change_due(known)).await {
-            Ok(known) => known.last_log_index,
-            Err(_) => return,
-        };
+        // To wait for a change of the metrics would wake this task several times for each entry.
+        let due = Some(metrics.borrow()).filter(|known| consensus.is_change_due(known)).map(|known| known.last_log_index);
         tokio::time::sleep(consensus.inner.heartbeat).await;
+        let Some(log_end) = due else { continue };
         if let Err(error) = consensus.change_exclusively(consensus.complete_membership(log_end)).await {
             tracing::debug!(%error, "the membership cannot be changed yet");
         }

@@ -10,51 +10,44 @@ use tokio_util::task::TaskTracker;
 use crate::files::{self, LogIdentity, StoreError};
 use crate::network::Network;
 use crate::tasks;
-use crate::types::{MasterNode, Raft};
+use crate::types::{MasterNode, Raft, StoredMembership};
 
 /// Notices that this master was removed: it was a voter once, and is not in the membership any more. Having been a voter is persisted in
 /// `marker`, because a new master also sees memberships without itself while it catches up.
 pub(crate) async fn watch(raft: Raft, network: Network, marker: VoterMarker, stop: CancellationToken) {
-    let mut was_voter = marker.is_set();
-    let mut metrics = raft.metrics();
-    loop {
-        let (is_voter, is_member) = {
-            let known = metrics.borrow_and_update();
-            let membership = &known.membership_config;
-            let is_committed = *membership.log_id() <= known.last_applied;
-            let is_voter = is_committed && membership.voter_ids().any(|id| id == known.id);
-            (is_voter, may_be_member(&known))
-        };
-        if is_voter && !was_voter {
-            was_voter = true;
-            let marker = marker.clone();
-            // Without the marker, this master learns of a later removal only from the other masters.
-            match tasks::blocking(move || marker.set()).await {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::warn!(
-                    error = &error as &dyn std::error::Error,
-                    "cannot persist that this master is a voter, ignoring"
-                ),
-                Err(error) => tracing::warn!(%error, "cannot persist that this master is a voter, ignoring"),
+    if !marker.is_set() {
+        let is_voter = async { raft.metrics().wait_for(is_committed_voter).await.is_ok() };
+        if stop.run_until_cancelled(is_voter).await != Some(true) {
+            return;
+        }
+        // Without the marker, this master learns of a later removal only from the other masters.
+        match tasks::blocking(move || marker.set()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => {
+                tracing::warn!(error = &error as &dyn std::error::Error, "cannot persist that this master is a voter, ignoring")
             }
-        }
-        if was_voter && !is_member {
-            network.set_removed();
-        }
-        tokio::select! {
-            changed = metrics.changed() => if changed.is_err() { return },
-            () = stop.cancelled() => return,
+            Err(error) => tracing::warn!(%error, "cannot persist that this master is a voter, ignoring"),
         }
     }
+    // Unlike the other metrics, these do not change with each entry.
+    let mut metrics = raft.server_metrics();
+    let is_removed = async { metrics.wait_for(|known| !may_be_member(known.id, &known.membership_config)).await.is_ok() };
+    if stop.run_until_cancelled(is_removed).await == Some(true) {
+        network.set_removed();
+    }
+}
+
+fn is_committed_voter(known: &RaftMetrics<u64, MasterNode>) -> bool {
+    let membership = &known.membership_config;
+    *membership.log_id() <= known.last_applied && membership.voter_ids().any(|id| id == known.id)
 }
 
 /// Whether this master is in the membership, or none was read yet: openraft reports an empty one until it has read the log.
 ///
 /// The membership may be uncommitted. A removed master gets no more messages, so it would never learn that its removal was committed. The
 /// first step of the change was committed before.
-fn may_be_member(known: &RaftMetrics<u64, MasterNode>) -> bool {
-    let membership = &known.membership_config;
-    membership.log_id().is_none() || membership.nodes().any(|(id, _)| *id == known.id)
+fn may_be_member(local: u64, membership: &StoredMembership) -> bool {
+    membership.log_id().is_none() || membership.nodes().any(|(id, _)| *id == local)
 }
 
 /// The file that records that this master was a voter.
@@ -98,22 +91,18 @@ pub(crate) fn retire(raft: Raft, mut removed: watch::Receiver<bool>, tracker: &T
 mod tests {
     use super::*;
     use crate::types::LogId;
-    use openraft::{LeaderId, Membership, StoredMembership};
+    use openraft::{LeaderId, Membership};
     use std::collections::BTreeMap;
-    use std::sync::Arc;
 
     #[test]
     fn an_empty_membership_does_not_mean_that_a_master_was_removed() {
-        let mut known = RaftMetrics::new_initial(7);
-        assert!(may_be_member(&known), "at the start no membership was read yet");
+        assert!(may_be_member(7, &StoredMembership::default()), "at the start no membership was read yet");
         let membership = |ids: &[u64]| {
             let nodes = ids.iter().map(|id| (*id, MasterNode::default())).collect::<BTreeMap<_, _>>();
             let membership = Membership::new(vec![ids.iter().copied().collect()], nodes);
-            Arc::new(StoredMembership::new(Some(LogId::new(LeaderId::new(1, 1), 5)), membership))
+            StoredMembership::new(Some(LogId::new(LeaderId::new(1, 1), 5)), membership)
         };
-        known.membership_config = membership(&[1, 7]);
-        assert!(may_be_member(&known));
-        known.membership_config = membership(&[1]);
-        assert!(!may_be_member(&known));
+        assert!(may_be_member(7, &membership(&[1, 7])));
+        assert!(!may_be_member(7, &membership(&[1])));
     }
 }

@@ -13,6 +13,12 @@ use crate::volume::Volume;
 use crate::volume_change::VolumeEvent;
 use serde::{Deserialize, Serialize};
 
+/// Approximate size of the short fields of an app, and of the names of all.
+const APP_BYTES: u64 = 640;
+
+/// Approximate size of an action or an id in a deployment.
+const ITEM_BYTES: u64 = 96;
+
 /// One event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
@@ -26,10 +32,30 @@ pub struct Event {
 }
 
 impl Event {
-    /// Its size, as the length of its JSON.
+    /// Approximately the length of its JSON. Each change of an app has four events with a definition, and to encode these takes
+    /// longer than to apply the change.
     pub fn bytes(&self) -> u64 {
-        json_bytes(self)
+        let by = self.by.as_ref().map_or(0, |by| by.len() as u64);
+        match &self.kind {
+            EventKind::AppChanged(app) => by + app_bytes(app),
+            EventKind::DeploymentStarted(deployment)
+            | EventKind::DeploymentStepSucceeded(deployment)
+            | EventKind::DeploymentSucceeded(deployment)
+            | EventKind::DeploymentFailed(deployment) => {
+                let items =
+                    deployment.originals.len() + deployment.kill_first.len() + deployment.steps.iter().flatten().count();
+                by + items as u64 * ITEM_BYTES + deployment.originals.values().flatten().map(app_bytes).sum::<u64>()
+            }
+            _ => json_bytes(self),
+        }
     }
+}
+
+/// Measures only the fields that can be long.
+fn app_bytes(app: &App) -> u64 {
+    let texts = (&app.program, &app.user, &app.env, &app.labels, &app.properties, &app.dependencies, &app.accepted_roles);
+    let others = (&app.container, &app.ports, &app.constraints, &app.checks, &app.options, &app.secret_notation, &app.notify);
+    APP_BYTES + json_bytes(&(texts, others))
 }
 
 /// The kinds of event.
@@ -122,4 +148,32 @@ pub enum EventKind {
     MasterRemoved(String),
     /// The cluster version was raised to this one.
     VersionRaised(u32),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::DeploymentId;
+    use crate::task::Program;
+
+    #[test]
+    fn the_estimate_of_a_definition_is_close_to_its_json() {
+        for length in [0, 100_000] {
+            let mut app = App::new(AppId::parse("/web").unwrap(), Program::Shell("x".repeat(length)));
+            app.env.insert("A".to_owned(), "x".repeat(3 * length));
+            let deployment = Deployment {
+                id: DeploymentId::new("d"),
+                version: Timestamp(1),
+                started_at: Timestamp(1),
+                steps: Vec::new(),
+                current: 0,
+                originals: [(app.id.clone(), Some(app.clone()))].into(),
+                kill_first: [].into(),
+            };
+            for kind in [EventKind::AppChanged(Box::new(app)), EventKind::DeploymentFailed(Box::new(deployment))] {
+                let event = Event { at: Timestamp(1), by: None, kind };
+                assert!(event.bytes().abs_diff(json_bytes(&event)) < 500, "{} for {}", event.bytes(), json_bytes(&event));
+            }
+        }
+    }
 }
