@@ -55,7 +55,7 @@ impl Given {
 
     /// As [`Given::check_app`]. A job has only its current definition.
     pub fn check_job(&self, job: &Job, state: &ClusterState, path: &str, errors: &mut ValidationErrors) {
-        let mut current = state.jobs.get(&job.name).into_iter().map(|entry| &entry.job.options);
+        let mut current = state.jobs.get(&job.name).into_iter().map(|entry| &*entry.job.options);
         self.check(&job.options, &mut current, state, Dialect::Chronos, path, errors);
     }
 

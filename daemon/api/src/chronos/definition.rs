@@ -216,9 +216,9 @@ impl<'a> Reader<'a, '_> {
             description,
             lease,
             kill_grace,
-            notify,
-            policies,
-            options,
+            notify: notify.into(),
+            policies: policies.into(),
+            options: options.into(),
             changed_at: Timestamp(0),
         };
         self.check_size(&job);

@@ -40,7 +40,7 @@ pub fn keep_own_members(
     } else {
         read?
     };
-    let mut options = before.job.options.clone();
+    let mut options = (*before.job.options).clone();
     options.downloads.clone_from(&job.options.downloads);
     if !document["files"].is_null() {
         options.files.clone_from(&job.options.files);
@@ -89,5 +89,5 @@ pub fn keep_own_members(
     if !errors.is_empty() {
         return Err(Error::Invalid(errors));
     }
-    Ok(Job { kill_grace: before.job.kill_grace, notify: before.job.notify.clone(), policies, options, ..job })
+    Ok(Job { kill_grace: before.job.kill_grace, notify: before.job.notify.clone(), policies: policies.into(), options: options.into(), ..job })
 }

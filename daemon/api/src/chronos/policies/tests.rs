@@ -49,7 +49,7 @@ fn policies_are_shown_and_can_be_applied_again() {
     assert_eq!((&shown(&child)["runOn"], &shown(&child)["concurrent"]), (&json!("failure"), &json!(true)));
     let defaults =
         json!({"parents": [], "missed": "latest", "overlap": "wait", "retryBackoff": 1, "spread": "0s", "runOn": "success"});
-    assert_eq!(applied(document(defaults)).policies, Policies::default());
+    assert_eq!(*applied(document(defaults)).policies, Policies::default());
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn all_errors_of_policies_are_reported_together() {
 #[test]
 fn chronos_api_ignores_what_it_ignored_before() {
     let more = json!({"overlap": 7, "missed": "never", "pools": [], "schedules": 1, "async": "", "dataProcessingJobType": []});
-    assert_eq!(read_job(&document(more), Kind::Scheduled, NOW).unwrap().policies, Policies::default());
+    assert_eq!(*read_job(&document(more), Kind::Scheduled, NOW).unwrap().policies, Policies::default());
 }
 
 #[test]
