@@ -6,6 +6,7 @@ pub mod chronos;
 pub mod drover;
 pub mod encoding;
 pub mod files;
+pub mod json_value;
 pub mod members;
 pub mod membership_status;
 pub mod mesos;

@@ -113,11 +113,6 @@ impl<C: Call> Target<C> {
         values.into_iter().fold(self, |target, value| target.with(name, value))
     }
 
-    /// The method of the request.
-    pub fn method(&self) -> Method {
-        C::ID.route().methods[0].clone()
-    }
-
     /// The path and the query.
     pub fn as_str(&self) -> &str {
         &self.0

@@ -359,6 +359,10 @@ fn readiness_check() -> Value {
 }
 
 fn object(members: impl IntoIterator<Item = Member>) -> Value {
+    object_of(&mut members.into_iter())
+}
+
+fn object_of(members: &mut dyn Iterator<Item = Member>) -> Value {
     let mut properties = Map::new();
     for (name, mut schema, description) in members {
         schema["description"] = description.into();

@@ -111,10 +111,7 @@ impl<'a> Reader<'a, '_> {
         let trigger = match kind {
             Kind::Scheduled => {
                 more_schedules = self.schedules(now);
-                let first = (!more_schedules.is_empty()).then(|| more_schedules.remove(0));
-                // The state keeps the list, which is usually empty.
-                more_schedules.shrink_to_fit();
-                first.map(Trigger::Schedule)
+                (!more_schedules.is_empty()).then(|| Trigger::Schedule(more_schedules.remove(0)))
             }
             Kind::Dependent => self.parents(name.as_ref()),
             Kind::OnRequest => {

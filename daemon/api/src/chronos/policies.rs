@@ -10,6 +10,7 @@ use drover_core::job::{Job, Trigger};
 use drover_core::job_policies::{
     LATENESS_MIN, MISSED_MAX, Missed, Overlap, POOL_NAME_BYTES_MAX, POOLS_MAX, Policies, RunOn, SPREAD_MAX,
 };
+use drover_core::ordered::Collect;
 use drover_core::time::Millis;
 use serde::Serialize;
 use serde_json::Value;
@@ -202,7 +203,7 @@ fn pools(at: &JsonField<'_>, errors: &mut ValidationErrors) -> BTreeMap<String, 
         }
         Some((name.to_owned(), limit.whole(errors, 1..=COUNT_MAX)?))
     };
-    entries.into_iter().filter_map(pool).collect()
+    entries.into_iter().filter_map(pool).collect_map()
 }
 
 fn choice<T: Copy>(at: &JsonField<'_>, all: &[(&str, T)], errors: &mut ValidationErrors) -> Option<T> {

@@ -89,5 +89,11 @@ pub fn keep_own_members(
     if !errors.is_empty() {
         return Err(Error::Invalid(errors));
     }
-    Ok(Job { kill_grace: before.job.kill_grace, notify: before.job.notify.clone(), policies: policies.into(), options: options.into(), ..job })
+    Ok(Job {
+        kill_grace: before.job.kill_grace,
+        notify: before.job.notify.clone(),
+        policies: policies.into(),
+        options: options.into(),
+        ..job
+    })
 }

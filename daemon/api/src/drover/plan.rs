@@ -2,6 +2,7 @@
 
 use super::file::FileChange;
 use super::{ApiVersion, SubjectKind};
+use drover_core::ordered::Collect;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -133,7 +134,7 @@ fn parts(change: &FieldChange) -> Option<Vec<FieldChange>> {
 }
 
 fn compare(mut before: BTreeMap<String, Value>, mut after: BTreeMap<String, Value>) -> Vec<FieldChange> {
-    let paths: BTreeSet<String> = before.keys().chain(after.keys()).cloned().collect();
+    let paths: BTreeSet<String> = before.keys().chain(after.keys()).cloned().collect_set();
     let change = |path: String| {
         let (before, after) = (before.remove(&path), after.remove(&path));
         (before != after).then_some(FieldChange { path, before, after, parts: Vec::new() })

@@ -11,6 +11,7 @@ use drover_core::framework::EXECUTOR_DATA_BYTES_MAX;
 use drover_core::health::cut;
 use drover_core::ids::{AgentId, FrameworkTaskId};
 use drover_core::node::ExecutorStatus;
+use drover_core::ordered::Collect;
 use drover_core::task::{ExecutorPart, ExecutorUpdate, TaskSpec, Workload};
 use prost::{DecodeError, Message as _};
 use std::collections::BTreeSet;
@@ -60,7 +61,7 @@ pub fn request(call: &Call) -> Result<Request, String> {
             // An invalid one was refused when it was sent alone. Many executors exit if they cannot subscribe.
             let updates = subscribe.unacknowledged_updates.iter();
             let updates = updates.filter_map(|update| read_update(update, &call.executor_id).ok());
-            Ok(Request::Subscribe { tasks: tasks.collect(), updates: updates.collect() })
+            Ok(Request::Subscribe { tasks: tasks.collect_set(), updates: updates.collect() })
         }
         CallType::Update => {
             let update = call.update.as_ref().ok_or_else(|| missing("update"))?;

@@ -27,12 +27,14 @@ pub use task::task_id;
 use agent::{Agent, AgentDetails, AgentSummary, registered_agents};
 use cluster::{Empty, seconds};
 use drover_core::ids::FrameworkId;
+use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use framework::{Framework, FrameworkSummary, frameworks_with_tasks};
 use role::list_roles;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use task::TaskList;
+use v1::message::One;
 
 #[derive(Debug, Clone, Serialize)]
 struct State<'a> {
@@ -146,22 +148,22 @@ pub fn agents(cluster: Cluster<'_>, id: Option<&str>) -> impl Serialize {
 
 /// `/tasks` with these tasks.
 pub fn tasks<'a>(state: &'a ClusterState, tasks: Vec<&'a drover_core::task::Task>) -> impl Serialize {
-    BTreeMap::from([("tasks", TaskList { state, tasks })])
+    One("tasks", TaskList { state, tasks })
 }
 
 /// `/roles`: the roles that have frameworks, tasks, reserved resources or a weight.
 pub fn roles(cluster: Cluster<'_>) -> impl Serialize {
-    BTreeMap::from([("roles", list_roles(cluster))])
+    One("roles", list_roles(cluster))
 }
 
 /// `/flags`.
 pub fn flags(server: &ServerInfo) -> impl Serialize {
-    BTreeMap::from([("flags", list_flags(server))])
+    One("flags", list_flags(server))
 }
 
 /// The settings that Mesos has, too.
 fn list_flags(server: &ServerInfo) -> BTreeMap<&'static str, String> {
     let master = &server.master;
     let cluster = server.cluster_name.iter().map(|name| ("cluster", name.clone()));
-    cluster.chain([("hostname", master.name.clone()), ("port", master.port.to_string())]).collect()
+    cluster.chain([("hostname", master.name.clone()), ("port", master.port.to_string())]).collect_map()
 }

@@ -10,6 +10,7 @@ use drover_core::health::{
 };
 use drover_core::ids::{AppId, TaskId};
 use drover_core::kernel_limits;
+use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::task;
 use drover_core::time::Millis;
@@ -134,14 +135,14 @@ fn readiness_check(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
         errors.push(&format!("{}/timeoutSeconds", at.path), "must be less than 'intervalSeconds'");
     }
     let ready_codes = match at.get("httpStatusCodesForReady") {
-        None => [200].into(),
+        None => std::iter::once(200).collect_set(),
         Some(codes) => {
             let items = codes.list(errors).unwrap_or_default();
             if items.is_empty() {
                 codes.error(errors, "must have at least one status code");
             }
             let code = |item: &JsonField<'_>| item.whole(errors, 100..=999).and_then(|code| u16::try_from(code).ok());
-            items.iter().filter_map(code).collect::<BTreeSet<u16>>()
+            items.iter().filter_map(code).collect_set()
         }
     };
     Some(ReadinessCheck {

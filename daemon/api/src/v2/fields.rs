@@ -5,6 +5,7 @@ use crate::read::JsonField;
 use crate::template::read_seconds;
 use drover_core::app::{KillSelection, PortDefinition, UnreachableStrategy, UpgradeStrategy};
 use drover_core::ids::Role;
+use drover_core::ordered::Collect;
 use drover_core::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -174,7 +175,7 @@ pub(super) fn accepted_roles(at: &JsonField<'_>, errors: &mut ValidationErrors) 
     if items.is_empty() {
         at.error(errors, "must not be empty: leave it out to accept any");
     }
-    Some(items.iter().filter_map(|item| role(item, errors)).collect())
+    Some(items.iter().filter_map(|item| role(item, errors)).collect_set())
 }
 
 /// Reads the name of a role, with the rules of Mesos.

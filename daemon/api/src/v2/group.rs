@@ -24,7 +24,7 @@ pub struct Group<'a> {
 impl<'a> Group<'a> {
     /// Converts a group with its subgroups; `None` if the group has no apps.
     pub fn of(state: &'a ClusterState, id: &GroupId, embed: &Embed, now: Timestamp) -> Option<Self> {
-        let apps: BTreeMap<&AppId, &AppRecord> = apps_below(state, id).collect();
+        let apps: Vec<&AppRecord> = apps_below(state, id).map(|(_, record)| record).collect();
         let is_root = *id == GroupId::root();
         (is_root || !apps.is_empty()).then(|| {
             let mut group = Self::render(state, id.as_str(), &apps, embed, now);
@@ -40,34 +40,27 @@ impl<'a> Group<'a> {
         self.version
     }
 
-    fn render(
-        state: &'a ClusterState,
-        path: &str,
-        apps: &BTreeMap<&'a AppId, &'a AppRecord>,
-        embed: &Embed,
-        now: Timestamp,
-    ) -> Self {
+    fn render(state: &'a ClusterState, path: &str, apps: &[&'a AppRecord], embed: &Embed, now: Timestamp) -> Self {
         let prefix = path.trim_end_matches('/');
         let mut apps_here = Vec::new();
-        let mut subgroups: BTreeMap<&str, BTreeMap<&AppId, &AppRecord>> = BTreeMap::new();
-        for (id, record) in apps {
-            let rest = &id.as_str()[prefix.len() + 1..];
+        let mut subgroups: BTreeMap<&str, Vec<&'a AppRecord>> = BTreeMap::new();
+        for &record in apps {
+            let rest = &record.app.id.as_str()[prefix.len() + 1..];
             match rest.split_once('/') {
                 None if embed.apps => apps_here.push(App::of(state, record, embed, now)),
                 None => {}
-                Some((name, _)) => {
-                    subgroups.entry(name).or_default().insert(id, record);
-                }
+                Some((name, _)) => subgroups.entry(name).or_default().push(record),
             }
         }
-        let child = |(name, apps): (&str, _)| Self::render(state, &format!("{prefix}/{name}"), &apps, embed, now);
+        let child =
+            |(name, apps): (&str, Vec<&'a AppRecord>)| Self::render(state, &format!("{prefix}/{name}"), &apps, embed, now);
         Self {
             id: path.to_owned(),
             apps: apps_here,
             groups: if embed.groups { subgroups.into_iter().map(child).collect() } else { Vec::new() },
             pods: [],
             dependencies: [],
-            version: Time(apps.values().map(|record| record.app.version).max().unwrap_or_default()),
+            version: Time(apps.iter().map(|record| record.app.version).max().unwrap_or_default()),
         }
     }
 }

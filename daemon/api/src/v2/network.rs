@@ -78,7 +78,10 @@ impl NetworkMembers {
             _ => self.mappings,
         };
         if mode != Mode::Bridge && mappings.as_ref().is_some_and(|(mappings, _)| !mappings.is_empty()) {
-            errors.push(&format!("{path}{mappings_path}"), "must be empty, unless 'networks' is [{\"mode\": \"container/bridge\"}]");
+            errors.push(
+                &format!("{path}{mappings_path}"),
+                "must be empty, unless 'networks' is [{\"mode\": \"container/bridge\"}]",
+            );
         }
         let (network, ports) = match mode {
             Mode::Host => (Network::Host, self.definitions.clone().unwrap_or_else(|| std::mem::take(&mut app.ports))),

@@ -6,6 +6,7 @@ use super::embed::Embed;
 use drover_core::ids::AgentId;
 use drover_core::leader::{LaunchKey, LaunchQueue};
 use drover_core::matcher::NoMatchReason;
+use drover_core::ordered::Order;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 use serde::Serialize;
@@ -194,7 +195,7 @@ fn reasons(why: &[NoMatchReason]) -> Vec<&'static str> {
     // That only explains the other reasons.
     let why = why.iter().filter(|reason| !matches!(reason, NoMatchReason::OldInstance { .. }));
     let mut names: Vec<&'static str> = why.map(name).collect();
-    names.sort_by_key(|name| REASONS.iter().position(|reason| reason == name));
+    names.order_by_key(|name| REASONS.iter().position(|reason| reason == name));
     names.dedup();
     names
 }

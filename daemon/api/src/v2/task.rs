@@ -4,6 +4,7 @@ use super::Time;
 use super::checks::{self, HealthCheckResult};
 use drover_core::app::App;
 use drover_core::ids::{AgentId, AppId, TaskId};
+use drover_core::ordered::Order;
 use drover_core::services::host_ports;
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::task::{TaskState, Workload};
@@ -148,7 +149,7 @@ pub fn text<'a>(state: &ClusterState, apps: impl Iterator<Item = &'a App>) -> St
         let name = app.id.task_prefix();
         let running: Vec<_> = state.tasks_of_app(&app.id).filter(|task| task.visible_state() == TaskState::Running).collect();
         let mut line = |cell: String, mut cells: Vec<String>| {
-            cells.sort();
+            cells.order();
             out.push_str(&format!("{name}\t{cell}\t"));
             cells.iter().for_each(|cell| out.push_str(&format!("{cell}\t")));
             out.push('\n');

@@ -9,6 +9,7 @@ use crate::mesos::messages::{DomainInfo, Nanoseconds, Resource};
 use drover_core::ability::Ability;
 use drover_core::agent;
 use drover_core::ids::{AgentId, FrameworkId, Role};
+use drover_core::ordered::Collect;
 use drover_core::resources::{Pool, Pools};
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
@@ -170,8 +171,8 @@ impl<'a> From<AgentRow<'a>> for Agent<'a> {
 
 /// What is reserved, by role.
 fn reserved<T>(pools: &Pools, view: impl Fn(&Role) -> T) -> BTreeMap<Role, T> {
-    let roles: BTreeSet<&Role> = pools.scalars.keys().map(Pool::role).filter(|role| !role.is_any()).collect();
-    roles.into_iter().map(|role| (role.clone(), view(role))).collect()
+    let roles: BTreeSet<&Role> = pools.scalars.keys().map(Pool::role).filter(|role| !role.is_any()).collect_set();
+    roles.into_iter().map(|role| (role.clone(), view(role))).collect_map()
 }
 
 /// An agent in `/slaves`.
@@ -214,7 +215,7 @@ impl<'a> From<AgentRow<'a>> for AgentSummary<'a> {
         Self {
             agent: Agent::from(&row),
             task_counts: StateCounts::new(&row.tasks),
-            framework_ids: row.tasks.iter().map(|task| task.spec.workload.framework()).collect(),
+            framework_ids: row.tasks.iter().map(|task| task.spec.workload.framework()).collect_set(),
         }
     }
 }

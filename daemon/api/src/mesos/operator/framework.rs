@@ -7,6 +7,7 @@ use drover_core::framework::{self, Capability, FrameworkInfo};
 use drover_core::ids::{AgentId, FrameworkId, OfferId, Role};
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{role_of_app, role_of_jobs};
+use drover_core::ordered::Collect;
 use drover_core::resources::Scalars;
 use drover_core::state::ClusterState;
 use drover_core::task::{Task, TaskState};
@@ -65,7 +66,9 @@ pub(super) fn list_frameworks(cluster: Cluster<'_>) -> impl Iterator<Item = fram
             roles,
             failover_timeout: Millis(0),
             checkpoint: true,
-            capabilities: [Capability::TaskKillingState, Capability::PartitionAware, Capability::MultiRole].into(),
+            capabilities: [Capability::TaskKillingState, Capability::PartitionAware, Capability::MultiRole]
+                .into_iter()
+                .collect_set(),
             principal: None,
             hostname: server.leader.as_ref().map(|leader| leader.host.clone()),
             webui_url: server.webui_url.clone(),
@@ -75,9 +78,9 @@ pub(super) fn list_frameworks(cluster: Cluster<'_>) -> impl Iterator<Item = fram
         subscribed_at: server.started_at,
         disconnected: None,
     };
-    let roles_of_apps = state.apps.values().map(|record| role_of_app(&record.app)).collect();
+    let roles_of_apps = state.apps.values().map(|record| role_of_app(&record.app)).collect_set();
     let apps = of_leader(FrameworkId::apps(), "marathon", roles_of_apps);
-    let jobs = of_leader(FrameworkId::jobs(), "chronos", [role_of_jobs()].into());
+    let jobs = of_leader(FrameworkId::jobs(), "chronos", std::iter::once(role_of_jobs()).collect_set());
     [apps, jobs].into_iter().chain(state.frameworks.values().cloned())
 }
 
@@ -242,7 +245,7 @@ impl<'a> From<FrameworkRow<'a>> for FrameworkSummary<'a> {
         Self {
             essentials: row.essentials(),
             task_counts: StateCounts::new(&row.tasks),
-            slave_ids: row.tasks.iter().map(|task| &task.agent).collect(),
+            slave_ids: row.tasks.iter().map(|task| &task.agent).collect_set(),
         }
     }
 }

@@ -6,6 +6,7 @@ use crate::mesos::messages::Resource;
 use crate::quota;
 use crate::v2::Decimal;
 use drover_core::ids::Role;
+use drover_core::ordered::Collect;
 use drover_core::quota::{Quota, QuotaResource};
 use drover_core::resources::Scalars;
 use drover_core::role_change::{RoleChange, RoleField};
@@ -26,11 +27,11 @@ fn decimal(resource: &QuotaResource, amount: u64) -> Decimal {
 
 /// Mesos lists no amounts of zero.
 fn amounts(scalars: &Scalars) -> Amounts {
-    QuotaResource::all_in(scalars).map(named).collect()
+    QuotaResource::all_in(scalars).map(named).collect_map()
 }
 
 fn limits(quota: &Quota) -> Amounts {
-    quota.limit.iter().map(named).collect()
+    quota.limit.iter().map(named).collect_map()
 }
 
 fn named((resource, amount): (QuotaResource, u64)) -> (String, Decimal) {
@@ -96,7 +97,7 @@ pub struct Scalar<V> {
 
 /// The quotas of all roles.
 pub fn quota_status(state: &ClusterState) -> QuotaStatus<'_> {
-    let scalars = |amounts: Amounts| amounts.into_iter().map(|(name, value)| (name, Scalar { value })).collect();
+    let scalars = |amounts: Amounts| amounts.into_iter().map(|(name, value)| (name, Scalar { value })).collect_map();
     let info = |(name, value)| Guarantee { name, r#type: "SCALAR".to_owned(), scalar: Scalar { value } };
     let quotas = || state.roles.iter().filter_map(|(role, record)| Some((role, record.quota.as_ref()?)));
     QuotaStatus {
@@ -240,7 +241,7 @@ impl QuotaRequest {
     /// There is no guarantee, or it has a resource twice.
     pub fn to_config(&self) -> Result<QuotaConfig, String> {
         let amount = |resource: &Resource| Some((resource.name.clone(), Scalar { value: resource.scalar.as_ref()?.value }));
-        let guarantees: BTreeMap<String, Scalar<f64>> = self.guarantee.iter().filter_map(amount).collect();
+        let guarantees: BTreeMap<String, Scalar<f64>> = self.guarantee.iter().filter_map(amount).collect_map();
         if guarantees.is_empty() || guarantees.len() < self.guarantee.len() {
             return Err("guarantee must have each resource once, as a scalar, and at least one".to_owned());
         }

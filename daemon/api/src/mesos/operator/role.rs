@@ -6,6 +6,7 @@ use super::quota::RoleQuota;
 use super::resources::Resources;
 use crate::v2::Decimal;
 use drover_core::ids::{self, FrameworkId};
+use drover_core::ordered::Collect;
 use drover_core::resources::Scalars;
 use drover_core::role_change::weight_milli;
 use serde::Serialize;
@@ -39,7 +40,8 @@ struct Totals {
 
 pub(super) fn list_roles(cluster: Cluster<'_>) -> Vec<Role> {
     let state = cluster.state;
-    let mut totals: BTreeMap<ids::Role, Totals> = state.roles.keys().map(|role| (role.clone(), Totals::default())).collect();
+    let mut totals: BTreeMap<ids::Role, Totals> =
+        state.roles.keys().map(|role| (role.clone(), Totals::default())).collect_map();
     for framework in list_frameworks(cluster) {
         for role in framework.info.roles {
             totals.entry(role).or_default().frameworks.insert(framework.id.clone());

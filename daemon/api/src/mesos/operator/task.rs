@@ -7,6 +7,7 @@ use crate::mesos::json::Name;
 use crate::mesos::messages::{self as wire, Id, IpProtocol, Labels};
 use drover_core::app::App;
 use drover_core::ids::{AgentId, AppId, FrameworkId, Role};
+use drover_core::ordered::Collect;
 use drover_core::resource_limits::{ResourceLimits, UNLIMITED};
 use drover_core::state::ClusterState;
 use drover_core::task::{self, TaskState, Workload};
@@ -65,7 +66,7 @@ impl Serialize for Limit {
 fn limits(ResourceLimits { cpus_milli, mem_bytes }: ResourceLimits) -> BTreeMap<&'static str, Limit> {
     let limit = |amount: u64, unit: f64| Limit(if amount == UNLIMITED { f64::INFINITY } else { amount as f64 / unit });
     let all = [("cpus", cpus_milli, 1000.0), ("mem", mem_bytes, f64::from(1 << 20))];
-    all.into_iter().filter_map(|(name, amount, unit)| Some((name, limit(amount?, unit)))).collect()
+    all.into_iter().filter_map(|(name, amount, unit)| Some((name, limit(amount?, unit)))).collect_map()
 }
 
 /// A label. Only [`Discovery`] has them in a further object, as Mesos does.

@@ -9,7 +9,7 @@ mod call_fields;
 mod event;
 mod files;
 mod framework;
-mod message;
+pub(super) mod message;
 mod quota;
 mod role;
 mod task;

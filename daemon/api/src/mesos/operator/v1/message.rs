@@ -72,7 +72,7 @@ impl<T: Encode> Encode for Message<T> {
 
 /// A message with one field: its name and its value. Its number is 1.
 #[derive(Debug, Clone)]
-pub(super) struct One<T>(pub(super) &'static str, pub(super) T);
+pub(crate) struct One<T>(pub(crate) &'static str, pub(crate) T);
 
 impl<T: Serialize> Serialize for One<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {

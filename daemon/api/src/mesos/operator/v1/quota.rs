@@ -2,6 +2,7 @@
 
 use crate::mesos::messages::Resource;
 use crate::mesos::operator::quota;
+use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -21,7 +22,8 @@ pub(super) struct QuotaStatus {
 impl QuotaStatus {
     /// The content of `/quota`. As in Mesos, empty lists are left out here.
     pub(super) fn new(state: &ClusterState) -> Self {
-        serde_json::to_value(quota::quota_status(state)).and_then(serde_json::from_value).expect("both have the same format")
+        let shown = serde_json::to_value(quota::quota_status(state));
+        shown.and_then(|shown| crate::json_value::read(&shown)).expect("both have the same format")
     }
 }
 
@@ -60,8 +62,8 @@ impl From<QuotaConfig> for quota::QuotaConfig {
         let scalar = |(name, Amount { value })| (name, quota::Scalar { value: value.unwrap_or(f64::NAN) });
         Self {
             role,
-            guarantees: guarantees.into_iter().map(scalar).collect(),
-            limits: limits.into_iter().map(scalar).collect(),
+            guarantees: guarantees.into_iter().map(scalar).collect_map(),
+            limits: limits.into_iter().map(scalar).collect_map(),
         }
     }
 }

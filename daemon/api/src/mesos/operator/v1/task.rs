@@ -6,6 +6,7 @@ use crate::mesos::json::{Name, OptionalName};
 use crate::mesos::messages::{ExecutorType, Id, Labels, Reason, Resource, Source, TaskState};
 use crate::mesos::operator::resources::list_allocation;
 use crate::mesos::operator::task::{ContainerStatus, Discovery, Limit, Status, Task as OlderTask, task_id, wire_labels};
+use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::task;
 use drover_core::time::Timestamp;
@@ -133,7 +134,7 @@ impl Task {
             labels: wire_labels(labels),
             discovery,
             user: user.map(str::to_owned),
-            limits: limits.into_iter().map(|(name, Limit(value))| (name.to_owned(), LimitScalar { value })).collect(),
+            limits: limits.into_iter().map(|(name, Limit(value))| (name.to_owned(), LimitScalar { value })).collect_map(),
         }
     }
 }
