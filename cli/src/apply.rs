@@ -12,6 +12,7 @@ use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
 use crate::{plan, service, text};
 use drover_api::drover::{self, ChangeKind, code};
+use drover_api::ordered::Collect;
 use drover_api::routes;
 use serde_json::json;
 use std::collections::BTreeSet;
@@ -185,7 +186,7 @@ pub(crate) async fn apply_documents(
     // Apps that do not change may have been failing before, so they are not waited for. If nothing changes, all are.
     let is_change = |change: &&drover::Change| kind_of(change) != ChangeKind::None;
     let changes_anything = applied.apps.iter().chain(&applied.jobs).chain(&applied.notifiers).any(|change| is_change(&change));
-    let changed: BTreeSet<&String> = applied.apps.iter().filter(is_change).map(|change| &change.name).collect();
+    let changed: BTreeSet<&String> = applied.apps.iter().filter(is_change).map(|change| &change.name).collect_set();
     let apps: Vec<String> = documents.apps.keys().filter(|app| !changes_anything || changed.contains(app)).cloned().collect();
     if apps.is_empty() && removed.is_empty() && removed_jobs.is_empty() {
         let jobs: Vec<&str> = documents.jobs.iter().map(|(name, _)| name.as_str()).collect();

@@ -15,6 +15,7 @@ use crate::text;
 use crate::wait::{self, Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
 use drover_api::drover::{AppItem, AppState, ApplyRequest, changed_fields};
+use drover_api::ordered::{Collect, Order};
 use drover_api::routes;
 use drover_api::v2::DeploymentResult;
 use serde_json::{Value, json};
@@ -212,7 +213,7 @@ fn is_active(app: &Value) -> bool {
 
 async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     let mut apps = context.client.call(routes::GetApps::at().with("embed", "apps.settling")).await?.items("apps").to_vec();
-    apps.sort_by(|a, b| a["id"].as_str().cmp(&b["id"].as_str()));
+    apps.order_by(|a, b| a["id"].as_str().cmp(&b["id"].as_str()));
     let screen = &context.screen;
     let states = if screen.is_for_programs() { BTreeMap::new() } else { states(context).await };
     let listing = Listing {
@@ -229,7 +230,7 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
 /// The state of each app, as the masters see it. Those of the first release do not return it.
 async fn states(context: &CommandContext) -> BTreeMap<String, AppItem> {
     let response = context.client.read(routes::ListApps::at()).await;
-    response.map(|response| response.apps.into_iter().map(|app| (app.id.clone(), app)).collect()).unwrap_or_default()
+    response.map(|response| response.apps.into_iter().map(|app| (app.id.clone(), app)).collect_map()).unwrap_or_default()
 }
 
 /// Shows one app. Returns whether it [is active](is_active).
@@ -374,7 +375,7 @@ async fn delete(context: &CommandContext, name: &str, yes: bool, wait: &WaitArgs
 
 async fn versions(context: &CommandContext, id: &str) -> Result<Vec<String>, Failure> {
     let mut listed = context.client.read(routes::GetVersions::at(id)).await?.versions;
-    listed.sort_unstable_by(|a, b| b.cmp(a));
+    listed.order_by(|a, b| b.cmp(a));
     Ok(listed)
 }
 

@@ -5,6 +5,7 @@ use crate::documents::Documents;
 use crate::exit::Failure;
 use crate::nix_program::run_nix;
 use crate::text;
+use drover_api::ordered::Collect;
 use drover_api::store_paths::{StorePath, in_text};
 use std::collections::BTreeSet;
 
@@ -24,7 +25,8 @@ pub(crate) async fn copy(
 ) -> Result<(), Failure> {
     let Some(url) = &args.copy_to else { return Ok(()) };
     let definitions = documents.apps.values().chain(documents.jobs.iter().map(|(_, job)| job));
-    let paths: BTreeSet<StorePath> = definitions.flat_map(|value| in_text(&value.to_string()).collect::<Vec<_>>()).collect();
+    let paths: BTreeSet<StorePath> =
+        definitions.flat_map(|value| in_text(&value.to_string()).collect::<Vec<_>>()).collect_set();
     let count = text::count(paths.len() as u64, "store path");
     // The query of a URL may contain the path of a key, or a password.
     let target = url.split('?').next().unwrap_or(url);

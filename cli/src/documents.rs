@@ -13,9 +13,10 @@ mod yaml;
 use crate::client::own_code;
 use crate::exit::{Exit, Failure};
 use crate::screen::Screen;
+use drover_api::ordered::Collect;
 use drover_api::{encoding, members};
 use file_sources::NamedSources;
-use format::Format;
+pub(crate) use format::Format;
 use serde_json::{Map, Value};
 pub(crate) use skipped::Protected;
 use skipped::{Skipped, entries_of, is_hidden};
@@ -67,7 +68,7 @@ impl Documents {
     /// The apps and the jobs. They cannot be confused: the id of an app begins with a slash.
     pub(crate) fn by_name(&self) -> BTreeMap<&str, &Value> {
         let jobs = self.jobs.iter().map(|(name, job)| (name.as_str(), job));
-        self.apps.iter().map(|(id, app)| (id.as_str(), app)).chain(jobs).collect()
+        self.apps.iter().map(|(id, app)| (id.as_str(), app)).chain(jobs).collect_map()
     }
 
     /// What must not be removed, because a skipped file may define it.

@@ -12,9 +12,10 @@ use crate::defaults::API_PORT;
 use crate::exit::{Exit, Failure};
 use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
+use hyper::rt::{Read, Write};
 use hyper::{Request, Uri};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
 use hyper_util::client::legacy::{Client as Pool, ResponseFuture};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use rustls::{ClientConfig, RootCertStore};
@@ -137,35 +138,37 @@ impl fmt::Display for Endpoint {
 /// The body of a request: in memory, or read from a file while it is sent.
 pub(crate) type RequestBody = UnsyncBoxBody<Bytes, std::io::Error>;
 
+/// A connection of any kind, so that the HTTP client is compiled only once.
+pub(crate) trait Stream: Read + Write + Connection + Send + Unpin {}
+
+impl<T: Read + Write + Connection + Send + Unpin> Stream for T {}
+
+impl Connection for Box<dyn Stream> {
+    fn connected(&self) -> Connected {
+        (**self).connected()
+    }
+}
+
 /// The connection pool of one master.
 #[derive(Debug)]
-pub(crate) enum Connections {
-    /// Through a socket in the file system.
-    Socket(Pool<SocketConnector, RequestBody>),
-    /// Through the network.
-    Web(Pool<HttpsConnector<HttpConnector>, RequestBody>),
-}
+pub(crate) struct Connections(Pool<Connector, RequestBody>);
 
 impl Connections {
     /// An empty pool.
     pub(crate) fn new(endpoint: &Endpoint, tls: &ClientConfig, purpose: Purpose) -> Self {
-        let mut pool = Pool::builder(TokioExecutor::new());
-        pool.pool_timer(TokioTimer::new());
-        match endpoint {
-            Endpoint::Socket(path) => Self::Socket(pool.build(SocketConnector(path.clone()))),
+        let connector = match endpoint {
+            Endpoint::Socket(path) => Connector::Socket(path.clone()),
             Endpoint::Web(_) => {
                 let builder = HttpsConnectorBuilder::new().with_tls_config(tls.clone()).https_or_http().enable_http1();
-                Self::Web(pool.build(builder.wrap_connector(tcp_connector(purpose))))
+                Connector::Web(builder.wrap_connector(tcp_connector(purpose)))
             }
-        }
+        };
+        Self(Pool::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector))
     }
 
     /// Sends a request. Does not follow redirects.
     pub(crate) fn request(&self, request: Request<RequestBody>) -> ResponseFuture {
-        match self {
-            Self::Socket(pool) => pool.request(request),
-            Self::Web(pool) => pool.request(request),
-        }
+        self.0.request(request)
     }
 }
 
@@ -185,22 +188,36 @@ fn tcp_connector(purpose: Purpose) -> HttpConnector {
     connector
 }
 
-/// Connects to one socket, whatever the host in the URI is.
 #[derive(Debug, Clone)]
-pub(crate) struct SocketConnector(PathBuf);
+enum Connector {
+    /// To one socket, whatever the host in the URI is.
+    Socket(PathBuf),
+    Web(HttpsConnector<HttpConnector>),
+}
 
-impl tower_service::Service<Uri> for SocketConnector {
-    type Response = TokioIo<UnixStream>;
-    type Error = std::io::Error;
+impl tower_service::Service<Uri> for Connector {
+    type Response = Box<dyn Stream>;
+    type Error = Box<dyn std::error::Error + Send + Sync>;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Self::Error>> + Send>>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
-        Poll::Ready(Ok(()))
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        match self {
+            Self::Socket(_) => Poll::Ready(Ok(())),
+            Self::Web(connector) => connector.poll_ready(context),
+        }
     }
 
-    fn call(&mut self, _: Uri) -> Self::Future {
-        let path = self.0.clone();
-        Box::pin(async move { UnixStream::connect(path).await.map(TokioIo::new) })
+    fn call(&mut self, uri: Uri) -> Self::Future {
+        match self {
+            Self::Socket(path) => {
+                let connecting = UnixStream::connect(path.clone());
+                Box::pin(async move { Ok(Box::new(TokioIo::new(connecting.await?)) as Box<dyn Stream>) })
+            }
+            Self::Web(connector) => {
+                let connecting = connector.call(uri);
+                Box::pin(async move { Ok(Box::new(connecting.await?) as Box<dyn Stream>) })
+            }
+        }
     }
 }
 

@@ -5,6 +5,7 @@ use crate::exit::{Exit, Failure};
 use crate::names;
 use crate::screen::{Format, StatusDot, Style};
 use drover_api::drover::{JobGraph, JobState};
+use drover_api::ordered::Collect;
 use drover_api::routes;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,12 +48,12 @@ fn state_dot(state: JobState) -> StatusDot {
 /// When the jobs run that do not follow the success of their parents.
 fn run_on(graph: &JobGraph) -> BTreeMap<&str, &'static str> {
     let when = |run_on: &str| if run_on == "failure" { "on failure" } else { "on any result" };
-    graph.jobs.iter().filter_map(|job| Some((job.name.as_str(), when(job.run_on.as_deref()?)))).collect()
+    graph.jobs.iter().filter_map(|job| Some((job.name.as_str(), when(job.run_on.as_deref()?)))).collect_map()
 }
 
 /// The jobs as a tree. A job with several parents is below the first one.
 fn tree(graph: &JobGraph, style: Style) -> String {
-    let states: BTreeMap<&str, JobState> = graph.jobs.iter().map(|job| (job.name.as_str(), job.state)).collect();
+    let states: BTreeMap<&str, JobState> = graph.jobs.iter().map(|job| (job.name.as_str(), job.state)).collect_map();
     let run_on = run_on(graph);
     let mut children: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     let mut parents: BTreeMap<&str, Vec<&str>> = BTreeMap::new();

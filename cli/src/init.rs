@@ -9,10 +9,12 @@
 
 use crate::context::CommandContext;
 use crate::defaults::{CONFIG_FILE, DATA_DIR};
+use crate::documents::Format;
 use crate::exit::{Exit, Failure};
 use crate::machine::{MachineArgs, directory_failure, print_next, with_port};
 use crate::retry::{AttemptError, retry};
 use crate::{cluster_secrets, join};
+use drover_api::ordered::Order;
 use drover_pki::client::{ClientError, ClusterClient, error_chain};
 use drover_pki::join::JoinOptions;
 use drover_pki::secrets::AuthorityKey;
@@ -69,7 +71,7 @@ pub(crate) async fn init(context: &CommandContext, args: InitArgs) -> Result<Exi
     if before.master.is_none() && machine.data_dir == Path::new(DATA_DIR) {
         peers.extend(configured_masters(Path::new(CONFIG_FILE))?);
     }
-    peers.sort();
+    peers.order();
     peers.dedup();
     let deadline = Instant::now() + timeout.unwrap_or(PEER_TIMEOUT);
     let ask = async || ask_peers(context, &peers, key.as_ref(), &machine.data_dir, deadline).await;
@@ -185,18 +187,17 @@ fn join_commands(master: &str) -> String {
 
 /// The addresses in `[agent] masters` of droverd's configuration. droverd validates the rest of the file.
 fn configured_masters(file: &Path) -> Result<Vec<String>, Failure> {
-    let unusable = |error: &dyn std::error::Error| {
+    let unusable = |why: String| {
         Failure::new(Exit::Usage, format!("{} cannot be read, and may name the masters of a cluster", file.display()))
-            .caused_by(error)
+            .because(why)
             .remedy("droverd --check-config   # as root")
     };
-    let config: toml::Table = match drover_api::encoding::read_file(file) {
-        Ok(text) => text.parse().map_err(|error| unusable(&error))?,
+    let config = match drover_api::encoding::read_file(file) {
+        Ok(text) => Format::Toml.parse(&text).map_err(unusable)?.pop().unwrap_or_default(),
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => return Err(unusable(&error)),
+        Err(error) => return Err(unusable(error.to_string())),
     };
-    let masters = config.get("agent").and_then(|agent| agent.get("masters")?.as_array());
-    masters.into_iter().flatten().filter_map(toml::Value::as_str).map(with_port).collect()
+    config["agent"]["masters"].as_array().into_iter().flatten().filter_map(|master| master.as_str()).map(with_port).collect()
 }
 
 #[cfg(test)]

@@ -2,12 +2,13 @@
 
 use crate::client::own_code;
 use crate::context::CommandContext;
+use crate::endpoint::{RequestBody, Stream};
 use crate::exit::{Exit, Failure};
 use crate::screen::{Listing, StatusDot, Table};
-use bytes::Bytes;
 use drover_api::drover::Edge;
+use drover_api::ordered::Collect;
 use drover_api::routes;
-use http_body_util::{BodyExt, Empty};
+use http_body_util::BodyExt;
 use hyper::Request;
 use hyper::client::conn::http1;
 use hyper::header::HOST;
@@ -137,10 +138,10 @@ async fn backends(context: &CommandContext, statistics: SocketAddr) -> Result<Ex
 }
 
 async fn read_statistics(statistics: SocketAddr) -> Result<String, Box<dyn std::error::Error + Send + Sync>> {
-    let stream = TcpStream::connect(statistics).await?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    let stream: Box<dyn Stream> = Box::new(TokioIo::new(TcpStream::connect(statistics).await?));
+    let (mut sender, connection) = http1::handshake(stream).await?;
     tokio::spawn(connection);
-    let request = Request::get("/;csv").header(HOST, statistics.to_string()).body(Empty::<Bytes>::new())?;
+    let request = Request::get("/;csv").header(HOST, statistics.to_string()).body(RequestBody::default())?;
     let response = sender.send_request(request).await?;
     if !response.status().is_success() {
         return Err(format!("it returns status {}", response.status()).into());
@@ -154,7 +155,7 @@ fn servers(text: &str) -> Vec<Value> {
     let names: Vec<&str> = lines.next().unwrap_or_default().trim_start_matches("# ").split(',').collect();
     let mut servers = Vec::new();
     for line in lines {
-        let fields: BTreeMap<&str, &str> = names.iter().copied().zip(line.split(',')).collect();
+        let fields: BTreeMap<&str, &str> = names.iter().copied().zip(line.split(',')).collect_map();
         let field = |name: &str| fields.get(name).copied().unwrap_or_default();
         let number = |name: &str| field(name).parse::<u64>().unwrap_or(0);
         let is_server = !field("pxname").is_empty() && !["FRONTEND", "BACKEND"].contains(&field("svname"));

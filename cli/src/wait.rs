@@ -9,6 +9,7 @@ use crate::names::short_task;
 use crate::screen::{Color, StatusDot};
 use crate::{logs, text, why};
 use drover_api::drover::{Event, EventType};
+use drover_api::ordered::Collect;
 use drover_api::routes::{self, Target};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -425,7 +426,8 @@ impl<'a> WaitState<'a> {
         }
         let embed = ["apps.tasks", "apps.lastTaskFailure", "apps.settling"];
         let all = client.call(routes::GetApps::at().with_all("embed", embed)).await?;
-        let all: BTreeMap<&str, &Value> = all.items("apps").iter().filter_map(|app| Some((app["id"].as_str()?, app))).collect();
+        let all: BTreeMap<&str, &Value> =
+            all.items("apps").iter().filter_map(|app| Some((app["id"].as_str()?, app))).collect_map();
         for id in self.change.all_apps() {
             apps.insert(id.clone(), all.get(id.as_str()).map(|app| AppProgress::from_app(app)));
         }
@@ -436,8 +438,8 @@ impl<'a> WaitState<'a> {
         let screen = &self.context.screen;
         let present: Vec<&AppProgress> = apps.values().flatten().collect();
         let wanted: u64 = present.iter().map(|progress| progress.wanted).sum();
-        self.wanted = apps.iter().filter_map(|(id, progress)| Some((id.clone(), progress.as_ref()?.wanted))).collect();
-        let tasks: BTreeMap<String, String> = present.iter().flat_map(|progress| progress.tasks.clone()).collect();
+        self.wanted = apps.iter().filter_map(|(id, progress)| Some((id.clone(), progress.as_ref()?.wanted))).collect_map();
+        let tasks: BTreeMap<String, String> = present.iter().flat_map(|progress| progress.tasks.clone()).collect_map();
         // Tasks that were already up at the first read are not printed.
         let is_first = self.failures_before.is_none();
         for (app, progress) in apps.iter().filter_map(|(app, progress)| Some((app, progress.as_ref()?))) {
@@ -465,7 +467,7 @@ impl<'a> WaitState<'a> {
             Some(FailedTask { id, app: app.clone(), what })
         });
         match &self.failures_before {
-            None => self.failures_before = Some(failed.map(|failed| failed.id).collect()),
+            None => self.failures_before = Some(failed.map(|failed| failed.id).collect_set()),
             Some(before) => {
                 let new: Vec<_> = failed.filter(|failed| !before.contains(&failed.id)).collect();
                 new.into_iter().for_each(|failed| self.note_failure(failed));

@@ -5,6 +5,7 @@ use crate::screen::{KeyValueList, StatusDot, Style, Table};
 use crate::{text, wait, warning};
 use drover_api::drover::{AppDetail, AppItem, AppState, Instance, Rollout, Time};
 use drover_api::members::Search;
+use drover_api::ordered::Order;
 use drover_api::v2::definition::{AppUpdate, Mode, read_app};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -174,7 +175,7 @@ pub(super) fn page(
     }
     out.push_str(&list.render());
     let mut tasks: Vec<&Value> = app["tasks"].as_array().into_iter().flatten().collect();
-    tasks.sort_by_key(|task| task["instance"].as_u64());
+    tasks.order_by_key(|task| task["instance"].as_u64());
     if let Some(last) = tasks.last() {
         // Only instances with volumes have numbers.
         let columns = ["TASK", "NODE", "STATE", "SINCE", "HEALTH", "PORTS", "VERSION", "INSTANCE"];

@@ -1,7 +1,7 @@
 //! Calls of the routes in [`drover_api::routes`], with the types that the table names.
 
 use super::failures::{connection_lost, invalid_response};
-use super::request::{EVENTS, FILE, JSON, LINES, RequestTemplate};
+use super::request::{EVENTS, FILE, JSON, LINES, RequestTemplate, encoded};
 use super::{ByteStream, Client, EventStream, LineStream};
 use crate::endpoint::RequestBody;
 use crate::exit::{Exit, Failure};
@@ -9,14 +9,17 @@ use crate::stream::{Events, Lines};
 use crate::warning;
 use bytes::Bytes;
 use drover_api::drover::Time;
-use drover_api::routes::{self, Call, Target};
+use drover_api::json_value;
+use drover_api::routes::{self, Call, Id, Target};
 use http_body_util::BodyExt;
 use hyper::HeaderMap;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::marker::PhantomData;
+use std::pin::Pin;
 use std::sync::atomic::Ordering;
+use std::task::{Context, Poll, ready};
 
 /// A complete response with a status below 400, whose body is a `T`.
 #[derive(Debug)]
@@ -35,7 +38,7 @@ impl<T> Reply<T> {
     where
         T: DeserializeOwned,
     {
-        T::deserialize(&self.json).map_err(|error| invalid_response(&self.path, &error))
+        json_value::read(&self.json).map_err(|error| invalid_response(&self.path, &error))
     }
 
     /// The items of a list in the body, as the master sent them.
@@ -62,58 +65,92 @@ impl<T> Reply<T> {
 impl Reply<Value> {
     /// The body of a route for which the table has no type.
     pub(crate) fn decode_as<T: DeserializeOwned>(&self) -> Result<T, Failure> {
-        T::deserialize(&self.json).map_err(|error| invalid_response(&self.path, &error))
+        json_value::read(&self.json).map_err(|error| invalid_response(&self.path, &error))
     }
+}
+
+/// A request and the reading of its response. Nothing is sent before it is polled.
+type Exchange<'a> = Pin<Box<dyn Future<Output = Result<Reply<()>, Failure>> + 'a>>;
+
+/// The future of a call. An `async fn` would be compiled again for each route.
+#[must_use]
+pub(crate) struct Pending<'a, T> {
+    exchange: Exchange<'a>,
+    finish: fn(Result<Reply<()>, Failure>) -> Result<T, Failure>,
+}
+
+impl<T> Future for Pending<'_, T> {
+    type Output = Result<T, Failure>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let reply = ready!(self.exchange.as_mut().poll(context));
+        Poll::Ready((self.finish)(reply))
+    }
+}
+
+fn typed<T>(reply: Result<Reply<()>, Failure>) -> Result<Reply<T>, Failure> {
+    let Reply { json, headers, path, .. } = reply?;
+    Ok(Reply { json, headers, path, body: PhantomData })
 }
 
 impl Client {
     /// Calls a route that takes no body. An error status becomes a failure.
-    pub(crate) async fn call<C: Call<Request = ()>>(&self, target: Target<C>) -> Result<Reply<C::Response>, Failure> {
-        self.send_if(target, &(), None).await
+    pub(crate) fn call<C: Call<Request = ()>>(&self, target: Target<C>) -> Pending<'_, Reply<C::Response>> {
+        Pending { exchange: self.exchange(C::ID, target.as_str(), None, None), finish: typed }
     }
 
     /// As [`Client::call`], and decodes the response.
-    pub(crate) async fn read<C>(&self, target: Target<C>) -> Result<C::Response, Failure>
+    pub(crate) fn read<C>(&self, target: Target<C>) -> Pending<'_, C::Response>
     where
         C: Call<Request = (), Response: DeserializeOwned>,
     {
-        self.call(target).await?.decode()
+        Pending {
+            exchange: self.exchange(C::ID, target.as_str(), None, None),
+            finish: |reply| typed::<C::Response>(reply)?.decode(),
+        }
     }
 
     /// As [`Client::call`], for something that may not exist.
-    pub(crate) async fn find<C: Call<Request = ()>>(&self, target: Target<C>) -> Result<Option<Reply<C::Response>>, Failure> {
-        match self.call(target).await {
-            Err(failure) if failure.exit == Exit::NotFound => Ok(None),
-            reply => reply.map(Some),
+    pub(crate) fn find<C: Call<Request = ()>>(&self, target: Target<C>) -> Pending<'_, Option<Reply<C::Response>>> {
+        Pending {
+            exchange: self.exchange(C::ID, target.as_str(), None, None),
+            finish: |reply| match reply {
+                Err(failure) if failure.exit == Exit::NotFound => Ok(None),
+                reply => typed(reply).map(Some),
+            },
         }
     }
 
     /// Calls a route with a body.
-    pub(crate) async fn send<C>(&self, target: Target<C>, body: &C::Request) -> Result<Reply<C::Response>, Failure>
+    pub(crate) fn send<C>(&self, target: Target<C>, body: &C::Request) -> Pending<'_, Reply<C::Response>>
     where
         C: Call<Request: Serialize>,
     {
-        self.send_if(target, body, None).await
+        self.send_if(target, body, None)
     }
 
     /// As [`Client::send`], with `If-Match`. If the versions have changed, the failure's code is [`super::own_code::CHANGED`].
-    pub(crate) async fn send_if<C: Call<Request: Serialize>>(
-        &self,
+    pub(crate) fn send_if<'a, C: Call<Request: Serialize>>(
+        &'a self,
         target: Target<C>,
         body: &C::Request,
-        if_match: Option<&str>,
-    ) -> Result<Reply<C::Response>, Failure> {
-        let (headers, json) = self.exchange(&RequestTemplate { if_match, ..RequestTemplate::new(&target, JSON, body) }).await?;
-        Ok(Reply { json, headers, path: target.to_string(), body: PhantomData })
+        if_match: Option<&'a str>,
+    ) -> Pending<'a, Reply<C::Response>> {
+        Pending { exchange: self.exchange(C::ID, target.as_str(), encoded(body), if_match), finish: typed }
     }
 
-    async fn exchange(&self, template: &RequestTemplate<'_>) -> Result<(HeaderMap, Value), Failure> {
-        let (master, response) = self.send_to_any(template).await?;
-        let (head, body) = response.into_parts();
-        let body = self.read_body(&master, body).await.map_err(|failure| template.lost(failure))?;
-        // Some responses of the Chronos API are plain text with the content type of JSON.
-        let text = || if body.is_empty() { Value::Null } else { String::from_utf8_lossy(&body).into() };
-        Ok((head.headers, serde_json::from_slice(&body).unwrap_or_else(|_| text())))
+    fn exchange<'a>(&'a self, route: Id, path: &str, body: Option<Bytes>, if_match: Option<&'a str>) -> Exchange<'a> {
+        let path = path.to_owned();
+        Box::pin(async move {
+            let template = RequestTemplate { if_match, ..RequestTemplate::new(route, &path, JSON, body) };
+            let (master, response) = self.send_to_any(&template).await?;
+            let (head, body) = response.into_parts();
+            let body = self.read_body(&master, body).await.map_err(|failure| template.lost(failure))?;
+            // Some responses of the Chronos API are plain text with the content type of JSON.
+            let text = || if body.is_empty() { Value::Null } else { String::from_utf8_lossy(&body).into() };
+            let json = serde_json::from_slice(&body).unwrap_or_else(|_| text());
+            Ok(Reply { json, headers: head.headers, path: path.clone(), body: PhantomData })
+        })
     }
 
     /// Reads a file, without a limit of size or time.
@@ -124,7 +161,7 @@ impl Client {
 
     /// Opens a file that may be too large for the memory.
     pub(crate) async fn open_file<C: Call<Request = ()>>(&self, target: Target<C>) -> Result<ByteStream, Failure> {
-        let (master, response) = self.send_to_any(&RequestTemplate::new(&target, FILE, &())).await?;
+        let (master, response) = self.send_to_any(&RequestTemplate::new(C::ID, target.as_str(), FILE, None)).await?;
         let (head, body) = response.into_parts();
         Ok(ByteStream { master, headers: head.headers, body })
     }
@@ -137,7 +174,7 @@ impl Client {
         file: RequestBody,
     ) -> Result<Reply<C::Response>, Failure> {
         let master = &self.masters[self.preferred.load(Ordering::Relaxed)];
-        let template = RequestTemplate { is_upload: true, ..RequestTemplate::new(&target, JSON, &()) };
+        let template = RequestTemplate { is_upload: true, ..RequestTemplate::new(C::ID, target.as_str(), JSON, None) };
         let (head, body) = self.send_to_one(master, &template, file).await.map_err(|error| error.failure)?.into_parts();
         let body = self.read_body(&master.endpoint.to_string(), body).await.map_err(|failure| template.lost(failure))?;
         let json = serde_json::from_slice(&body).map_err(|error| invalid_response(target.as_str(), &error))?;
@@ -149,7 +186,7 @@ impl Client {
     where
         C: Call<Request: Serialize>,
     {
-        let (master, response) = self.send_to_any(&RequestTemplate::new(&target, LINES, body)).await?;
+        let (master, response) = self.send_to_any(&RequestTemplate::new(C::ID, target.as_str(), LINES, encoded(body))).await?;
         Ok(LineStream { master, body: response.into_body(), lines: Lines::ndjson() })
     }
 
@@ -159,7 +196,8 @@ impl Client {
         target: Target<routes::Events>,
         after: Option<&str>,
     ) -> Result<EventStream, Failure> {
-        let template = RequestTemplate { last_event_id: after, ..RequestTemplate::new(&target, EVENTS, &()) };
+        let template =
+            RequestTemplate { last_event_id: after, ..RequestTemplate::new(routes::Events::ID, target.as_str(), EVENTS, None) };
         let (master, response) = self.send_to_any(&template).await?;
         Ok(EventStream { master, body: response.into_body(), events: Events::default() })
     }

@@ -3,7 +3,7 @@
 use super::failures::with_unknown_outcome;
 use crate::exit::Failure;
 use bytes::Bytes;
-use drover_api::routes::{Call, Target};
+use drover_api::routes::Id;
 use hyper::Method;
 use serde::Serialize;
 use std::time::Duration;
@@ -46,14 +46,18 @@ pub(super) struct RequestTemplate<'a> {
     pub(super) if_match: Option<&'a str>,
 }
 
+/// The body of a request. `()` stands for none.
+pub(super) fn encoded(body: &impl Serialize) -> Option<Bytes> {
+    let body = Bytes::from(serde_json::to_vec(body).expect("a request is plain data"));
+    (body != "null").then_some(body)
+}
+
 impl<'a> RequestTemplate<'a> {
-    pub(super) fn new<C: Call<Request: Serialize>>(target: &'a Target<C>, accept: &'static str, body: &C::Request) -> Self {
-        let body = Bytes::from(serde_json::to_vec(body).expect("a request is plain data"));
-        // `()` stands for no body.
-        let body = (body != "null").then_some(body);
-        let method = target.method();
-        let is_read = method == Method::GET || C::ID.route().only_reads;
-        Self { method, is_read, path: target.as_str(), accept, body, is_upload: false, last_event_id: None, if_match: None }
+    pub(super) fn new(route: Id, path: &'a str, accept: &'static str, body: Option<Bytes>) -> Self {
+        let route = route.route();
+        let method = route.methods[0].clone();
+        let is_read = method == Method::GET || route.only_reads;
+        Self { method, is_read, path, accept, body, is_upload: false, last_event_id: None, if_match: None }
     }
 
     /// The failure if the response was lost.
@@ -81,14 +85,15 @@ impl<'a> RequestTemplate<'a> {
 mod tests {
     use super::*;
     use drover_api::drover::ApplyRequest;
-    use drover_api::routes::Apply;
+    use drover_api::routes::{Apply, Call};
     use serde_json::json;
 
     #[test]
     fn a_large_request_has_the_time_that_a_slow_connection_needs() {
         let timeouts = Timeouts::default();
         let timeout = |apps| {
-            RequestTemplate::new(&Apply::at(), JSON, &ApplyRequest { apps, ..ApplyRequest::default() }).timeout(true, timeouts)
+            let body = encoded(&ApplyRequest { apps, ..ApplyRequest::default() });
+            RequestTemplate::new(Apply::ID, "/", JSON, body).timeout(true, timeouts)
         };
         assert_eq!(timeout(Vec::new()), timeouts.progress);
         let large = json!("x".repeat(3_600_000));

@@ -8,6 +8,7 @@ use crate::machine::host_name;
 use crate::service::{Service, UnitState, is_nixos, run, systemctl};
 use drover_api::agent::JOURNAL_ERROR_FILE;
 use drover_api::drover::Masters;
+use drover_api::ordered::Order;
 use drover_api::routes;
 use drover_pki::client::{ClientError, ClusterClient};
 use drover_pki::directory::{self, host_of};
@@ -185,7 +186,7 @@ fn known_masters<'a>(data_dir: &Path, api: Option<&Masters>, identities: impl It
     ];
     let mut known = sources.into_iter().find(|source| !source.is_empty()).unwrap_or_default();
     known.retain(|address| Some(address) != own.as_ref());
-    known.sort();
+    known.order();
     known.dedup();
     known
 }

@@ -7,7 +7,7 @@ use std::path::Path;
 use toml::de::{DeTable, DeValue};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Format {
+pub(crate) enum Format {
     Json,
     Toml,
     Yaml,
@@ -41,7 +41,7 @@ impl Format {
     }
 
     /// Returns the documents in a text; none if it has only comments.
-    pub(super) fn parse(self, text: &str) -> Result<Vec<Value>, String> {
+    pub(crate) fn parse(self, text: &str) -> Result<Vec<Value>, String> {
         // Otherwise the carriage returns in a command of several lines would reach the shell.
         let text = text.replace("\r\n", "\n");
         match self {
