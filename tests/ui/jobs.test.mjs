@@ -52,6 +52,7 @@ test("a later page of the history keeps the statistics, and has skipped slots be
   const page = await draw(test, () => html`<${History} name="etl" history=${useHistory("etl", new URLSearchParams("range=month&node=n1&before=7"))} />`);
   const [percentiles, records] = await until(() => page.all("tbody")[1] && page.all("tbody"));
   assert.deepEqual(cells(percentiles), ["1 ms", "2 ms", "3 ms", "4 ms", "5 ms", "6 ms"]);
+  assert.match(page.find("p").textContent, /last attempt.*all attempts/);
   assert.deepEqual(records.all("tr").map((row) => cells(row)[0]), ["exit 3", "1 slot skipped: on request of ann", "succeeded"]);
   assert.equal(page.find("figure").all("rect").find(({ attributes }) => attributes.class === "bad").attributes.height, "2%", "one failure is visible");
   for (const { url } of requests) {
