@@ -107,7 +107,7 @@ impl Collector {
         use PropertyValue as V;
         let text = |text: &str| V::Text(text.to_owned());
         let argv = [droverd, "image", "--runtime", runtime, "disconnect"].map(str::to_owned).into();
-        let own = [
+        let own = vec![
             ("ExecStart", exec(argv)),
             // CAP_NET_ADMIN and CAP_NET_RAW, for iptables.
             ("CapabilityBoundingSet", V::U64(1 << 12 | 1 << 13)),
@@ -115,8 +115,7 @@ impl Collector {
             ("ProtectHome", text("yes")),
             ("ProtectSystem", text("full")),
         ];
-        let all = programs::collector("drover: network of stopped containers", slice, TIMEOUT).into_iter().chain(own);
-        let properties = all.map(|(name, value)| (name.to_owned(), value)).collect();
+        let properties = programs::oneshot("drover: network of stopped containers", slice, TIMEOUT, own).into();
         Self { properties, due: Arc::new(Mutex::new(Instant::now())) }
     }
 

@@ -1,14 +1,11 @@
 //! Prepares the devices of a task without an image. The agent sees no devices itself, so a unit that runs `droverd device` finds and copies
-//! their nodes. That of a container does so at its start.
+//! their nodes. The unit of a container does that itself.
 
-use crate::prober::output::Output;
 use crate::programs;
 use drover_core::ids::TaskId;
 use drover_core::sandbox::Manager;
 use drover_core::unit::{NodeFacts, StartError, UnitPlan, device_properties, devices_unit_name, exec};
-use drover_pki::client::error_chain;
-use drover_systemd::{RunResult, Systemd};
-use std::os::fd::AsFd;
+use drover_systemd::Systemd;
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -38,20 +35,11 @@ impl Devices {
             return Ok(());
         }
         let argv = [self.droverd.clone(), "device".to_owned()].into_iter().chain(plan.devices.iter().cloned()).collect();
-        let start = ("ExecStart", exec(argv));
-        let properties = programs::collector("drover: the devices of a task", &self.slice, TIMEOUT).into_iter().chain([start]);
-        let properties: Vec<_> = properties.map(|(name, value)| (name.to_owned(), value)).collect();
-        let (output, pipe) = Output::new().map_err(|error| StartError::Resources(error.to_string()))?;
-        let unit = devices_unit_name(task);
-        let (result, output) =
-            output.keeping(OUTPUT_BYTES_MAX).of(systemd.run_with_output(&unit, &properties, Some(pipe.as_fd()))).await;
-        match result.map_err(|error| StartError::Resources(error_chain(&error)))? {
-            RunResult::Succeeded => {
-                let nodes: Vec<String> = output.lines().map(str::to_owned).collect();
-                plan.properties.extend(device_properties(&nodes));
-                Ok(())
-            }
-            _ => Err(StartError::Missing(output.lines().last().map_or_else(|| format!("{unit} has failed"), str::to_owned))),
-        }
+        let properties =
+            programs::oneshot("drover: the devices of a task", &self.slice, TIMEOUT, vec![("ExecStart", exec(argv))]);
+        let output = programs::output_of(&devices_unit_name(task), &properties, OUTPUT_BYTES_MAX, systemd).await;
+        let nodes: Vec<String> = output.map_err(StartError::Missing)?.lines().map(str::to_owned).collect();
+        plan.properties.extend(device_properties(&nodes));
+        Ok(())
     }
 }

@@ -291,11 +291,11 @@ impl Images {
     async fn collect(&self, options: &BTreeSet<String>, layers: &[String], systemd: &Systemd) -> Result<(), String> {
         use PropertyValue as V;
         const UNIT: &str = "droverd-images-collect.service";
-        let own = programs::collector("drover: unused images and layers", &self.0.facts.task_slice, COLLECT_TIMEOUT);
-        let own = own.into_iter().chain([("PrivateNetwork", V::Bool(true))]);
+        let own = vec![("PrivateNetwork", V::Bool(true))];
+        let mut properties =
+            programs::oneshot("drover: unused images and layers", &self.0.facts.task_slice, COLLECT_TIMEOUT, own);
         let arguments = ["collect"].into_iter().chain(options.iter().map(String::as_str)).chain(["--"]);
-        let writer = self.writer(arguments.chain(layers.iter().map(String::as_str)), Vec::new());
-        let properties: Vec<_> = own.map(|(name, value)| (name.to_owned(), value)).chain(writer).collect();
+        properties.extend(self.writer(arguments.chain(layers.iter().map(String::as_str)), Vec::new()));
         loop {
             match systemd.run(UNIT, &properties).await.map_err(|error| error_chain(&error))? {
                 RunResult::Succeeded => return Ok(()),

@@ -238,8 +238,7 @@ impl Running {
         let Shared { facts, droverd, .. } = &*self.shared;
         let job_text = serde_json::to_string(job).expect("its paths are text");
         let command = |words: &[&str]| exec(words.iter().map(|word| (*word).to_owned()).collect());
-        let mut all = programs::collector("drover: a transfer of a volume", &facts.task_slice, UNIT_TIMEOUT).to_vec();
-        all.push(("ExecStart", command(&[droverd, "transfer", &job_text])));
+        let mut all = vec![("ExecStart", command(&[droverd, "transfer", &job_text]))];
         if job.order == TransferOrder::Export {
             // systemd runs it however the program has ended, so no task stays frozen.
             let clean_up = command(&[droverd, "transfer", "--clean-up", &job_text]);
@@ -260,7 +259,7 @@ impl Running {
                 ("SystemCallErrorNumber", V::I32(nix::libc::EPERM)),
             ]);
         }
-        all.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+        programs::oneshot("drover: a transfer of a volume", &facts.task_slice, UNIT_TIMEOUT, all)
     }
 }
 

@@ -8,8 +8,9 @@
 //!  some time after a task ─▶ its views are released, and its user
 //! ```
 //!
-//! systemd needs longer for the sandbox of a task than the first two take with a new or an unchanged volume. Then they run beside the
-//! unit of an app's task, whose shell waits for them before it executes the program.
+//! systemd needs longer for the sandbox of a task than the preparation of a new or an unchanged volume takes. So that runs beside the
+//! unit of an app's task, whose shell waits for it before it executes the program. The id is then that of this unit, and the next
+//! round starts the one that holds the user, so that the id stays the same for the next task.
 
 mod meter;
 mod order;
@@ -20,7 +21,6 @@ pub use order::{VOLUME_SUFFIXES, VolumeOrder, VolumeUser};
 pub use tree::{TreeEntry, walk_tree};
 
 use crate::background;
-use crate::prober::output::Output;
 use crate::programs;
 use drover_api::agent::{NodeReply, VolumeUsage};
 use drover_core::ids::{TaskId, VolumeId};
@@ -33,7 +33,7 @@ use drover_core::unit::{
 };
 use drover_images::Digest;
 use drover_pki::client::error_chain;
-use drover_systemd::{RunResult, StartResult, Systemd};
+use drover_systemd::{StartResult, Systemd};
 use meter::Meter;
 use std::collections::{HashMap, HashSet};
 use std::fs::{self, File, Permissions};
@@ -43,13 +43,14 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
 use tracing::{info, warn};
 
 /// How long a unit may take to change the owners of a volume, or to delete one.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// Time between two attempts to start a unit while an earlier one with its name exists.
-const EXISTS_DELAY: Duration = Duration::from_millis(500);
+/// How much is kept of the output of such a unit.
+const OUTPUT_BYTES_MAX: usize = 4 << 10;
 
 /// How long the reply to the leader waits for a deletion. The leader's timeout is longer.
 const DELETE_REPLY_TIMEOUT: Duration = Duration::from_secs(4);
@@ -84,6 +85,8 @@ struct Memory {
     prepared: HashMap<VolumeId, (VolumeRecord, VolumeUser, Identity)>,
     /// When a task last needed each unit of a user, and each directory of views.
     needed_at: HashMap<String, Instant>,
+    /// The units of users that tasks have been started without since the last round.
+    unheld: HashSet<String>,
     /// Whether the last round found no unit of a user, and none was started since.
     has_no_users: bool,
     /// The volumes that tasks may have written since the last round.
@@ -123,8 +126,10 @@ impl Volumes {
             && let Ok((input, mut line)) = io::pipe()
             && wait_for_input(&mut plan.properties)
         {
+            let (send_uid, uid) = oneshot::channel();
             let prepare = async move {
-                let result = self.prepare(task, spec, &volumes, systemd).await;
+                let uid = if self.has_dynamic_user(spec) { uid.await.ok() } else { None };
+                let result = self.prepare(task, spec, &volumes, uid, systemd).await;
                 let text = match result {
                     Ok(()) => "\n".to_owned(),
                     Err(StartError::BadUnit(why) | StartError::Missing(why) | StartError::Resources(why)) => {
@@ -134,9 +139,9 @@ impl Volumes {
                 // It fits into the pipe, whose other end is open.
                 line.write_all(text.as_bytes()).ok();
             };
-            return Ok(tokio::join!(systemd.start_with_input(plan, Some(input.as_fd())), prepare).0);
+            return Ok(tokio::join!(systemd.start_with(plan, Some(input.as_fd()), Some(send_uid)), prepare).0);
         }
-        self.prepare(task, spec, &volumes, systemd).await?;
+        self.prepare(task, spec, &volumes, None, systemd).await?;
         Ok(systemd.start(plan).await)
     }
 
@@ -163,11 +168,13 @@ impl Volumes {
             && !spec.options.volumes.is_empty()
     }
 
+    /// `uid`: that of the task's dynamic user, if its own unit has it already.
     async fn prepare(
         &self,
         task: &TaskId,
         spec: &TaskSpec,
         volumes: &[PlannedVolume],
+        uid: Option<u32>,
         systemd: &Systemd,
     ) -> Result<(), StartError> {
         let (facts, disk_limit) = (&self.0.facts, disk_limit(spec).filter(|_| spec.image.is_none()));
@@ -181,6 +188,10 @@ impl Volumes {
             _ if spec.image.is_some() => VolumeUser::OfImage,
             Some(name) => VolumeUser::Named(name.clone()),
             None if !self.has_dynamic_user(spec) => VolumeUser::OfAgent,
+            None if let Some(uid) = uid => {
+                self.memory().unheld.insert(user_unit);
+                VolumeUser::Dynamic(uid)
+            }
             None => VolumeUser::Dynamic(self.hold_user(&user_unit, systemd).await.map_err(StartError::Resources)?),
         };
         let state = |volume: &PlannedVolume| Some((volume.record.clone(), user.clone(), identity_of(volume)?));
@@ -209,7 +220,7 @@ impl Volumes {
         } else if !self.memory().deleting.insert(id.clone()) {
             unfinished()
         } else {
-            let (done, deletion) = tokio::sync::oneshot::channel();
+            let (done, deletion) = oneshot::channel();
             background::spawn(async move {
                 let result = self.delete_now(&id, &systemd).await;
                 let mut memory = self.memory();
@@ -222,15 +233,23 @@ impl Volumes {
         result.map_or_else(|reason| NodeReply::Failed { reason }, |()| NodeReply::VolumeDeleted)
     }
 
-    /// Starts a round if one is due. It releases what no task needs, and measures the volumes.
+    /// Starts a round if one is due. It holds the users of new tasks, releases what no task needs, and measures the volumes.
     pub(crate) fn tend(&self, ledger: &Ledger, systemd: &Systemd) {
         let Some(mut meter) = Arc::clone(&self.0.meter).try_lock_owned().ok().filter(|meter| meter.1 <= Instant::now()) else {
             return;
         };
-        let tasks = ledger.tasks.iter().filter(|(_, task)| !task.spec.options.volumes.is_empty());
-        tasks.for_each(|(id, task)| self.note_needs(id, &task.spec));
+        let (unheld, mut to_hold) = (std::mem::take(&mut self.memory().unheld), Vec::new());
+        for (id, task) in ledger.tasks.iter().filter(|(_, task)| !task.spec.options.volumes.is_empty()) {
+            self.note_needs(id, &task.spec);
+            to_hold.extend(unheld.get(&volume_unit_names(id, &task.spec).0).filter(|_| !task.is_terminal()).cloned());
+        }
         let (volumes, systemd) = (self.clone(), systemd.clone());
         background::spawn(async move {
+            for unit in to_hold {
+                if let Err(why) = volumes.hold_user(&unit, &systemd).await {
+                    warn!("cannot start {unit}; the next task of its instance may get another user id: {why}");
+                }
+            }
             let directory = PathBuf::from(volumes_directory(&volumes.0.facts.data_dir));
             if let Err(why) = volumes.release(&directory, &systemd).await {
                 warn!("cannot release the users and views of terminated tasks, trying again later: {why}");
@@ -273,7 +292,8 @@ impl Volumes {
         }
         let start = exec(["/bin/sh", "-c", ":"].map(str::to_owned).into());
         let own = vec![("DynamicUser", V::Bool(true)), ("RemainAfterExit", V::Bool(true)), ("ExecStart", start)];
-        let mut properties = self.properties("drover: the user of a task with volumes", own);
+        let mut properties =
+            programs::oneshot("drover: the user of a task with volumes", &self.0.facts.task_slice, ORDER_TIMEOUT, own);
         properties.push(user_of(unit));
         systemd.run(unit, &properties).await.map_err(|error| error_chain(&error))?;
         systemd
@@ -328,28 +348,9 @@ impl Volumes {
     async fn run(&self, unit: &str, order: &VolumeOrder, systemd: &Systemd) -> Result<String, String> {
         let order = serde_json::to_string(order).map_err(|error| error.to_string())?;
         let start = exec(vec![self.0.droverd.clone(), "volume".to_owned(), order]);
-        let properties = self.properties("drover: a change of volumes", vec![("ExecStart", start)]);
-        loop {
-            let (output, pipe) = Output::new().map_err(|error| error.to_string())?;
-            let (result, output) = output.of(systemd.run_with_output(unit, &properties, Some(pipe.as_fd()))).await;
-            match result.map_err(|error| error_chain(&error))? {
-                RunResult::Succeeded => return Ok(output),
-                RunResult::Failed(failed) => {
-                    return Err(output
-                        .lines()
-                        .last()
-                        .map_or_else(|| format!("{unit} failed: {}", failed.result), str::to_owned));
-                }
-                RunResult::Cancelled(_) => return Err(format!("{unit} was stopped")),
-                // That of the previous agent.
-                RunResult::Exists => tokio::time::sleep(EXISTS_DELAY).await,
-            }
-        }
-    }
-
-    fn properties(&self, description: &str, own: Vec<(&'static str, PropertyValue)>) -> Vec<(String, PropertyValue)> {
-        let common = programs::collector(description, &self.0.facts.task_slice, ORDER_TIMEOUT);
-        common.into_iter().chain(own).map(|(name, value)| (name.to_owned(), value)).collect()
+        let own = vec![("ExecStart", start)];
+        let properties = programs::oneshot("drover: a change of volumes", &self.0.facts.task_slice, ORDER_TIMEOUT, own);
+        programs::output_of(unit, &properties, OUTPUT_BYTES_MAX, systemd).await
     }
 
     fn memory(&self) -> MutexGuard<'_, Memory> {

@@ -8,14 +8,14 @@ use drover_core::ids::TaskId;
 use drover_core::sandbox::Manager;
 use drover_core::task::Usage;
 use drover_core::unit::{
-    ActiveState, FIELD_DEVICES, FIELD_TASK, ListedUnit, ObservedUnit, PropertyValue, StartError, UnitPatch, UnitPlan,
+    ActiveState, FIELD_DEVICES, FIELD_TASK, ListedUnit, ObservedUnit, PropertyValue, StartError, UnitPlan,
 };
 use serde::Serialize;
 use std::num::NonZeroUsize;
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 use zbus::connection::Builder;
 use zbus::message::Message;
@@ -170,7 +170,7 @@ pub struct UnitDetails {
     pub user: Option<String>,
     /// `WorkingDirectory`; `~` is the home directory of the user.
     pub working_directory: Option<String>,
-    /// `ControlGroup`: empty after the short_name process has exited.
+    /// `ControlGroup`: empty after the last process has exited.
     pub control_group: String,
     /// `TasksCurrent`: number of processes and threads, if systemd counts them.
     pub tasks_current: Option<u64>,
@@ -271,14 +271,20 @@ impl Systemd {
     /// # Errors
     /// [`Error::Rejected`]: systemd does not accept the properties. [`Error::NoReply`]: the unit may have been started.
     pub async fn start(&self, plan: &UnitPlan) -> Result<StartResult, Error> {
-        self.start_with_input(plan, None).await
+        self.start_with(plan, None, None).await
     }
 
-    /// Like [`Self::start`], with the unit's standard input.
+    /// Like [`Self::start`], with the unit's standard input. `uid` gets the id of the unit's user, which systemd announces before it
+    /// builds the sandbox. It is dropped if this call returns first.
     ///
     /// # Errors
     /// As for [`Self::start`].
-    pub async fn start_with_input(&self, plan: &UnitPlan, input: Option<BorrowedFd<'_>>) -> Result<StartResult, Error> {
+    pub async fn start_with(
+        &self,
+        plan: &UnitPlan,
+        input: Option<BorrowedFd<'_>>,
+        mut uid: Option<oneshot::Sender<u32>>,
+    ) -> Result<StartResult, Error> {
         let call = "StartTransientUnit";
         runtime::write_environment(&plan.environment)
             .map_err(|source| Error::Environment { path: plan.environment.path.clone(), source })?;
@@ -290,7 +296,13 @@ impl Systemd {
             }
             Err(error) => return Err(error),
         };
-        let finished = job_result(&job, call, &mut signals, drop);
+        let finished = job_result(&job, call, &mut signals, |signal: UnitSignal| {
+            if let UnitSignal::HasUser(id) = signal
+                && let Some(uid) = uid.take()
+            {
+                uid.send(id).ok();
+            }
+        });
         if plan.properties.iter().any(|(name, value)| name == "Type" && *value == PropertyValue::Text("notify".into())) {
             return tokio::time::timeout(if plan.has_container { CREATED_TIMEOUT } else { EXECUTED_TIMEOUT }, finished)
                 .await
@@ -342,7 +354,12 @@ impl Systemd {
             job => job?,
         };
         let mut state = ObservedUnit { name: unit.to_owned(), ..ObservedUnit::default() };
-        Ok(match job_result(&job, call, &mut signals, |patch| _ = patch.apply_to(&mut state)).await? {
+        let apply = |signal: UnitSignal| {
+            if let UnitSignal::Changed(patch) = signal {
+                patch.apply_to(&mut state);
+            }
+        };
+        Ok(match job_result(&job, call, &mut signals, apply).await? {
             result if result == "done" => RunResult::Succeeded,
             result if result == "failed" && state.active == ActiveState::Failed => RunResult::Failed(Box::new(state)),
             result => RunResult::Cancelled(result),
@@ -667,18 +684,17 @@ impl Systemd {
     }
 }
 
-/// Waits for the result of a unit job. `changed` gets the unit's changes until then.
+/// Waits for the result of a unit job. `other` gets the unit's other signals until then.
 async fn job_result(
     job: &OwnedObjectPath,
     call: &'static str,
     signals: &mut mpsc::UnboundedReceiver<UnitSignal>,
-    mut changed: impl FnMut(UnitPatch),
+    mut other: impl FnMut(UnitSignal),
 ) -> Result<JobResult, Error> {
     loop {
         match signals.recv().await {
             Some(UnitSignal::JobRemoved { path, result }) if path == job.as_str() => return Ok(result),
-            Some(UnitSignal::JobRemoved { .. }) => {}
-            Some(UnitSignal::Changed(patch)) => changed(*patch),
+            Some(signal) => other(signal),
             None => return Err(Error::NoReply { call, source: None }),
         }
     }
