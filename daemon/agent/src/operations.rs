@@ -20,7 +20,7 @@ use drover_core::sandbox::Manager;
 use drover_core::task::{TaskSpec, Workload};
 use drover_core::unit::{
     ContentsPlan, DownloadPlan, FetchPlan, Ledger, ListedUnit, NodeFacts, ObservedUnit, PullPlan, UnitPlan, is_unit_of_a_task,
-    limits, sandbox_directory, volume_directory,
+    limits, sandbox_directory, slices_for_one, volume_directory,
 };
 use drover_pki::client::error_chain;
 use drover_systemd::{Error, LogFieldFiles, StartResult, Systemd, UnitChangeReceiver, journal};
@@ -222,16 +222,18 @@ impl Operations {
                 let secret = spec.as_ref().and_then(|spec| spec.options.pull_secret.as_ref());
                 images.add_stop_signal(&image.source.reference, secret, &mut plan).await;
             }
-            let program = match spec.clone().filter(|spec| spec.image.is_none()) {
-                Some(spec) => executable::check(spec).await,
-                None => Ok(()),
+            let result = async {
+                task_credentials::check(&plan.properties).await?;
+                if let Some(spec) = spec.clone().filter(|spec| spec.image.is_none()) {
+                    executable::check(spec).await?;
+                }
+                devices.prepare(&task, &mut plan, &systemd).await?;
+                match &spec {
+                    Some(spec) => volumes.start(&task, spec, &mut plan, &systemd).await,
+                    None => Ok(systemd.start(&plan).await),
+                }
             };
-            let program = program.and(devices.prepare(&task, &mut plan, &systemd).await);
-            let result = match (task_credentials::check(&plan.properties).await.and(program), spec) {
-                (Ok(()), Some(spec)) => volumes.start(&task, &spec, &mut plan, &systemd).await,
-                (Ok(()), None) => Ok(systemd.start(&plan).await),
-                (Err(error), _) => Err(error),
-            };
+            let result = result.await;
             let outcome = result.map_or_else(StartOutcome::Rejected, |result| start_outcome(result, &task, &plan));
             if outcome == StartOutcome::Started {
                 metrics::START.observe_duration([], started.elapsed());
@@ -291,10 +293,11 @@ impl Operations {
 
     fn list(&self) {
         let (systemd, log_field_files) = (self.systemd(), self.log_field_files.clone());
+        let slices = slices_for_one(&self.facts.task_slice);
         self.run(Some(&self.calls), async move {
             let listed = async {
                 systemd.resubscribe().await?;
-                systemd.list(UNIT_PATTERNS).await
+                systemd.list(&[UNIT_PATTERNS, &[slices.as_str()]].concat()).await
             };
             let listed = count_errors("list", listed.await);
             let units = listed.inspect_err(|error| warn!("cannot list units, trying again later: {}", error_chain(error))).ok();

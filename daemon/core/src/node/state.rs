@@ -16,8 +16,8 @@ use crate::store_paths::StorePath;
 use crate::task::TaskStatus;
 use crate::time::{Millis, Now, Timestamp};
 use crate::unit::{
-    Assignment, JournalResult, LEFTOVER_PROCESSES_GRACE, Ledger, NodeFacts, ObservedUnit, ReconcileInput, Record, StartError,
-    TaskAssignment, UnitAction, counting_slice, reconcile,
+    Assignment, JournalResult, LEFTOVER_PROCESSES_GRACE, Ledger, ListedUnit, NodeFacts, ObservedUnit, ReconcileInput, Record,
+    StartError, TaskAssignment, UnitAction, counting_slice, reconcile,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -400,7 +400,10 @@ impl AgentState {
                 self.units.record_observation(unit, outcome, &mut self.pending_effects);
             }
             Completion::UsageRead { unit, usage } => self.units.record_usage(&unit, usage),
-            Completion::Listed { units } => self.units.compare(units, &mut self.pending_effects),
+            Completion::Listed { units } => {
+                self.stop_abandoned_slices(units.as_deref().unwrap_or_default());
+                self.units.compare(units, &mut self.pending_effects);
+            }
             Completion::JournalQueried { task, unit, result } => {
                 self.units.end_journal_query(&unit);
                 match result {
@@ -428,6 +431,21 @@ impl AgentState {
             Completion::Downloaded { task, outcome } => self.fetches.finish(&Needs::Downloads(task), outcome),
             Completion::ContentsFetched { task, outcome } => self.fetches.finish(&Needs::Contents(task), outcome),
         }
+    }
+
+    /// Stops the listed [`counting_slice`]s that have neither a task nor a unit. An agent or a call may have ended before it did that.
+    fn stop_abandoned_slices(&mut self, listed: &[ListedUnit]) {
+        let slices = listed.iter().filter(|unit| unit.name.ends_with(".slice") && unit.active == "active");
+        let mut abandoned = slices.map(|slice| slice.name.clone()).collect_set();
+        if abandoned.is_empty() || !self.has_full_assignment {
+            return;
+        }
+        let of_tasks = self.ledger.tasks.iter().filter_map(|(id, task)| counting_slice(id, &task.spec, &self.facts));
+        for slice in of_tasks.chain(self.units.known().values().map(|unit| unit.slice.clone())) {
+            abandoned.remove(&slice);
+        }
+        let stop = |unit| Effect::Unload { unit, has_failed: false, reason: "it has no task" };
+        self.pending_effects.extend(abandoned.into_iter().map(stop));
     }
 
     fn handle_start_result(&mut self, task: TaskId, unit: String, outcome: StartOutcome) {

@@ -141,6 +141,11 @@ pub(super) fn part_of_slice(slice: &str, number: usize) -> String {
     }
 }
 
+/// The pattern of the slices that the attempts of jobs have for themselves, below `root`.
+pub fn slices_for_one(root: &str) -> String {
+    format!("{}-jobs-*-_????????????????.slice", root.strip_suffix(".slice").unwrap_or(root))
+}
+
 /// Returns a slice below `slice` for this task alone, such as `drover-jobs-backup-_8a1c….slice`. If that name is too long, it is a
 /// level higher.
 pub(super) fn slice_for_one(slice: &str, task: &TaskId) -> String {

@@ -723,7 +723,13 @@ fn the_terminal_status_of_a_run_waits_for_its_usage_and_its_slice_goes_with_it()
     step(&mut agent, Input::Completed(Completion::UsageRead { unit: unit_name(&id), usage }));
     assert_eq!((status(&agent).state, status(&agent).usage), (TaskState::Finished, Some(usage)));
 
+    let own = counting_slice(&id, &agent.ledger().tasks[&id].spec, &agent.facts).unwrap();
     step(&mut agent, Input::Completed(Completion::Stopped { unit: unit_name(&id), outcome: Err(CallError::NoSuchUnit) }));
+    let abandoned = "drover-jobs-backup-_0123456789abcdef.slice";
+    let listed = [own, abandoned.to_owned()].map(|name| ListedUnit { name, active: "active".into(), sub: "active".into() });
+    let effects = step(&mut agent, Input::Completed(Completion::Listed { units: Some(listed.into()) }));
+    assert!(matches!(&effects[..], [Effect::Unload { unit, .. }] if unit == abandoned), "{effects:?}");
+
     let acknowledged = Input::Acknowledged(vec![(id.clone(), status(&agent).seq)]);
     assert_eq!(step(&mut agent, acknowledged), []);
     let effects = step(&mut agent, assigned(2, vec![]));
