@@ -106,8 +106,8 @@ impl Downloads {
     /// Puts the downloads of a task into its directory, however long that takes.
     pub(crate) async fn fetch(&self, plan: DownloadPlan, systemd: Systemd) -> FetchOutcome {
         let _permits = self.0.limits.acquire(&plan.workload_slice).await;
-        let cached: Vec<_> = plan.downloads.iter().map(|download| cache_name(&plan.owner, download)).collect();
-        let cached: Vec<_> = cached.into_iter().map(|name| Some(format!("{CACHE}/{}", name?))).collect();
+        let in_cache = |download: &Download| Some(format!("{CACHE}/{}", cache_name(&plan.owner, download)?));
+        let cached: Vec<_> = plan.downloads.iter().map(in_cache).collect();
         let order = match background::block_in_place(|| self.order(&plan, &cached)) {
             Ok(order) => order,
             Err(why) => return FetchOutcome::Failed(why),

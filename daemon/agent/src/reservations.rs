@@ -40,6 +40,9 @@ impl Reservations {
         protected.retain(|unit, bytes| reserved.get(unit) == Some(&*bytes));
         let changes: Vec<_> =
             reserved.into_iter().filter(|(unit, _)| !protected.contains_key(unit)).take(CHANGES_MAX).collect();
+        if changes.is_empty() {
+            return;
+        }
         let systemd = systemd.clone();
         background::spawn(async move {
             for (unit, bytes) in changes {

@@ -84,20 +84,13 @@ fn main() -> ExitCode {
         drover_core::state::play_next_release();
     }
     let arguments = Arguments::parse();
-    if let Some(RoleCommand::Image(options)) = arguments.command {
-        return image::main(options);
-    }
-    if let Some(RoleCommand::Download(options)) = arguments.command {
-        return download::main(options);
-    }
-    if let Some(RoleCommand::Transfer(options)) = arguments.command {
-        return transfer::main(options);
-    }
-    if let Some(RoleCommand::Device(options)) = arguments.command {
-        return device::main(options);
-    }
-    if let Some(RoleCommand::Volume(options)) = arguments.command {
-        return volume::main(options);
+    match arguments.command {
+        Some(RoleCommand::Image(options)) => return image::main(options),
+        Some(RoleCommand::Download(options)) => return download::main(options),
+        Some(RoleCommand::Transfer(options)) => return transfer::main(options),
+        Some(RoleCommand::Device(options)) => return device::main(options),
+        Some(RoleCommand::Volume(options)) => return volume::main(options),
+        Some(RoleCommand::Master | RoleCommand::Agent | RoleCommand::Standalone(_)) | None => {}
     }
     logging::start();
     drover_pki::install_crypto_provider();

@@ -80,23 +80,18 @@ impl DownloadOrder {
         let mut receiver = Receiver::new(&self.settings, self.proxy_login.as_ref(), progress);
         for (index, (download, cache)) in self.downloads.iter().enumerate() {
             let source = download.source()?;
-            let file = self.get(download, cache.as_deref(), &mut receiver, &work.join(index.to_string()));
-            file.and_then(|path| archive::add(&mut unpacker, download, &path, cache.is_some()))
+            let path = work.join(index.to_string());
+            self.get(download, cache.as_deref(), &mut receiver, &path)
+                .and_then(|()| archive::add(&mut unpacker, download, &path, cache.is_some()))
                 .map_err(|error| format!("download {} from {source}: {}", index + 1, describe(error)))?;
         }
         self.publish(&unpacker, &work).map_err(describe)
     }
 
-    /// Writes the verified content of a download to `path`, and returns that.
-    fn get(
-        &self,
-        download: &Download,
-        cache: Option<&Path>,
-        receiver: &mut Receiver<'_>,
-        path: &Path,
-    ) -> Result<PathBuf, Error> {
+    /// Writes the verified content of a download to `path`.
+    fn get(&self, download: &Download, cache: Option<&Path>, receiver: &mut Receiver<'_>, path: &Path) -> Result<(), Error> {
         let mut file = File::options().read(true).write(true).create_new(true).open(path).at(path)?;
-        let Some(cache) = cache else { return receiver.receive(download, &mut file).map(|_| path.to_owned()) };
+        let Some(cache) = cache else { return receiver.receive(download, &mut file).map(drop) };
         // Instances that start together wait for the first.
         let lock = File::open(cache).at(cache)?;
         lock.lock().at(cache)?;
@@ -105,7 +100,7 @@ impl DownloadOrder {
             content.set_modified(std::time::SystemTime::now()).at(&cached)?;
             match receiver.copy(download, &mut content, &mut file) {
                 Err(Error::Corrupt(_)) => file.set_len(0).and_then(|()| file.rewind()).at(path)?,
-                copied => return copied.map(|_| path.to_owned()),
+                copied => return copied.map(drop),
             }
         }
         if receiver.receive(download, &mut file)? <= self.max_cache_bytes {
@@ -118,7 +113,7 @@ impl DownloadOrder {
                 _ = fs::remove_file(&draft);
             }
         }
-        Ok(path.to_owned())
+        Ok(())
     }
 
     fn publish(&self, unpacker: &Unpacker<'_>, work: &Path) -> Result<(), Error> {
