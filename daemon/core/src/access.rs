@@ -25,6 +25,7 @@ use crate::ids::{AppId, DeploymentId, GroupId, JobName, Role, SecretName, Volume
 use crate::job::Job;
 use crate::job_change::parents_of;
 use crate::notifier::Notify;
+use crate::ordered::Collect;
 use crate::permissions::is_within;
 use crate::principal::Grant;
 use crate::state::{ClusterState, Command};
@@ -185,7 +186,7 @@ pub fn check_all<'a>(
     if *grant == Grant::Admin {
         return Ok(());
     }
-    let written: BTreeSet<Object<'a>> = commands.into_iter().flat_map(|command| written_objects(command, state)).collect();
+    let written: BTreeSet<Object<'a>> = commands.into_iter().flat_map(|command| written_objects(command, state)).collect_set();
     let forbidden = written.into_iter().filter_map(|object| Some((object, check(grant, Verb::Write, object).err()?)));
     let forbidden: Vec<(Object<'_>, RequiredGrant)> = forbidden.collect();
     match forbidden.first() {
@@ -219,12 +220,12 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
         Command::By { command, .. } => written_objects(command, state),
         Command::Atomic(commands) => commands.iter().flat_map(|command| written_objects(command, state)).collect(),
         Command::ChangeApps { changes, deployment, force, .. } => {
-            let mut apps: BTreeSet<&AppId> = changes.iter().map(|change| &change.id).collect();
+            let mut apps: BTreeSet<&AppId> = changes.iter().map(|change| &change.id).collect_set();
             apps.extend(deployment.apps());
             // With `force` it cancels conflicting deployments, including their changes of other apps.
             if *force {
                 let cancelled = apps.iter().flat_map(|app| state.deployments_of(app)).map(|other| (&other.id, other));
-                let cancelled: BTreeMap<&DeploymentId, &Deployment> = cancelled.collect();
+                let cancelled: BTreeMap<&DeploymentId, &Deployment> = cancelled.collect_map();
                 apps.extend(cancelled.values().flat_map(|other| other.apps()));
             }
             let roles = changes.iter().filter_map(|change| Some(Object::Role(&change.to.as_ref()?.role)));

@@ -4,6 +4,7 @@
 use crate::app::App;
 use crate::deployment::{Action, ActionKind, Deployment};
 use crate::ids::{AppId, DeploymentId, TaskId};
+use crate::ordered::Collect;
 use crate::secret::SecretError;
 use crate::services::{RoutingError, kept_service_ports, labels};
 use crate::settling::is_current;
@@ -163,10 +164,10 @@ impl Plan {
     /// cancelled deployment.
     pub fn take_over_steps(&mut self, state: &ClusterState) {
         let after: BTreeMap<AppId, Option<App>> =
-            self.changes.iter().map(|change| (change.id.clone(), change.to.clone())).collect();
+            self.changes.iter().map(|change| (change.id.clone(), change.to.clone())).collect_map();
         let cancelled = after.keys().flat_map(|id| state.deployments_of(id)).map(|cancelled| (&cancelled.id, cancelled));
         let mut remaining = BTreeMap::new();
-        for deployment in cancelled.collect::<BTreeMap<_, _>>().into_values() {
+        for deployment in cancelled.collect_map().into_values() {
             for action in deployment.remaining_actions().filter(|action| !after.contains_key(&action.app)) {
                 remaining.insert(&action.app, action.kind);
             }
@@ -239,17 +240,17 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
     };
     let joins = after.iter().filter(|(id, to)| may_join && is_scaled(id, to));
     let joined_by: BTreeMap<&AppId, &DeploymentId> =
-        joins.flat_map(|(id, _)| state.deployments_of(id).map(move |other| (id, &other.id))).collect();
+        joins.flat_map(|(id, _)| state.deployments_of(id).map(move |other| (id, &other.id))).collect_map();
     steps.iter_mut().for_each(|step| step.retain(|action| !joined_by.contains_key(&action.app)));
     steps.retain(|step| !step.is_empty());
-    let joined = joined_by.into_values().cloned().collect();
+    let joined = joined_by.into_values().cloned().collect_set();
     let deployment = Deployment {
         id: request.deployment,
         version,
         started_at: request.now,
         steps,
         current: 0,
-        originals: after.keys().map(|id| (id.clone(), state.apps.get(id).map(|record| record.app.clone()))).collect(),
+        originals: after.keys().map(|id| (id.clone(), state.apps.get(id).map(|record| record.app.clone()))).collect_map(),
         kill_first: request.kill_first,
     };
     if !request.force {
@@ -333,12 +334,12 @@ struct ServicePorts<'a> {
 impl<'a> ServicePorts<'a> {
     fn new(state: &'a ClusterState, edits: &BTreeMap<AppId, Edit>) -> Self {
         let apps = edits.values().filter_map(|edit| if let Edit::Put(app) = edit { Some(app.as_ref()) } else { None });
-        Self { state, requested: apps.flat_map(ports_of).collect(), free: None }
+        Self { state, requested: apps.flat_map(ports_of).collect_set(), free: None }
     }
 
     /// Replaces each port 0: by the service port that the same port has now, else by the lowest free one.
     fn assign(&mut self, mut app: App, current: Option<&App>) -> Result<App, ChangeError> {
-        let mut own: BTreeSet<u16> = app.ports.iter().map(|port| port.port).filter(|port| *port != 0).collect();
+        let mut own: BTreeSet<u16> = app.ports.iter().map(|port| port.port).filter(|port| *port != 0).collect_set();
         let kept = current.map(|current| kept_service_ports(current, &app)).unwrap_or_default();
         for index in 0..app.ports.len() {
             if app.ports[index].port != 0 {
@@ -453,7 +454,7 @@ fn layers<'a>(
         if done.contains_key(id.as_str()) {
             continue;
         }
-        let mut on_path = BTreeSet::from([id.as_str()]);
+        let mut on_path = [id.as_str()].into_iter().collect_set();
         let mut stack = vec![frame(id.as_str())];
         while let Some(top) = stack.last_mut() {
             let Some(next) = top.dependencies.last().copied() else {
@@ -473,5 +474,5 @@ fn layers<'a>(
             }
         }
     }
-    Ok(ids.map(|id| (id.as_str(), done[id.as_str()].unwrap_or(0))).collect())
+    Ok(ids.map(|id| (id.as_str(), done[id.as_str()].unwrap_or(0))).collect_map())
 }

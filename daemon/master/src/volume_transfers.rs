@@ -19,7 +19,7 @@ use drover_core::volume::Volume;
 use drover_core::volume_change::VolumeChange;
 use drover_core::volume_moves::{is_worth_another_pass, obstacle};
 use drover_core::volume_transfer::{Phase, Transfer};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
@@ -49,13 +49,13 @@ pub(crate) struct VolumeTransfers {
     consensus: Consensus,
     agents: Arc<Agents>,
     /// By the id of the new directory.
-    progress: Mutex<BTreeMap<VolumeId, watch::Receiver<TransferProgress>>>,
+    progress: Mutex<HashMap<VolumeId, watch::Receiver<TransferProgress>>>,
     copies: Semaphore,
     deletions: Semaphore,
 }
 
 /// What the leader has to do.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Work {
     Move { transfer: String },
     Abort { transfer: String, why: String },
@@ -125,7 +125,7 @@ impl VolumeTransfers {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<VolumeId, watch::Receiver<TransferProgress>>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<VolumeId, watch::Receiver<TransferProgress>>> {
         self.progress.lock().expect("nothing panics while it holds this")
     }
 
@@ -133,7 +133,7 @@ impl VolumeTransfers {
     async fn lead(self: &Arc<Self>) {
         let mut applied = self.consensus.applied();
         let (mut seen, mut in_transfer) = (Table::default(), BTreeSet::new());
-        let mut running: BTreeMap<Work, AbortOnDropHandle<()>> = BTreeMap::new();
+        let mut running: HashMap<Work, AbortOnDropHandle<()>> = HashMap::new();
         loop {
             applied.borrow_and_update();
             let (_, state) = self.consensus.copy();

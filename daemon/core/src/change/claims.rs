@@ -4,6 +4,7 @@
 use super::overlay::Overlay;
 use crate::app::App;
 use crate::ids::AppId;
+use crate::ordered::Collect;
 use crate::services::labels::{Claim, Labels};
 use crate::services::{RoutingError, ServiceDefinition};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +20,7 @@ pub(super) fn errors(apps: &Overlay<'_>) -> BTreeMap<AppId, Vec<RoutingError>> {
     let changed: Vec<(&AppId, Labels, Labels)> = changed.collect();
     let (mut kept, mut requested) = (Vec::new(), Vec::new());
     for (id, now, before) in &changed {
-        let before: BTreeSet<Claim<'_>> = before.claims().map(|(_, claim)| claim).collect();
+        let before: BTreeSet<Claim<'_>> = before.claims().map(|(_, claim)| claim).collect_set();
         for (index, claim) in now.claims() {
             match before.contains(&claim) {
                 true => kept.push((claim, *id, now)),
@@ -31,7 +32,7 @@ pub(super) fn errors(apps: &Overlay<'_>) -> BTreeMap<AppId, Vec<RoutingError>> {
         return BTreeMap::new();
     }
     let positions: BTreeMap<Claim<'_>, usize> =
-        requested.iter().enumerate().map(|(position, (.., claim))| (*claim, position)).collect();
+        requested.iter().enumerate().map(|(position, (.., claim))| (*claim, position)).collect_map();
     let mut holders: Vec<Option<(&AppId, Option<String>)>> = vec![None; requested.len()];
     let mut holder_of = |claim: Claim<'_>, id, labels: &Labels| {
         let position = *positions.get(&claim)?;

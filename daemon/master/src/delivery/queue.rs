@@ -21,7 +21,7 @@ use drover_core::time::Timestamp;
 use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt, TryFutureExt};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -48,9 +48,9 @@ pub(crate) type Explain = Arc<dyn Fn(Notice) -> BoxFuture<'static, Details> + Se
 pub(crate) struct Deliveries {
     consensus: Consensus,
     sender: Sender,
-    records: Mutex<BTreeMap<NotifierName, Record>>,
+    records: Mutex<HashMap<NotifierName, Record>>,
     /// By server.
-    connections: Mutex<BTreeMap<String, Arc<Semaphore>>>,
+    connections: Mutex<HashMap<String, Arc<Semaphore>>>,
 }
 
 /// The attempts for a notifier since this master became the leader.
@@ -267,7 +267,7 @@ impl Deliveries {
         });
     }
 
-    fn records(&self) -> MutexGuard<'_, BTreeMap<NotifierName, Record>> {
+    fn records(&self) -> MutexGuard<'_, HashMap<NotifierName, Record>> {
         self.records.lock().expect("nothing panics while it holds this")
     }
 }

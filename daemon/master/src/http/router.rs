@@ -81,7 +81,9 @@ impl Api {
             return match route {
                 Open::Ping => v2::ping(request.headers()),
                 Open::Version => mesos::version(),
-                Open::SignIn | Open::SignOut | Open::NotOnSession => session::serve(&self, route, request, &origin).await,
+                Open::SignIn | Open::SignOut | Open::NotOnSession => {
+                    Box::pin(session::serve(&self, route, request, &origin)).await
+                }
             };
         }
         if let Some(response) = self.ui.respond(&request) {
@@ -144,7 +146,7 @@ impl Api {
             return match self.forwarder.forward_upload(caller, &head, body, dialect, *origin == Origin::Master).await {
                 ControlFlow::Break(response) => response,
                 ControlFlow::Continue(_) if self.consensus.read_index().await.is_err() => dialect.no_leader(),
-                ControlFlow::Continue(body) => drover::upload(&self, caller, &found.parameters, &head, body).await,
+                ControlFlow::Continue(body) => Box::pin(drover::upload(&self, caller, &found.parameters, &head, body)).await,
             };
         }
         let (body, _permits) = match self.read_body(caller, route.body_limit, &mut head.headers, &mut body).await {
@@ -190,8 +192,9 @@ impl Api {
             match found.route.id {
                 Id::Marathon(route) => v2::handle(self, caller, route, &found.parameters, head, body).await,
                 Id::Chronos(route) => chronos::handle(self, caller, route, found, head, body).await,
-                Id::Mesos(route) => mesos::handle(self, caller, route, &found.parameters, head, body).await,
-                Id::Drover(route) => drover::handle(self, caller, route, &found.parameters, head, body).await,
+                // These futures are large, and each request would copy them several times.
+                Id::Mesos(route) => Box::pin(mesos::handle(self, caller, route, &found.parameters, head, body)).await,
+                Id::Drover(route) => Box::pin(drover::handle(self, caller, route, &found.parameters, head, body)).await,
                 Id::Open(_) | Id::Direct(_) => unreachable!("these are served before a body is read"),
             }
         });

@@ -51,10 +51,13 @@ pub(super) fn find(method: &Method, path: &str) -> Lookup {
 fn match_path(route: &'static Route, path: &str, segments: &[String]) -> Option<Match> {
     let has_prefix = route.prefix.strip_prefix('/').is_some_and(|prefix| segments.first().is_some_and(|first| first == prefix));
     let segments = &segments[usize::from(has_prefix)..];
+    // Most rows belong to another API, which shows without splitting their patterns.
+    let first = segments.first().map_or("", String::as_str);
+    let may_match = |pattern: &str| pattern.get(1..).is_none_or(|rest| rest.starts_with(first) || rest.starts_with('{'));
     let is_match = |pattern: &&&str| match route.id {
         Id::Open(Open::Version) => **pattern == path.trim_end_matches('/'),
         Id::Open(_) => **pattern == path,
-        _ => pattern::matches(pattern, segments, |_| {}),
+        _ => may_match(pattern) && pattern::matches(pattern, segments, |_| {}),
     };
     let pattern = route.patterns.iter().find(is_match)?;
     let (mut parameters, mut count) = (PathParameters::default(), 0);
