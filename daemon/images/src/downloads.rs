@@ -81,9 +81,14 @@ impl DownloadOrder {
         for (index, (download, cache)) in self.downloads.iter().enumerate() {
             let source = download.source()?;
             let path = work.join(index.to_string());
-            self.get(download, cache.as_deref(), &mut receiver, &path)
-                .and_then(|()| archive::add(&mut unpacker, download, &path, cache.is_some()))
-                .map_err(|error| format!("download {} from {source}: {}", index + 1, describe(error)))?;
+            let added = self
+                .get(download, cache.as_deref(), &mut receiver, &path)
+                .and_then(|()| archive::add(&mut unpacker, download, &path, cache.is_some()));
+            // It may be a page of errors, or half of an upload. The next task asks the server again.
+            if let (Err(Error::Invalid(_)), Some(cache)) = (&added, cache) {
+                _ = fs::remove_file(cache.join(CACHED_FILE));
+            }
+            added.map_err(|error| format!("download {} from {source}: {}", index + 1, describe(error)))?;
         }
         self.publish(&unpacker, &work).map_err(describe)
     }

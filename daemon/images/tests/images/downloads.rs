@@ -258,6 +258,16 @@ fn a_cached_file_needs_no_server_unless_it_is_corrupt_or_too_large() {
 }
 
 #[test]
+fn what_cannot_be_unpacked_does_not_stay_in_the_cache() {
+    let mut task = Task::new();
+    task.order.max_cache_bytes = 1 << 20;
+    let download = Download { is_cached: true, ..task.serve("x.tgz", b"<html>") };
+    assert!(task.get(download.clone()).unwrap_err().contains("it cannot be unpacked"));
+    task.serve("x.tgz", &layer().file("a", "1").gzip().0);
+    assert_eq!(task.get(download).unwrap(), ["a"]);
+}
+
+#[test]
 fn only_interrupted_downloads_are_cleared() {
     let mut task = Task::new();
     let directory = task.path("");
