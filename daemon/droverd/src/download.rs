@@ -25,8 +25,10 @@ pub(crate) fn main(Options { clear, any_user }: Options) -> ExitCode {
             Err("the task's account is another name of root: use `root`, whose downloads have a dynamic user".to_owned())
         }
         // The error of the parser could quote an address.
-        None => serde_json::from_reader::<_, DownloadOrder>(std::io::stdin().lock())
-            .map_err(|_| "the order is of another release of drover".to_owned())
+        None => std::io::read_to_string(std::io::stdin())
+            .ok()
+            .and_then(|text| serde_json::from_slice::<DownloadOrder>(text.as_bytes()).ok())
+            .ok_or_else(|| "the order is of another release of drover".to_owned())
             // The downloads are worth more than the report of their progress.
             .and_then(|order| order.execute(&|progress| _ = publish(progress))),
     };

@@ -14,7 +14,7 @@ pub fn login_for(reference: &str, secret: &[u8]) -> Result<String, String> {
     let reference: Reference = reference.parse().map_err(|_| "is for an image with an invalid name")?;
     let registry = reference.registry();
     let text = std::str::from_utf8(secret).unwrap_or_default().trim_end_matches(['\r', '\n']);
-    let login = match serde_json::from_str::<Value>(text) {
+    let login = match serde_json::from_slice::<Value>(text.as_bytes()) {
         Ok(config) => {
             let mut entries = config["auths"].as_object().into_iter().flatten();
             entries.find(|(address, _)| host_of(address) == registry).and_then(|(_, entry)| login_of(entry))
