@@ -5,6 +5,7 @@ use crate::ids::{AgentId, AppId, Role, RunId};
 use crate::job_policies::PoolId;
 use crate::resources::Scalars;
 use crate::state::ClusterState;
+use crate::table::keys;
 use crate::time::Timestamp;
 use std::collections::BTreeMap;
 
@@ -16,6 +17,8 @@ pub enum LaunchKey {
     /// A job's run.
     Run(RunId),
 }
+
+keys!(Self: LaunchKey);
 
 /// The role to which the resources of an app's tasks are charged; `apps` if the app has the role `*`.
 pub fn role_of_app(app: &App) -> Role {

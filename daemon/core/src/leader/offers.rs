@@ -10,7 +10,7 @@
 use super::timers::Timers;
 use crate::ids::{AgentId, FrameworkId, OfferId, Role};
 use crate::resources::{Pool, Pools, Scalars};
-use crate::table::Table;
+use crate::table::{Table, keys};
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,6 +35,8 @@ pub struct Offer {
 
 /// A framework with one of its roles, and an agent.
 pub(super) type FilterKey = (FrameworkId, Role, AgentId);
+
+keys!(Self: FilterKey);
 
 /// Resources that a framework has declined. It is not offered resources that these contain.
 #[derive(Debug, Clone, PartialEq, Eq)]

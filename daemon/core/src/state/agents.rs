@@ -201,9 +201,9 @@ impl ClusterState {
             match is_draining {
                 true => self.index.draining.insert(id.clone()),
                 false => self.index.draining.remove(id),
-            };
-            for task in self.index.by_agent.get(id).cloned().unwrap_or_default() {
-                if let Some(task) = self.tasks.get(&task) {
+            }
+            for task in &self.index.by_agent.get(id).cloned().unwrap_or_default() {
+                if let Some(task) = self.tasks.get(task) {
                     self.index.update_active(task);
                 }
             }

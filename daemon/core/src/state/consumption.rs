@@ -8,20 +8,19 @@ use crate::ids::{AgentId, Role};
 use crate::quota::unreserved_part;
 use crate::resource_sum::ResourceSum;
 use crate::resources::Scalars;
+use crate::table::{Set, Table};
 use crate::task::Task;
-use imbl::{OrdMap, OrdSet};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// The consumption of all roles, as an index over agents and tasks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Consumption {
     /// By role without a parent. No sum is zero.
-    by_role: OrdMap<Role, ResourceSum>,
+    by_role: Table<Role, ResourceSum>,
     /// What is reserved on each agent that counts. Agents without reservations have no entry.
-    reserved: OrdMap<AgentId, Arc<BTreeMap<Role, Scalars>>>,
+    reserved: Table<AgentId, BTreeMap<Role, Scalars>>,
     /// The agents that do not count.
-    lost: OrdSet<AgentId>,
+    lost: Set<AgentId>,
 }
 
 impl Consumption {
@@ -47,7 +46,7 @@ impl Consumption {
         let is_lost = agent.is_some_and(|agent| !agent.tasks_count_as_running());
         let reserved = agent.filter(|_| !is_lost).map(reserved_on).unwrap_or_default();
         let has_same_reservations = match self.reserved.get(id) {
-            Some(before) => **before == reserved,
+            Some(before) => *before == reserved,
             None => reserved.is_empty(),
         };
         if !has_same_reservations {
@@ -58,7 +57,7 @@ impl Consumption {
                 self.change(role.as_str(), |sum| sum.add(part));
             }
             if !reserved.is_empty() {
-                self.reserved.insert(id.clone(), Arc::new(reserved));
+                self.reserved.insert(id.clone(), reserved);
             }
         }
         if is_lost == self.lost.contains(id) {
@@ -69,21 +68,20 @@ impl Consumption {
             self.change(task.role(), |sum| if is_lost { sum.subtract(&part) } else { sum.add(&part) });
         }
         match is_lost {
-            true => _ = self.lost.insert(id.clone()),
-            false => _ = self.lost.remove(id),
+            true => self.lost.insert(id.clone()),
+            false => self.lost.remove(id),
         }
     }
 
     fn change(&mut self, role: &str, change: impl FnOnce(&mut ResourceSum)) {
         let role = role.split('/').next().unwrap_or_default();
-        let mut sum = self.by_role.get(role).cloned().unwrap_or_default();
-        change(&mut sum);
+        let sum = match self.by_role.get_known_mut(role) {
+            Some(sum) => sum,
+            None => self.by_role.get_or_insert_with(Role::new(role), ResourceSum::default),
+        };
+        change(sum);
         if sum.is_zero() {
             self.by_role.remove(role);
-        } else if let Some(known) = self.by_role.get_mut(role) {
-            *known = sum;
-        } else {
-            self.by_role.insert(Role::new(role), sum);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Who names each stored content, and whose size it counts for. A content counts once, for the first of its holders.
 
 use crate::ids::{AppId, ContentHash, JobName};
-use imbl::{OrdMap, OrdSet};
+use crate::table::{Boxed, Set, Table, keys};
 
 /// Something that keeps contents in the state. Versions are last, so a content only counts as removable if nothing else names it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,6 +16,8 @@ pub(super) enum Holder {
     Versions(AppId),
 }
 
+keys!(Boxed: Holder);
+
 /// The bytes of a content now count for another holder. `None`: for none.
 pub(super) struct Transfer {
     pub(super) bytes: u64,
@@ -26,29 +28,29 @@ pub(super) struct Transfer {
 /// The holders of all stored contents.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct ContentCounts {
-    uses: OrdMap<ContentHash, Uses>,
+    uses: Table<ContentHash, Uses>,
     /// The contents without a holder. Empty between commands.
-    unnamed: OrdSet<ContentHash>,
+    unnamed: Set<ContentHash>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Uses {
     bytes: u64,
     /// How often each holder names it; never zero.
-    holders: OrdMap<Holder, u64>,
+    holders: Table<Holder, u64>,
 }
 
 impl ContentCounts {
     /// Adds a new content, which has no holder yet.
     pub(super) fn add(&mut self, hash: &ContentHash, bytes: u64) {
-        self.uses.insert(hash.clone(), Uses { bytes, holders: OrdMap::new() });
+        self.uses.insert(hash.clone(), Uses { bytes, holders: Table::default() });
         self.unnamed.insert(hash.clone());
     }
 
     /// A holder names a content once more (`step` is 1) or once less (-1).
     pub(super) fn count(&mut self, hash: &ContentHash, holder: &Holder, step: i64) -> Option<Transfer> {
         let Uses { bytes, holders } = self.uses.get_mut(hash)?;
-        let first = |holders: &OrdMap<Holder, u64>| holders.get_min().map(|(holder, _)| holder.clone());
+        let first = |holders: &Table<Holder, u64>| holders.first().map(|(holder, _)| holder.clone());
         let from = first(holders);
         match holders.get(holder).copied().unwrap_or(0).saturating_add_signed(step) {
             0 => holders.remove(holder),
@@ -57,8 +59,8 @@ impl ContentCounts {
         let to = first(holders);
         match (&from, &to) {
             _ if from == to => return None,
-            (None, _) => _ = self.unnamed.remove(hash),
-            (_, None) => _ = self.unnamed.insert(hash.clone()),
+            (None, _) => self.unnamed.remove(hash),
+            (_, None) => self.unnamed.insert(hash.clone()),
             (Some(_), Some(_)) => {}
         }
         Some(Transfer { bytes: *bytes, from, to })
@@ -66,7 +68,7 @@ impl ContentCounts {
 
     /// Removes and returns one of the contents without a holder.
     pub(super) fn take_unnamed(&mut self) -> Option<ContentHash> {
-        let hash = self.unnamed.get_min()?.clone();
+        let hash = self.unnamed.first()?.clone();
         self.unnamed.remove(&hash);
         self.uses.remove(&hash);
         Some(hash)

@@ -13,7 +13,7 @@ use crate::job::{Job, Run, RunState};
 use crate::job_policies::PoolId;
 use crate::principal::Principal;
 use crate::resources::Pools;
-use crate::table::Table;
+use crate::table::{Boxed, Key, Set, Table, keys};
 use crate::task::{Task, Workload};
 use crate::time::Timestamp;
 use crate::volume::{Volume, VolumeOwner};
@@ -25,41 +25,41 @@ use std::sync::{Arc, LazyLock};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Index {
     /// Tasks by agent.
-    pub(super) by_agent: Groups<AgentId, TaskId>,
+    pub(super) by_agent: TasksBy<AgentId>,
     /// Agents by their host name in lower case, reachable or not.
     pub(super) by_host: Groups<String, AgentId>,
     /// The free resources of each reachable agent.
     pub(super) free: OrdMap<AgentId, Arc<Pools>>,
     /// Tasks by app, for all its versions.
-    pub(super) by_app: Groups<AppId, TaskId>,
+    pub(super) by_app: TasksBy<AppId>,
     /// Active instances by app, without those on draining agents.
-    active: OrdMap<AppId, ActiveInstances>,
+    active: Table<AppId, ActiveInstances>,
     /// Tasks by job.
-    pub(super) by_job: Groups<JobName, TaskId>,
+    pub(super) by_job: TasksBy<JobName>,
     /// Tasks by each volume that they mount.
     pub(super) by_volume: Groups<VolumeId, TaskId>,
     /// Tasks with volumes of their own, by the number of their instance.
     pub(super) by_number: Groups<(VolumeOwner, u32), TaskId>,
     /// The volumes of each owner by instance and name. No map is empty.
-    pub(super) volumes: OrdMap<VolumeOwner, OrdMap<(u32, String), VolumeId>>,
+    pub(super) volumes: Table<VolumeOwner, Table<(u32, String), VolumeId>>,
     /// Tasks with [`StatusUpdates`] by framework, with the framework's own ids.
     pub(super) by_framework: Groups<FrameworkId, (FrameworkTaskId, TaskId)>,
     /// The executors of frameworks, with their agents.
-    pub(super) executors: OrdSet<(FrameworkId, AgentId, TaskId)>,
+    pub(super) executors: Set<(FrameworkId, AgentId, TaskId)>,
     /// Agents whose tasks are moved to other agents. Usually there are none.
-    pub(super) draining: OrdSet<AgentId>,
+    pub(super) draining: Set<AgentId>,
     /// The deployment that has locked an app.
-    pub(super) locked_by: OrdMap<AppId, DeploymentId>,
+    pub(super) locked_by: Table<AppId, DeploymentId>,
     /// Jobs by each of their parents, which need not exist.
     pub(super) children: Groups<JobName, JobName>,
     /// The runs in each pool.
     pub(super) pools: Groups<PoolId, RunId>,
     /// The jobs with `everyNode`.
-    pub(super) on_every_node: OrdSet<JobName>,
+    pub(super) on_every_node: Set<JobName>,
     /// The secrets of tasks, with their versions.
-    pub(super) secret_uses: OrdSet<(SecretName, u64, TaskId)>,
+    pub(super) secret_uses: Set<(SecretName, u64, TaskId)>,
     /// Principals by the hash of their token.
-    pub(super) by_token: OrdMap<String, PrincipalName>,
+    pub(super) by_token: Table<String, PrincipalName>,
     /// Principals by the time when their token expires.
     pub(super) principals: ByTime<PrincipalName>,
     /// Join tokens by the time when they expire.
@@ -73,17 +73,26 @@ pub(super) struct Index {
 }
 
 /// Non-empty sets of values by key.
-pub(super) type Groups<K, V> = OrdMap<K, OrdSet<V>>;
+pub(super) type Groups<K, V> = Table<K, Set<V>>;
+
+/// The same for the groups that have every task. Their sets need no allocation for each.
+pub(super) type TasksBy<K> = Table<K, OrdSet<TaskId>>;
+
+keys!(Boxed: PoolId, VolumeOwner, (VolumeOwner, u32), (u32, String), (Timestamp, String), (Timestamp, PrincipalName));
+keys!(Boxed: (FrameworkTaskId, TaskId), (FrameworkId, AgentId, TaskId), (SecretName, u64, TaskId));
 
 /// The ids of instances with their agents, by [version](Instance::version). No set is empty.
 type ActiveInstances = LiteMap<Option<Timestamp>, OrdSet<(AgentId, TaskId)>>;
 
 /// Names in the order of a time.
-pub(super) type ByTime<K> = OrdSet<(Timestamp, K)>;
+pub(super) type ByTime<K> = Set<(Timestamp, K)>;
 
 /// Removes and returns the first name if its time satisfies `is_over`.
-pub(super) fn take_first<K: Ord + Clone>(names: &mut ByTime<K>, is_over: impl Fn(Timestamp) -> bool) -> Option<K> {
-    let first = names.get_min().filter(|(at, _)| is_over(*at))?.clone();
+pub(super) fn take_first<K>(names: &mut ByTime<K>, is_over: impl Fn(Timestamp) -> bool) -> Option<K>
+where
+    (Timestamp, K): Key,
+{
+    let first = <(Timestamp, K)>::clone(names.first().filter(|(at, _)| is_over(*at))?);
     names.remove(&first);
     Some(first.1)
 }
@@ -114,15 +123,15 @@ impl Index {
         for secret in task.spec.options.secrets() {
             self.secret_uses.insert((secret.name.clone(), secret.version, task.id.clone()));
         }
-        put(&mut self.by_agent, &task.agent, &task.id);
+        put_task(&mut self.by_agent, &task.agent, &task.id);
         task.spec.volume_ids().for_each(|volume| put(&mut self.by_volume, volume, &task.id));
         number_of(task).iter().for_each(|number| put(&mut self.by_number, number, &task.id));
         match &task.spec.workload {
             Workload::App { app, .. } => {
-                put(&mut self.by_app, app, &task.id);
+                put_task(&mut self.by_app, app, &task.id);
                 self.update_active(task);
             }
-            Workload::Run { job, .. } => put(&mut self.by_job, job, &task.id),
+            Workload::Run { job, .. } => put_task(&mut self.by_job, job, &task.id),
             Workload::Framework { framework, .. } if task.spec.is_executor() => {
                 self.executors.insert((framework.clone(), task.agent.clone(), task.id.clone()));
             }
@@ -135,7 +144,8 @@ impl Index {
         let Workload::App { app, .. } = &task.spec.workload else { return };
         let instance = Instance::of(task);
         if instance.is_active() && !self.draining.contains(instance.agent()) {
-            let instances = self.active.entry(app.clone()).or_default().entry(instance.version()).or_default();
+            let instances =
+                self.active.get_or_insert_with(app.clone(), ActiveInstances::default).entry(instance.version()).or_default();
             instances.insert((instance.agent().clone(), instance.id().clone()));
         } else {
             self.remove_active(app, instance);
@@ -143,7 +153,7 @@ impl Index {
     }
 
     fn remove_active(&mut self, app: &AppId, instance: Instance<'_>) {
-        let Some(versions) = self.active.get_mut(app) else { return };
+        let Some(versions) = self.active.get_known_mut(app) else { return };
         if let Some(instances) = versions.get_mut(&instance.version()) {
             instances.remove(&(instance.agent().clone(), instance.id().clone()));
         }
@@ -158,15 +168,15 @@ impl Index {
         for secret in task.spec.options.secrets() {
             self.secret_uses.remove(&(secret.name.clone(), secret.version, task.id.clone()));
         }
-        take(&mut self.by_agent, &task.agent, &task.id);
+        take_task(&mut self.by_agent, &task.agent, &task.id);
         task.spec.volume_ids().for_each(|volume| take(&mut self.by_volume, volume, &task.id));
         number_of(task).iter().for_each(|number| take(&mut self.by_number, number, &task.id));
         match &task.spec.workload {
             Workload::App { app, .. } => {
-                take(&mut self.by_app, app, &task.id);
+                take_task(&mut self.by_app, app, &task.id);
                 self.remove_active(app, Instance::of(task));
             }
-            Workload::Run { job, .. } => take(&mut self.by_job, job, &task.id),
+            Workload::Run { job, .. } => take_task(&mut self.by_job, job, &task.id),
             Workload::Framework { framework, .. } if task.spec.is_executor() => {
                 self.executors.remove(&(framework.clone(), task.agent.clone(), task.id.clone()));
             }
@@ -175,7 +185,8 @@ impl Index {
     }
 
     pub(super) fn add_volume(&mut self, volume: &Volume) {
-        self.volumes.entry(volume.owner.clone()).or_default().insert((volume.instance, volume.name.clone()), volume.id.clone());
+        let ids = self.volumes.get_or_insert_with(volume.owner.clone(), Table::default);
+        ids.insert((volume.instance, volume.name.clone()), volume.id.clone());
     }
 
     pub(super) fn remove_volume(&mut self, volume: &Volume) {
@@ -262,15 +273,29 @@ fn number_of(task: &Task) -> Option<(VolumeOwner, u32)> {
     Some((VolumeOwner::of_task(&task.spec)?, number))
 }
 
-pub(super) fn put<K: Ord + Clone, V: Ord + Clone>(groups: &mut Groups<K, V>, key: &K, value: &V) {
-    groups.entry(key.clone()).or_default().insert(value.clone());
+pub(super) fn put<K: Key, V: Key>(groups: &mut Groups<K, V>, key: &K, value: &V) {
+    groups.get_or_insert_with(key.clone(), Set::default).insert(value.clone());
 }
 
-pub(super) fn take<K: Ord + Clone, V: Ord + Clone>(groups: &mut Groups<K, V>, key: &K, value: &V) {
-    if let Some(group) = groups.get_mut(key) {
-        group.remove(value);
-        if group.is_empty() {
-            groups.remove(key);
-        }
+pub(super) fn take<K: Key, V: Key>(groups: &mut Groups<K, V>, key: &K, value: &V) {
+    let Some(group) = groups.get_known_mut::<K>(key) else { return };
+    group.remove(value);
+    if group.is_empty() {
+        groups.remove::<K>(key);
+    }
+}
+
+fn put_task<K: Key>(groups: &mut TasksBy<K>, key: &K, id: &TaskId) {
+    match groups.get_known_mut::<K>(key) {
+        Some(ids) => _ = ids.insert(id.clone()),
+        None => _ = groups.insert(key.clone(), OrdSet::unit(id.clone())),
+    }
+}
+
+fn take_task<K: Key>(groups: &mut TasksBy<K>, key: &K, id: &TaskId) {
+    let Some(ids) = groups.get_known_mut::<K>(key) else { return };
+    ids.remove(id);
+    if ids.is_empty() {
+        groups.remove::<K>(key);
     }
 }

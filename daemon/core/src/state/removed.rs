@@ -1,12 +1,11 @@
 //! Permanently removed nodes. Their certificates would be valid for years, so the masters reject them by this list.
 
 use super::ClusterState;
-use super::index::take_first;
+use super::index::{ByTime, take_first};
 use crate::feature::Feature;
 use crate::ids::AgentId;
 use crate::time::{Millis, Timestamp};
 use crate::unit::GENERATIONS_LOST;
-use imbl::OrdSet;
 
 /// How long a removed node is on the list: longer than any certificate is valid.
 pub const REMOVED_KEPT: Millis = Millis::from_secs(6 * 365 * 24 * 3600);
@@ -50,7 +49,7 @@ impl ClusterState {
         self.forget_transfers();
         if self.has(Feature::TokenUpkeep) {
             self.tokens.clear();
-            self.index.tokens = OrdSet::new();
+            self.index.tokens = ByTime::default();
         }
         if self.has(Feature::FirstGeneration) {
             let by_time = u64::try_from(at.0).unwrap_or_default().min(RECOVERED_AT_MAX) * GENERATIONS_PER_MS;
