@@ -7,6 +7,7 @@ use crate::ids::{AgentId, JobName, RunId, TaskId};
 use crate::image::Container;
 use crate::job_policies::{Policies, PoolId, RETRY_DELAY_MAX_DEFAULT, RunOn};
 use crate::notifier::Notify;
+use crate::ordered::Order;
 use crate::ownership::Ownership;
 use crate::repair::RepairTag;
 use crate::resources::{CustomResources, Scalars};
@@ -17,6 +18,7 @@ use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// What starts a job's runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -201,12 +203,15 @@ pub struct JobRecord {
     /// The highest number in the id of a run for one of its nodes. These may be too many for `history`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_run_number: Option<i64>,
+    /// With `missed = "all"` and `overlap = "skip"`: the slots up to this time were due together, and run one after another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backlog_until: Option<Timestamp>,
     /// Time of the last success.
     pub last_success: Option<Timestamp>,
     /// Time of the last failed run.
     pub last_error: Option<Timestamp>,
     /// The last finished runs, oldest first.
-    pub history: Vec<Run>,
+    pub history: FinishedRuns,
     /// The agents where attempts of its current definition have failed recently.
     #[serde(default, rename = "failed_on", skip_serializing_if = "FailuresByAgent::is_empty")]
     pub failures_by_agent: FailuresByAgent,
@@ -250,9 +255,67 @@ impl JobRecord {
     /// The median duration of the successful runs in its history.
     pub fn usual_duration(&self) -> Option<Millis> {
         let mut spans: Vec<Millis> = self.history.iter().filter_map(Run::success_duration).collect();
-        spans.sort_unstable();
+        spans.order();
         let (low, high) = (spans.get(spans.len().checked_sub(1)? / 2)?, spans.get(spans.len() / 2)?);
         Some(Millis(low.0.midpoint(high.0)))
+    }
+}
+
+/// A list of runs that its copies share. Each start and each end of a run copies the record of its job.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct FinishedRuns(Arc<Vec<Arc<Run>>>);
+
+impl FinishedRuns {
+    /// The runs, oldest first.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Run> + ExactSizeIterator {
+        self.0.iter().map(|run| &**run)
+    }
+
+    /// The newest run.
+    pub fn last(&self) -> Option<&Run> {
+        self.iter().next_back()
+    }
+
+    /// The number of runs.
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Whether there is no run.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Appends a run.
+    pub fn push(&mut self, run: Run) {
+        Arc::make_mut(&mut self.0).push(Arc::new(run));
+    }
+
+    /// Removes all but the newest `count` runs, and returns them.
+    pub fn keep_newest(&mut self, count: usize) -> Vec<Arc<Run>> {
+        let surplus = self.len().saturating_sub(count);
+        Arc::make_mut(&mut self.0).drain(..surplus).collect()
+    }
+}
+
+impl std::ops::Index<usize> for FinishedRuns {
+    type Output = Run;
+
+    fn index(&self, index: usize) -> &Run {
+        &self.0[index]
+    }
+}
+
+impl Extend<Run> for FinishedRuns {
+    fn extend<I: IntoIterator<Item = Run>>(&mut self, runs: I) {
+        runs.into_iter().for_each(|run| self.push(run));
+    }
+}
+
+impl FromIterator<Run> for FinishedRuns {
+    fn from_iter<I: IntoIterator<Item = Run>>(runs: I) -> Self {
+        Self(Arc::new(runs.into_iter().map(Arc::new).collect()))
     }
 }
 
@@ -562,6 +625,11 @@ impl Run {
     /// Records an attempt. To be called after `state`, `exit` and `message` have been set for its termination.
     pub fn end_attempt(&mut self, mut attempt: Attempt) {
         attempt.reason.truncate(attempt.reason.floor_char_boundary(REASON_BYTES_MAX));
+        // Its process has exited before the agent saw it run.
+        if attempt.started_at.is_none() && attempt.exit.is_some() {
+            attempt.started_at = Some(attempt.ended_at);
+            self.started_at = attempt.started_at;
+        }
         if self.attempts.len() >= ATTEMPTS_KEPT {
             self.attempts.remove(1);
         }
@@ -631,6 +699,16 @@ mod tests {
         let job = JobName::parse("etl").unwrap();
         let run = Run::new(&job, RunId::of(&job, from), Timestamp(from), Cause::Slot, Timestamp(from));
         Run { state: RunState::Done { state, at: Timestamp(to) }, started_at: Some(Timestamp(from)), ..run }
+    }
+
+    #[test]
+    fn an_attempt_that_exits_before_it_is_seen_running_has_a_lateness() {
+        for (exit, expect) in [(Some(Exit::Code(0)), Some(Millis(30))), (None, None)] {
+            let (mut run, state) = (Run { started_at: None, ..ended(TaskState::Finished, 1000, 1030) }, TaskState::Finished);
+            let (task, host, reason, usage) = (TaskId::new("etl"), String::new(), String::new(), Usage::default());
+            run.end_attempt(Attempt { task, host, started_at: None, ended_at: Timestamp(1030), state, exit, reason, usage });
+            assert_eq!((run.lateness(), run.started_at.is_some()), (expect, expect.is_some()));
+        }
     }
 
     #[test]

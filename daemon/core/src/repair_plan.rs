@@ -8,6 +8,7 @@ use crate::ids::JobName;
 use crate::job::{Job, Run, RunState};
 use crate::job_change::parents_of;
 use crate::job_policies::RunOn;
+use crate::ordered::Collect;
 use crate::repair::{Chain, JOBS_MAX, Repair, RepairKind, RepairSlot, RepairTag, SLOTS_MAX, STEPS_MAX, Step};
 use crate::state::{ClusterState, JobEntry};
 use crate::task::TaskState;
@@ -97,7 +98,7 @@ impl Results {
 pub fn relatives(state: &ClusterState, request: &Request) -> Result<BTreeSet<JobName>, PlanError> {
     let members = members(state, request)?;
     let parents = members.iter().flat_map(|name| parents_in(state, name));
-    Ok(parents.chain(members.iter().copied()).cloned().collect())
+    Ok(parents.chain(members.iter().copied()).cloned().collect_set())
 }
 
 /// The jobs with a schedule that a job is, or follows.
@@ -113,7 +114,7 @@ pub fn scheduled_roots<'a>(state: &'a ClusterState, job: &'a JobName) -> Vec<&'a
 pub fn plan(state: &ClusterState, request: &Request, mut results: Results, now: Timestamp) -> Result<Plan, PlanError> {
     let members = members(state, request)?;
     for entry in relatives(state, request)?.iter().filter_map(|name| state.jobs.get(name)) {
-        state.runs_of_job(&entry.job.name).chain(&entry.record.history).for_each(|run| results.add_run(run));
+        state.runs_of_job(&entry.job.name).chain(entry.record.history.iter()).for_each(|run| results.add_run(run));
     }
     let check_free = |job: &JobName| state.repair_of(job).map_or(Ok(()), |other| Err(PlanError::InProgress(other.tag.clone())));
     check_free(&request.job)?;
@@ -154,7 +155,8 @@ impl<'a> Planner<'a> {
     }
 
     fn given_slot(&self, times: &RangeInclusive<Timestamp>) -> Result<Plan, PlanError> {
-        let mut slots: BTreeSet<Timestamp> = self.failed_slots().into_iter().filter(|slot| times.contains(slot)).collect();
+        let mut slots = self.failed_slots();
+        slots.retain(|slot| times.contains(slot));
         if slots.is_empty() && self.request.kind == RepairKind::Skip {
             return Err(PlanError::NoFailure);
         }
@@ -184,7 +186,7 @@ impl<'a> Planner<'a> {
     fn failed_slots(&self) -> BTreeSet<Timestamp> {
         let jobs = self.members.iter().filter(|job| self.request.kind != RepairKind::Skip || ***job == self.request.job);
         let results = jobs.flat_map(|job| self.results_in(job, Timestamp(i64::MIN)..=Timestamp(i64::MAX)));
-        results.filter(|(_, step)| *step > Step::Succeeded).map(|(slot, _)| slot).collect()
+        results.filter(|(_, step)| *step > Step::Succeeded).map(|(slot, _)| slot).collect_set()
     }
 
     /// The slots of a job in a time range that its schedule no longer starts.
@@ -210,9 +212,10 @@ impl<'a> Planner<'a> {
     }
 
     fn plan(&self, jobs: &BTreeSet<&'a JobName>, slots: &[Timestamp]) -> Plan {
-        let in_chain =
-            |job: &JobName| parents_in(self.state, job).into_iter().filter(|parent| jobs.contains(parent)).cloned().collect();
-        let chain: Chain = jobs.iter().map(|job| ((*job).clone(), in_chain(job))).collect();
+        let in_chain = |job: &JobName| {
+            parents_in(self.state, job).into_iter().filter(|parent| jobs.contains(parent)).cloned().collect_set()
+        };
+        let chain: Chain = jobs.iter().map(|job| ((*job).clone(), in_chain(job))).collect_map();
         let order: Vec<&JobEntry> = parents_first(&chain).into_iter().filter_map(|job| self.state.jobs.get(job)).collect();
         let (mut to_do, mut previews, mut duration) = (Vec::new(), Vec::new(), Some(Millis(0)));
         for slot in slots.iter().map(|slot| self.plan_slot(&chain, &order, *slot)) {
@@ -240,7 +243,7 @@ impl<'a> Planner<'a> {
         let horizon = next.map_or(without_schedule, |next| Timestamp(at.0.midpoint(next.0))) + Millis(1);
         let mut slot = RepairSlot { at, horizon, steps: BTreeMap::new() };
         // The jobs that also follow another root, and those that follow a skipped job.
-        let (mut joined, mut behind) = (BTreeSet::new(), BTreeSet::from([requested]));
+        let (mut joined, mut behind) = (BTreeSet::new(), [requested].into_iter().collect_set());
         for entry in order {
             let (job, name, run_on) = (&entry.job, &entry.job.name, entry.job.policies.run_on);
             let parents = &chain[name];
@@ -342,8 +345,8 @@ fn members<'a>(state: &'a ClusterState, request: &'a Request) -> Result<BTreeSet
         return Err(PlanError::UnknownJob(job.clone()));
     }
     let heads = match request.kind {
-        _ if request.only => return Ok(BTreeSet::from([job])),
-        RepairKind::Backfill => BTreeSet::from([job]),
+        _ if request.only => return Ok([job].into_iter().collect_set()),
+        RepairKind::Backfill => [job].into_iter().collect_set(),
         RepairKind::Rerun | RepairKind::Skip => reach([job], |name| parents_in(state, name)),
     };
     let members = reach(heads, |name| state.children_of(name).collect());

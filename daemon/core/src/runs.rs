@@ -24,6 +24,7 @@ use crate::feature::Feature;
 use crate::ids::{JobName, RunId};
 use crate::job::{Cause, Job, LEASE_DEFAULT, Run, RunState};
 use crate::job_policies::NODE_WAIT_MAX;
+use crate::ordered::Order;
 use crate::state::{ClusterState, Command};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
 use starts::Starts;
@@ -117,7 +118,7 @@ pub fn decide<'a, 'b>(state: &'a ClusterState, jobs: impl IntoIterator<Item = &'
     // Starts come before finishes. The start of a run sets the job's successes to zero in the records of its dependents, and
     // the success of a run that finishes now must remain.
     decision.commands.splice(0..0, chains::children_first(state, starts));
-    decision.requests.sort_by_key(|open| (Reverse(open.job.high_priority), open.run.queued_at, &open.run.id));
+    decision.requests.order_by_key(|open| (Reverse(open.job.high_priority), open.run.queued_at, &open.run.id));
     decision
 }
 
@@ -131,7 +132,9 @@ pub fn lease(state: &ClusterState, job: &Job) -> Option<Millis> {
 /// Also works for a disabled job.
 pub fn manual_run(state: &ClusterState, job: &JobName, arguments: Vec<String>, now: Timestamp) -> Option<Command> {
     let entry = state.jobs.get(job)?;
-    let id = unused_id(entry, state.runs_of_job(job), now);
+    // The leader may be proposing the launch of the slot's run together with its start, so no other run may have that id.
+    let is_slot = entry.record.next == Some(now) && entry.record.created_at < now;
+    let id = unused_id(entry, state.runs_of_job(job), now + Millis(is_slot.into()));
     let run = Run { arguments, ..Run::new(job, id, now, Cause::Manual, now) };
     let (next, remaining) = (entry.record.next, entry.record.remaining);
     Some(Command::StartRun { run: Box::new(run), expected_next: next, next, remaining, at: now })

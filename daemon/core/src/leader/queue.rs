@@ -2,7 +2,7 @@
 //! read it.
 
 use super::capacities::AgentCapacities;
-use super::launch::{LaunchKey, role_of, scalars_of};
+use super::launch::{LaunchKey, pools_of, role_of, scalars_of};
 use super::placement::{LaunchRequest, reasons_against};
 use super::placement_preview::name_old_instances;
 use super::quotas::Quotas;
@@ -10,8 +10,8 @@ use crate::ids::{AgentId, AppId, JobName, Role, RunId, TaskId};
 use crate::instance::Instance;
 use crate::job_policies::PoolId;
 use crate::matcher::{NoMatchReason, no_match_reasons};
-use crate::quota::Limit;
-use crate::quota::QuotaReason;
+use crate::ordered::Collect;
+use crate::quota::{Limit, QuotaReason};
 use crate::released_ports::ReleasedPorts;
 use crate::resources::Scalars;
 use crate::settling::is_current;
@@ -105,7 +105,7 @@ impl LaunchQueue {
             let of_quota = quota_reason.iter().filter(|_| !is_reserved()).cloned();
             (id.clone(), of_quota.chain(reasons).collect())
         });
-        let mut reasons: BTreeMap<AgentId, Vec<NoMatchReason>> = reasons.collect();
+        let mut reasons: BTreeMap<AgentId, Vec<NoMatchReason>> = reasons.collect_map();
         if let LaunchKey::App(id) = key
             && let Some(record) = state.apps.get(id)
         {
@@ -252,9 +252,29 @@ impl QueueState {
     /// A pool of the run is full.
     pub(super) fn mark_pooled(&mut self, pool: (PoolId, u32), key: LaunchKey) {
         if let Some(entry) = self.entries.get_mut(&key) {
-            entry.is_blocked = true;
+            (entry.is_blocked, entry.fits_nowhere) = (true, false);
         }
         self.pooled.entry(pool).or_default().insert(key);
+    }
+
+    /// Lets the runs that fit nowhere wait for their pool instead, if that is full. So the reason of a run does not depend on when it
+    /// was tried. `launched`: the runs that this decision has launched in each pool.
+    pub(super) fn mark_pooled_if_full(&mut self, state: &ClusterState, launched: &BTreeMap<PoolId, u32>) {
+        if launched.is_empty() && !state.has_pool_holders() {
+            return;
+        }
+        let is_full = |(pool, size): &(PoolId, u32)| state.pool_use(pool) + launched.get(pool).unwrap_or(&0) >= *size;
+        let refused = self.refused.values().flat_map(|refused| refused.launches.keys());
+        let mut blocked = Vec::new();
+        for QueuePosition { key, .. } in self.unplaced.iter().map(|(_, position)| position).chain(refused) {
+            blocked.extend(pools_of(state, key).into_iter().find(is_full).map(|pool| (pool, key.clone())));
+        }
+        for (pool, key) in blocked {
+            let Some(place) = self.positions.get(&key).cloned() else { continue };
+            self.remove_refused(&place.0, &place.1);
+            self.unplaced.remove(&place);
+            self.mark_pooled(pool, key);
+        }
     }
 
     /// Marks the runs to be tried whose pool is no longer full.

@@ -22,6 +22,7 @@ use crate::unit::{Assignment, Ledger, Record};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+mod bursts;
 mod draining;
 mod explain;
 mod fairness;
@@ -162,10 +163,10 @@ impl Sim {
         self.scheduler.set_edges(Arc::new(self.edges.clone()), self.entry);
         let (decision, ids) = self.decide(&mut from_nothing(&self.scheduler), self.clock());
         let mut scheduler = self.scheduler.clone();
-        let (whole, queued) = (decision.commands, queued(&self.state, &decision.queue));
+        let (whole, queued) = (decision.commands, queued(&decision.queue));
         let (decision, ids_again) = self.decide(&mut scheduler, self.clock());
         assert_eq!((&decision.commands, ids_again), (&whole, ids), "what is kept of earlier decisions changes nothing");
-        assert_eq!(self::queued(&self.state, &decision.queue), queued);
+        assert_eq!(self::queued(&decision.queue), queued);
         (self.scheduler, self.ids, self.queue) = (scheduler, ids, decision.queue);
         let changed = !decision.commands.is_empty();
         for command in decision.commands {
@@ -361,14 +362,8 @@ fn from_nothing(scheduler: &Scheduler) -> Scheduler {
 }
 
 /// The queue, whenever its entries were put in.
-fn queued(state: &ClusterState, queue: &LaunchQueue) -> BTreeMap<LaunchKey, QueuedLaunch> {
-    let comparable = |key: &LaunchKey, entry: &QueuedLaunch| {
-        let entry = QueuedLaunch { since: Timestamp(0), ..entry.clone() };
-        // A run that fits nowhere and whose pool is full has the reason that the leader has found first.
-        let is_pool_full = super::launch::pools_of(state, key).iter().any(|(pool, size)| state.pool_use(pool) >= *size);
-        if is_pool_full && entry.fits_nowhere { QueuedLaunch { is_blocked: true, fits_nowhere: false, ..entry } } else { entry }
-    };
-    queue.iter().map(|(key, entry)| (key.clone(), comparable(key, entry))).collect()
+fn queued(queue: &LaunchQueue) -> BTreeMap<LaunchKey, QueuedLaunch> {
+    queue.iter().map(|(key, entry)| (key.clone(), QueuedLaunch { since: Timestamp(0), ..entry.clone() })).collect()
 }
 
 /// `a1` and `b1` have one each.

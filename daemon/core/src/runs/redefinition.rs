@@ -1,6 +1,6 @@
 //! The next slot of a job that is created or updated.
 
-use crate::job::{Job, Trigger};
+use crate::job::{Job, JobRecord, SkipReason, Trigger};
 use crate::schedule::Schedule;
 use crate::state::JobEntry;
 use crate::time::{Millis, Timestamp};
@@ -37,7 +37,7 @@ fn runs_passed_slot(schedule: &Schedule, past_start: PastStart) -> bool {
 ///   ([`PastStart::Runs`]).
 /// - A different schedule starts with its first slot that is at most the job's `epsilon` late and after the last slot that was
 ///   run. With [`PastStart::Waits`] it starts with its first slot from now on.
-/// - A job that the update enables starts with its first slot from now on.
+/// - A job that the update enables starts with its first slot from now on, even if a client has skipped that.
 pub fn redefine(
     before: Option<&JobEntry>,
     job: &mut Job,
@@ -61,7 +61,7 @@ pub fn redefine(
     {
         *schedule = old.clone();
         let next = match record.next {
-            Some(next) if old_job.disabled && !job.disabled => schedule.slot_at_or_after(next.max(now)),
+            Some(next) if old_job.disabled && !job.disabled => schedule.slot_at_or_after(resumes_at(record, next, now)),
             next => next,
         };
         return (next, record.remaining);
@@ -90,7 +90,14 @@ fn redefine_several(before: Option<&JobEntry>, job: &mut Job, now: Timestamp) ->
     if !old_job.schedules().eq(job.schedules()) {
         return job.slot_at_or_after(record.last_slot.map_or(now, |slot| now.max(slot + Millis(1))));
     }
-    if old_job.disabled && !job.disabled { job.slot_at_or_after(record.next?.max(now)) } else { record.next }
+    if old_job.disabled && !job.disabled { job.slot_at_or_after(resumes_at(record, record.next?, now)) } else { record.next }
+}
+
+/// From when on a job has slots if it is enabled now.
+fn resumes_at(record: &JobRecord, next: Timestamp, now: Timestamp) -> Timestamp {
+    let is_skipping =
+        record.last_skipped.as_ref().is_some_and(|skipped| skipped.reason == SkipReason::Requested && skipped.last >= now);
+    if is_skipping { record.last_slot.map_or(now, |slot| now.max(slot + Millis(1))) } else { next.max(now) }
 }
 
 /// The job's schedule as Chronos returns it: the remaining runs, starting with the next slot. `None` for a dependent job.

@@ -73,7 +73,7 @@ pub(super) fn advance(
     // The order in which the runs finish does not matter, only the result of the one for the last slot.
     let is_for_last_slot = |run: &&Run| run.cause == Cause::Slot && Some(run.slot) == entry.record.last_slot;
     let is_success = |run: &Run| run.has_succeeded() || matches!(run.state, RunState::Done { state: TaskState::Finished, .. });
-    let mut runs = unfinished.iter().copied().chain(&entry.record.history);
+    let mut runs = unfinished.iter().copied().chain(entry.record.history.iter());
     // A run that is no longer in the history counts as successful, unless this one has failed.
     let disable = is_last && runs.find(is_for_last_slot).map_or(state == TaskState::Finished, is_success);
     match state {

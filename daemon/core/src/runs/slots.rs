@@ -18,7 +18,7 @@ pub enum SkipError {
     #[error("the job is disabled, so it runs no slot; enable it first")]
     Disabled,
     /// Its next slot is after the given time.
-    #[error("the job has no slot until then; its next one is {next}")]
+    #[error("the job has no slot until then")]
     NoneUntil {
         /// That slot.
         next: Timestamp,

@@ -7,7 +7,9 @@
 //! 3. `overlap`: `skip` drops all while a run is unfinished, and `replace` all but the newest.
 //! 4. The rest start, as far as the job may have more runs.
 //!
-//! With `missed = "all"`, slots that were already due when a run started do not overlap with it: they wait for it.
+//! With `missed = "all"`, slots that were already due when a run started do not overlap with it: they wait for it. With
+//! `overlap = "skip"` such a *backlog* ends at [`backlog_until`](crate::job::JobRecord::backlog_until): step 1 does not apply to it
+//! again, and the slots that become due during its runs are skipped after it.
 
 use super::ids::unused_id;
 use super::nodes;
@@ -99,14 +101,20 @@ impl Starts<'_> {
             next
         };
         let mut oldest = Some(first);
-        if allowed > 0 || overlap != Overlap::Wait {
+        let is_in_backlog = record
+            .backlog_until
+            .and_then(|until| newest_after(job, first, until, 0))
+            .is_some_and(|last| policies.start_deadline.is_none_or(|deadline| last > later_than(deadline, clock)));
+        if !is_in_backlog && (allowed > 0 || overlap != Overlap::Wait) {
             oldest = skip_until(later_than(job.epsilon, clock), policies.missed_kept(), SkipReason::Missed);
         }
         if let Some(deadline) = policies.start_deadline {
             oldest = skip_until(later_than(deadline, clock), 0, SkipReason::Deadline);
         }
-        let started_at = self.unfinished.iter().map(|run| run.queued_at - delay).min();
-        let is_backlog = |slot| policies.missed == Missed::All && started_at.is_none_or(|started_at| slot <= started_at);
+        let due_before =
+            |run: &&Run| record.backlog_until.filter(|_| run.cause == Cause::Slot).unwrap_or(run.queued_at - delay);
+        let backlog_end = self.unfinished.iter().map(due_before).min();
+        let is_backlog = |slot| policies.missed == Missed::All && backlog_end.is_none_or(|end| slot <= end);
         match (overlap, oldest.filter(|slot| *slot <= clock)) {
             (Overlap::Skip, Some(oldest)) if allowed == 0 && !is_backlog(oldest) => {
                 _ = skip_until(clock, 0, SkipReason::Overlap)

@@ -3,6 +3,7 @@
 use super::{callbacks, nodes};
 use crate::ids::{RunId, TaskId};
 use crate::job::{Job, Run, RunState, StopReason};
+use crate::ordered::Order;
 use crate::run_spec::task_id;
 use crate::state::ClusterState;
 use crate::time::Timestamp;
@@ -70,7 +71,7 @@ pub(super) fn blockers<'a>(job: &Job, unfinished: &[&'a Run]) -> BTreeMap<&'a Ru
     let place = |run: &'a Run| run.node.as_ref().filter(|_| job.policies.every_node);
     let mut runs = unfinished.to_vec();
     // A retry comes before a run that has not started yet.
-    runs.sort_by_key(|&run| (place(run), is_queued(run), Reverse(run.attempt > 0), run.queued_at, &run.id));
+    runs.order_by_key(|&run| (place(run), is_queued(run), Reverse(run.attempt > 0), run.queued_at, &run.id));
     let mut blockers = BTreeMap::new();
     for rivals in runs.chunk_by(|&one, &other| place(one) == place(other)) {
         blockers.extend(rivals[1..].iter().filter(|run| is_queued(run)).map(|&run| (&run.id, rivals[0])));

@@ -4,7 +4,6 @@ use super::{AppRecord, Bounds, ClusterState, JobEntry};
 use crate::app::App;
 use crate::feature::Feature;
 use crate::ids::{AppId, JobName};
-use crate::job::{JobRecord, Run};
 use crate::time::Timestamp;
 
 impl ClusterState {
@@ -18,7 +17,7 @@ impl ClusterState {
             self.jobs.iter().filter(|(_, entry)| has_too_many(entry)).map(|(name, _)| name.clone()).collect();
         for name in jobs {
             let entry = self.jobs.get_mut(&name).expect("it was just found");
-            for removed in entry.record.remove_old_runs(&bounds) {
+            for removed in entry.record.history.keep_newest(bounds.run_history as usize) {
                 self.index.byte_counts.remove_run(&name, &removed);
             }
         }
@@ -50,12 +49,5 @@ impl AppRecord {
         };
         let mut pairs = self.versions.values().zip(self.versions.values().skip(1));
         pairs.find(is_superseded).map(|(older, _)| older.version)
-    }
-}
-
-impl JobRecord {
-    pub(super) fn remove_old_runs(&mut self, bounds: &Bounds) -> Vec<Run> {
-        let surplus = self.history.len().saturating_sub(bounds.run_history as usize);
-        self.history.drain(..surplus).collect()
     }
 }

@@ -9,6 +9,7 @@ use crate::feature::Feature;
 use crate::ids::{JobName, OwnerName, RunId, TaskId};
 use crate::job::{Job, JobRecord, Run, Trigger};
 use crate::notice::Subject;
+use crate::ordered::Collect;
 use crate::ownership::Ownership;
 use crate::time::Timestamp;
 
@@ -40,7 +41,8 @@ impl ClusterState {
             // The change was planned before its next slot was skipped.
             Some(JobEntry { job: before, record })
                 if next.zip(record.last_skipped.as_ref()).is_some_and(|(next, skipped)| next <= skipped.last)
-                    && before.schedules().eq(job.schedules()) =>
+                    && before.schedules().eq(job.schedules())
+                    && (job.disabled || !before.disabled) =>
             {
                 (record.next, record.remaining)
             }
@@ -150,6 +152,10 @@ impl JobRecord {
         if before.disabled && !job.disabled {
             self.disabled_after = None;
             self.errors_excused = if job.policies.disable_after.is_some() { self.errors_since_success } else { 0 };
+            self.last_skipped.take_if(|skipped| skipped.last >= job.changed_at);
+        }
+        if before.policies != job.policies || job.concurrent {
+            self.backlog_until = None;
         }
         if self.last_skipped.is_some() && !before.schedules().eq(job.schedules()) {
             self.last_skipped = None;
@@ -159,7 +165,7 @@ impl JobRecord {
         if let Trigger::Parents(parents) = &job.trigger {
             let is_reset = job.disabled || job.policies.run_on != before.policies.run_on;
             let kept = |parent: &JobName| if is_reset { 0 } else { old.get(parent).copied().unwrap_or(0) };
-            self.parent_successes = parents.iter().map(|parent| (parent.clone(), kept(parent))).collect();
+            self.parent_successes = parents.iter().map(|parent| (parent.clone(), kept(parent))).collect_map();
         }
         self.parent_slots.retain(|parent, _| self.parent_successes.contains_key(parent));
     }

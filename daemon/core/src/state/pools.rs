@@ -16,6 +16,11 @@ impl ClusterState {
         self.index.pools.get(pool).map_or(0, |runs| u32::try_from(runs.len()).unwrap_or(u32::MAX))
     }
 
+    /// Whether any pool has a run.
+    pub(crate) fn has_pool_holders(&self) -> bool {
+        !self.index.pools.is_empty()
+    }
+
     pub(super) fn enter_pools(&mut self, job: &JobName, run: &RunId) {
         let pools = self.jobs.get(job).into_iter().flat_map(|entry| entry.job.pools());
         pools.for_each(|(pool, _)| put(&mut self.index.pools, &pool, run));

@@ -2,6 +2,7 @@
 //! starts uses up the results of its parents for that slot, and a job that it defers gets the results of its runs.
 
 use super::{ClusterState, EventSink, Rejection, RunOutcome};
+use crate::event::EventKind;
 use crate::ids::{JobName, RunId};
 use crate::job::{Run, RunState};
 use crate::repair::{Chain, REPAIRS_MAX, Repair, RepairChange, RepairEnd, RepairKind, RepairTag, Step};
@@ -34,7 +35,7 @@ impl ClusterState {
     /// The newest slot for which something else than a repair has started a job.
     pub(crate) fn newest_regular_slot(&self, job: &JobName) -> Option<Timestamp> {
         let record = &self.jobs.get(job)?.record;
-        let regular = self.runs_of_job(job).chain(&record.history).filter(|run| run.repair.is_none());
+        let regular = self.runs_of_job(job).chain(record.history.iter()).filter(|run| run.repair.is_none());
         regular.map(|run| run.slot).chain(record.last_slot).max()
     }
 
@@ -50,12 +51,15 @@ impl ClusterState {
         at: Timestamp,
         events: &mut EventSink,
     ) -> Result<(), Rejection> {
-        match change {
-            RepairChange::Start(repair) => self.start_repair(repair),
-            RepairChange::StartJob { tag, slot, job } => self.start_repair_job(tag, *slot, job),
-            RepairChange::FinishSlot { tag, slot } => self.finish_repair_slot(tag, *slot, at),
-            RepairChange::Cancel { tag } => self.cancel_repair(tag, at, events),
-        }
+        let tag = match change {
+            RepairChange::Start(repair) => self.start_repair(repair).map(|()| &repair.tag),
+            // Its run has an event.
+            RepairChange::StartJob { tag, slot, job } => return self.start_repair_job(tag, *slot, job),
+            RepairChange::FinishSlot { tag, slot } => self.finish_repair_slot(tag, *slot, at).map(|()| tag),
+            RepairChange::Cancel { tag } => self.cancel_repair(tag, at, events).map(|()| tag),
+        }?;
+        events.push(EventKind::JobChanged(tag.job.clone()));
+        Ok(())
     }
 
     /// Records the result of a start by a repair. `release`: it counts as a success for dependent jobs.

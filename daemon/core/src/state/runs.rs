@@ -6,7 +6,7 @@ use crate::event::EventKind;
 use crate::feature::Feature;
 use crate::ids::{JobName, RunId};
 use crate::job::{Cause, JobRecord, Run, RunResult, RunState, SkipReason, Skipped, StopReason};
-use crate::job_policies::RunOn;
+use crate::job_policies::{Missed, Overlap, RunOn};
 use crate::task::TaskState;
 use crate::time::Timestamp;
 use std::sync::Arc;
@@ -47,6 +47,12 @@ impl ClusterState {
                 entry.record.next = next;
                 entry.record.remaining = remaining;
                 entry.record.last_slot = entry.record.last_slot.max(Some(run.slot));
+                let policies = &entry.job.policies;
+                let has_backlogs = policies.missed == Missed::All && policies.overlap == Overlap::Skip && !entry.job.concurrent;
+                if has_backlogs && entry.record.backlog_until < Some(run.slot) {
+                    let due_until = run.queued_at - entry.job.start_delay();
+                    entry.record.backlog_until = next.is_some_and(|next| next <= due_until).then_some(due_until);
+                }
             }
             Cause::Parents => {
                 if !entry.record.is_released(entry.job.policies.run_on) {
@@ -167,7 +173,7 @@ impl ClusterState {
             let attempts = std::mem::take(&mut run.attempts);
             record.history.push(run.clone());
             run.attempts = attempts;
-            for removed in record.remove_old_runs(&self.bounds) {
+            for removed in record.history.keep_newest(self.bounds.run_history as usize) {
                 self.index.byte_counts.remove_run(&run.job, &removed);
             }
         }
@@ -260,7 +266,7 @@ impl ClusterState {
         is_affected: &dyn Fn(RunOn, u32) -> bool,
     ) -> Option<&mut JobRecord> {
         let JobEntry { job, record } = self.jobs.get(child)?;
-        // `get_mut` copies the job with its history, so only do that for a change.
+        // `get_mut` copies the job, so only do that for a change.
         if job.disabled || !is_affected(job.policies.run_on, *record.parent_successes.get(parent)?) {
             return None;
         }

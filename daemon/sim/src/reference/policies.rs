@@ -128,7 +128,8 @@ impl<'a> Judge<'a> {
         require(due >= slot && due.since(slot) <= self.job.policies.spread.unwrap_or(Millis(0)), || {
             format!("{due} is not in the spread")
         })?;
-        require(!self.is_past_deadline(due) && !self.is_dropped_as_missed(slot), || format!("{slot} is too late to run"))?;
+        let is_missed = Some(slot) > self.backlog_until() && self.is_dropped_as_missed(slot);
+        require(!self.is_past_deadline(due) && !is_missed, || format!("{slot} is too late to run"))?;
         require(!self.is_busy() || self.job.policies.every_node, || format!("{slot} overlaps"))
     }
 
@@ -201,6 +202,11 @@ impl<'a> Judge<'a> {
     /// `None`: runs may overlap.
     fn overlap(&self) -> Option<Overlap> {
         (!self.job.concurrent).then_some(self.job.policies.overlap)
+    }
+
+    /// The end of the slots that `missed` has already let run.
+    fn backlog_until(&self) -> Option<Timestamp> {
+        self.state.jobs[&self.job.name].record.backlog_until
     }
 
     fn is_busy(&self) -> bool {

@@ -74,6 +74,8 @@ fn a_pool_admits_the_longest_waiting_run_that_fits() {
     ["huge", "d", "c", "b", "a", "foreign"].into_iter().for_each(|job| sim.request_run(job));
     sim.settle();
     assert_eq!(sim.job_tasks(), "c@a1 d@a1 foreign@a1");
+    let huge = sim.queue.get(&LaunchKey::Run(sim.run_of("huge").id.clone())).unwrap();
+    assert!(huge.is_blocked && !huge.fits_nowhere, "{huge:?}");
     let holders = vec![sim.run_of("c").id.clone(), sim.run_of("d").id.clone()];
     assert_eq!(wait_of(&sim.state, sim.run_of("a")), Some(Wait::Pool { name: "db".into(), size: 2, holders }));
     sim.end_on("c", "a1", TaskState::Failed);

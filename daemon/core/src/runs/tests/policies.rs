@@ -85,6 +85,42 @@ fn after_an_outage_the_policies_choose_the_slots() {
 }
 
 #[test]
+fn a_backlog_ends_although_its_runs_are_longer_than_the_period() {
+    let mut cluster = TestCluster::with(&[tick(|policies| {
+        (policies.missed, policies.missed_max, policies.overlap) = (Missed::All, Some(3), Overlap::Skip);
+    })]);
+    cluster.outage(35);
+    for _ in 0..3 {
+        cluster.pass(50);
+        cluster.terminate("tick", Finished);
+    }
+    assert_eq!(cluster.runs("tick"), "12:00:10. 12:00:20. 12:00:30.");
+    cluster.pass(5);
+    assert_eq!(cluster.runs("tick"), "12:00:10. 12:00:20. 12:00:30. 12:03:10r");
+    assert_eq!(cluster.record("tick").backlog_until, None);
+}
+
+#[test]
+fn enabling_a_job_ends_a_requested_skip() {
+    let mut cluster = TestCluster::with(&[tick(|_| {})]);
+    cluster.apply(skip_next(&cluster.state, &name("tick"), Some(at("2062-01-06T00:00:00Z")), cluster.now).unwrap());
+    cluster.pass(15);
+    cluster.change("tick", |job| job.disabled = true);
+    cluster.change("tick", |job| job.disabled = false);
+    cluster.pass(5);
+    assert_eq!((&*cluster.runs("tick"), &cluster.record("tick").last_skipped), ("12:00:20r", &None));
+}
+
+#[test]
+fn a_run_on_request_leaves_its_id_to_the_slot_of_that_millisecond() {
+    let mut cluster = TestCluster::with(&[Job { concurrent: true, ..tick(|_| {}) }]);
+    cluster.now = cluster.now + seconds(10);
+    cluster.run_now("tick");
+    let causes: Vec<Cause> = cluster.state.runs.values().map(|run| run.cause).collect();
+    assert_eq!(causes, [Cause::Slot, Cause::Manual]);
+}
+
+#[test]
 fn a_cluster_without_records_passes_missed_slots_with_the_start() {
     let mut cluster = TestCluster::with(&[tick(|_| {}), child("load", &["tick"], RunOn::Success)]);
     cluster.state.version = ClusterVersion(11);
