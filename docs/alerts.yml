@@ -60,6 +60,10 @@ groups:
         for: 10m
         keep_firing_for: 2m
         annotations: { summary: "Some {{ $labels.kind }}s in trouble have no metrics. Raise [master.limits] named_metrics." }
+      - alert: DroverHistoryIsNotRecorded
+        expr: drover_master_history_failed == 1
+        for: 5m
+        annotations: { summary: "{{ $labels.instance }} cannot write its history. See its log, and the free space of its disk." }
       - alert: DroverNotifierDoesNotDeliver
         expr: max without (instance) (drover_master_notice_oldest_seconds) > 300
         keep_firing_for: 2m

@@ -12,6 +12,7 @@ use drover_core::state::{ClusterState, Replaced};
 use drover_core::time::Now;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::task::Poll;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tracing::warn;
@@ -99,6 +100,21 @@ impl History {
         self.shared.lock().gaps.clone()
     }
 
+    /// Waits until the gaps differ from `known`. Only one task may wait.
+    pub async fn other_gaps(&self, known: &[Gap]) {
+        std::future::poll_fn(|context| {
+            let mut queue = self.shared.lock();
+            queue.gaps_waker = Some(context.waker().clone());
+            if queue.gaps == known { Poll::Pending } else { Poll::Ready(()) }
+        })
+        .await;
+    }
+
+    /// Whether the store is not open, so that nothing is recorded.
+    pub fn has_failed(&self) -> bool {
+        self.shared.lock().database.is_none()
+    }
+
     /// Blocks until a piece from another master is written. Returns whether it is.
     pub fn add(&self, piece: Piece) -> bool {
         let item = Item::Fetched(piece.span, piece.records);
@@ -123,5 +139,47 @@ impl Drop for History {
         if !has_written || self.writer.take().is_some_and(|writer| writer.join().is_err()) {
             warn!("the history was not closed, ignoring");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drover_core::time::Timestamp;
+    use std::pin::pin;
+    use std::sync::atomic::{AtomicBool, Ordering};
+    use std::task::{Context, Wake, Waker};
+
+    struct Woken(AtomicBool);
+
+    impl Wake for Woken {
+        fn wake(self: Arc<Self>) {
+            self.0.store(true, Ordering::SeqCst);
+        }
+    }
+
+    fn start(dir: PathBuf) -> History {
+        let history =
+            History::start(dir, "m1".into(), Retention::default(), || Now { time: Timestamp(1), monotonic: Duration::ZERO });
+        history.sync();
+        history
+    }
+
+    #[test]
+    fn a_new_gap_wakes_the_task_that_waits() {
+        let dir = tempfile::tempdir().unwrap();
+        let (history, woken) = (start(dir.path().to_owned()), Arc::new(Woken(AtomicBool::new(false))));
+        let waker = Waker::from(Arc::clone(&woken));
+        let (mut waiting, mut context) = (pin!(history.other_gaps(&[])), Context::from_waker(&waker));
+        assert!(waiting.as_mut().poll(&mut context).is_pending());
+        history.restored(7, &ClusterState::default());
+        history.sync();
+        assert!(woken.0.load(Ordering::SeqCst) && waiting.poll(&mut context).is_ready());
+    }
+
+    #[test]
+    fn a_store_that_cannot_be_opened_has_failed() {
+        let (dir, file) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+        assert_eq!([dir.path(), file.path()].map(|path| start(path.join("history")).has_failed()), [false, true]);
     }
 }

@@ -7,6 +7,7 @@ use crate::store::Error;
 use drover_core::state::ClusterState;
 use redb::Database;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::task::Waker;
 
 /// Work for the writer.
 pub(crate) enum Item {
@@ -37,6 +38,17 @@ pub(crate) struct Queue {
     /// `None` while it cannot be used.
     pub(crate) database: Option<Arc<Database>>,
     pub(crate) gaps: Vec<Gap>,
+    /// The task that waits for other gaps.
+    pub(crate) gaps_waker: Option<Waker>,
+}
+
+impl Queue {
+    pub(crate) fn set_gaps(&mut self, gaps: Vec<Gap>) {
+        if gaps != self.gaps {
+            self.gaps = gaps;
+            self.gaps_waker.take().into_iter().for_each(Waker::wake);
+        }
+    }
 }
 
 #[derive(Default)]

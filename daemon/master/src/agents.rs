@@ -26,6 +26,7 @@ use drover_api::agent::{EncodedServices, MasterMessage};
 use drover_consensus::Consensus;
 use drover_core::ids::AgentId;
 use drover_core::leader::edges::Edges;
+use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::table::Table;
 use drover_core::time::Millis;
@@ -233,7 +234,7 @@ impl Agents {
 
     /// The time of the last message of each agent, by the monotonic clock.
     pub(crate) fn last_contacts(&self) -> BTreeMap<AgentId, Duration> {
-        self.contacts().iter().map(|(id, contact)| (id.clone(), contact.last_contact)).collect()
+        self.contacts().iter().map(|(id, contact)| (id.clone(), contact.last_contact)).collect_map()
     }
 
     /// When the timeout of an agent starts, by the monotonic clock: at its last message.
@@ -300,7 +301,7 @@ impl Agents {
         // Both while the edges are locked: another update must not be overwritten.
         self.edges.send_modify(|edges| {
             update(Arc::make_mut(edges));
-            let down = edges.down().cloned().collect();
+            let down = edges.down().cloned().collect_set();
             self.down_edges.send_if_modified(|before| std::mem::replace(before, down) != *before);
         });
     }

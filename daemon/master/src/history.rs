@@ -1,19 +1,20 @@
 //! Connects the history to consensus, and fetches the records that this master lacks from the others.
 
-use crate::clock;
 use crate::http::{empty, json};
+use crate::{clock, metrics};
 use drover_consensus::{Consensus, Member, Observer, Progress};
 use drover_history::{History, PIECE_BYTES_MAX, Piece, PieceRequest, Retention};
 use drover_pki::Credentials;
 use drover_pki::client::{self, Body, ClusterClient, error_chain};
 use drover_pki::tls::Expect;
+use drover_telemetry::Samples;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tracing::{debug, info};
 
 /// The path at which a master serves pieces of its history to the others. Earlier releases respond with 404.
@@ -24,10 +25,8 @@ const REQUEST_BYTES_MAX: usize = 1 << 20;
 /// Time limit for one piece.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Interval at which a master looks for new gaps.
-const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-
-/// The time between two attempts to close the same gaps doubles up to this one. No master may ever have their records.
+/// The time between two attempts to close the same gaps doubles from the first to the second. No master may ever have their records.
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 
 /// Starts the history of this master. Returns it with the observer that feeds it.
@@ -48,6 +47,12 @@ pub(crate) fn start(data_dir: &Path, credentials: &Credentials, retention: Reten
     (history, observer)
 }
 
+/// Adds the metrics of the history.
+pub(crate) fn observe(samples: &mut Samples, history: &History) {
+    samples.put(&metrics::HISTORY_FAILED, [], f64::from(u8::from(history.has_failed())));
+    samples.put(&metrics::HISTORY_GAPS, [], history.gaps().len() as f64);
+}
+
 /// Handles the request of another master.
 pub(crate) async fn serve(history: Arc<History>, request: Request<Incoming>) -> Response<Body> {
     let body = timeout(PIECE_TIMEOUT, Limited::new(request.into_body(), REQUEST_BYTES_MAX).collect()).await;
@@ -61,18 +66,17 @@ pub(crate) async fn serve(history: Arc<History>, request: Request<Incoming>) -> 
 
 /// Closes the gaps of the history, as far as the other masters have their records. Never returns.
 pub(crate) async fn fill_gaps(history: Arc<History>, consensus: Consensus, credentials: Credentials) {
-    let (mut known, mut delay, mut retry_at) = (Vec::new(), CHECK_INTERVAL, Instant::now());
+    let (mut known, mut delay) = (Vec::new(), RETRY_DELAY_MIN);
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
-        let gaps = history.gaps();
-        if gaps.is_empty() || (gaps == known && Instant::now() < retry_at) {
-            known = gaps;
+        let are_new = timeout(if known.is_empty() { Duration::MAX } else { delay }, history.other_gaps(&known)).await.is_ok();
+        if history.gaps().is_empty() {
+            known.clear();
             continue;
         }
-        if gaps != known {
+        delay = if are_new { RETRY_DELAY_MIN } else { RETRY_DELAY_MAX.min(delay * 2) };
+        if are_new {
             let (index, state) = consensus.copy();
             history.seed(index, state);
-            delay = CHECK_INTERVAL;
         }
         let local = consensus.local_master().id;
         for member in consensus.members().iter().filter(|member| member.id != local) {
@@ -84,8 +88,6 @@ pub(crate) async fn fill_gaps(history: Arc<History>, consensus: Consensus, crede
         if known.is_empty() {
             info!("the history is complete");
         }
-        delay = RETRY_DELAY_MAX.min(delay * 2);
-        retry_at = Instant::now() + delay;
     }
 }
 

@@ -10,16 +10,17 @@ use crate::metrics;
 use drover_consensus::{Consensus, Leadership, ProposeError};
 use drover_core::framework::Launch;
 use drover_core::ids::AgentId;
+use drover_core::leader::burst::BURST_MIN;
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{Decision, LaunchQueue, Next, Scheduler};
 use drover_core::role_change::weight_milli;
-use drover_core::state::{ClusterState, Command};
+use drover_core::state::{ClusterState, Command, RunOutcome};
 use drover_core::task::Workload;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tracing::{info, warn};
+use tracing::{Level, info, warn};
 
 /// The leader loop, with the data that it uses in addition to the log.
 pub(crate) struct LeaderLoop {
@@ -87,7 +88,16 @@ impl LeaderLoop {
             framework_calls.publish_offers(&scheduler);
             framework_calls.deliver(std::mem::take(&mut decision.framework_events));
             let applied_count = self.propose_decided(&mut scheduler, decision.take_commands()).await;
-            let Next::Wait(wait) = decision.next_step(applied_count, clock::time_and_monotonic()) else { continue };
+            let now = clock::time_and_monotonic();
+            let Next::Wait(mut wait) = decision.next_step(applied_count, now) else { continue };
+            match scheduler.burst_planned_at(now.time, now.after(now.monotonic + wait)) {
+                Some(at) if at <= now.time => {
+                    self.start_burst(&scheduler).await;
+                    continue;
+                }
+                Some(at) => wait = at.since(now.time).to_duration(),
+                None => {}
+            }
             tokio::select! {
                 changed = applied.changed() => if changed.is_err() { return },
                 changed = agent_connected.changed() => if changed.is_err() { return },
@@ -120,6 +130,18 @@ impl LeaderLoop {
         decision
     }
 
+    /// Plans the next burst of slots, and proposes it when it is due.
+    async fn start_burst(&self, scheduler: &Scheduler) {
+        let (last_contact, now) = (|agent: &AgentId| self.agents.timeout_start(agent), clock::time_and_monotonic());
+        let burst = scheduler.plan_burst(&self.consensus.copy().1, &last_contact, now, &mut clock::new_id);
+        tokio::time::sleep(burst.at.since(clock::now()).min(burst.at.since(now.time)).to_duration()).await;
+        let [starts, launches] = burst.into_proposals(&self.consensus.copy().1, clock::now());
+        // Both are submitted in this order before either waits.
+        tokio::join!(biased; self.propose(starts), self.propose(launches));
+        // The sessions send the tasks before the next decision takes this thread.
+        tokio::task::yield_now().await;
+    }
+
     /// Proposes the commands of a decision, and waits for the results. Returns the number of applied ones. The scheduler reports
     /// rejected launches and the results of operations to their frameworks.
     async fn propose_decided(&self, scheduler: &mut Scheduler, commands: Vec<Command>) -> usize {
@@ -147,17 +169,26 @@ impl LeaderLoop {
         if commands.is_empty() {
             return Vec::new();
         }
-        let logs: Vec<(&'static str, CommandLog)> = self.consensus.read(|state| {
-            commands.iter().map(|command| (metrics::command(command), CommandLog::new(command, state))).collect()
+        // So many lines would delay the runs, and journald would drop other lines with them. The history has these runs.
+        let is_summarised =
+            commands.iter().filter(|command| is_routine(command)).count() >= BURST_MIN && !tracing::enabled!(Level::DEBUG);
+        let logs: Vec<(&'static str, Option<CommandLog>)> = self.consensus.read(|state| {
+            let log = |command: &Command| (!is_summarised || !is_routine(command)).then(|| CommandLog::new(command, state));
+            commands.iter().map(|command| (metrics::command(command), log(command))).collect()
         });
-        logs.iter().for_each(|(_, log)| log.log_proposed());
+        logs.iter().filter_map(|(_, log)| log.as_ref()).for_each(CommandLog::log_proposed);
         let results = self.consensus.propose_all(commands).await;
+        let mut unlogged = 0_usize;
         for ((command, log), result) in logs.iter().zip(&results) {
             metrics::COMMANDS.inc([command, if result.is_ok() { "applied" } else { "refused" }]);
-            match result {
-                Ok(index) => log.log_applied(*index),
-                Err(error) => log.log_failed(error),
+            match (log, result) {
+                (Some(log), Ok(index)) => log.log_applied(*index),
+                (Some(log), Err(error)) => log.log_failed(error),
+                (None, _) => unlogged += usize::from(result.is_ok()),
             }
+        }
+        if unlogged > 0 {
+            info!("{unlogged} starts, launches and successes of runs were applied");
         }
         if results.iter().all(Result::is_err)
             && let Some(Err(error)) = results.last()
@@ -180,6 +211,14 @@ impl LeaderLoop {
             weights.chain(bounds).filter(|command| state.supports(command)).collect()
         };
         self.consensus.read(changed_settings)
+    }
+}
+
+/// Whether a command is one of those that every successful run has.
+fn is_routine(command: &Command) -> bool {
+    match command {
+        Command::LaunchTask { launch, .. } => matches!(launch.spec.workload, Workload::Run { attempt: 0, .. }),
+        _ => matches!(command, Command::StartRun { .. } | Command::FinishRun { outcome: RunOutcome::Succeeded, .. }),
     }
 }
 

@@ -3,6 +3,7 @@
 use drover_api::agent::{CgroupUsage, UsageReport, VolumeUsage};
 use drover_api::drover::Use;
 use drover_core::ids::{AgentId, TaskId, VolumeId};
+use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
 use drover_core::unit::is_volume_id;
@@ -75,7 +76,7 @@ impl Reports {
         node.tasks.retain(|task, _| is_own(task));
         node.tasks.extend(report.tasks.into_iter().filter(|(task, _)| is_own(task)));
         if let Some(volumes) = report.volumes {
-            node.volumes = volumes.into_iter().filter(|(id, _)| is_volume_id(id)).take(TASKS_MAX).collect();
+            node.volumes = volumes.into_iter().filter(|(id, _)| is_volume_id(id)).take(TASKS_MAX).collect_map();
         }
     }
 

@@ -13,7 +13,7 @@ use drover_core::feature::Feature;
 use drover_core::ids::JobName;
 use drover_core::repair::{RepairChange, RepairKind, RepairSlot, Step};
 use drover_core::repair_plan::{self, PlanError, Request, Results};
-use drover_core::runs;
+use drover_core::runs::{self, SkipError};
 use drover_core::schedule::Zone;
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::{Millis, Timestamp};
@@ -113,7 +113,13 @@ pub(super) fn skip(input: &Input<'_>) -> Result<Planned<api::SkipResult>, Proble
         api::SkipRequest { until, .. } => {
             let until = input.optional_times(&job, "/until", until.as_deref())?.map(|times| *times.end());
             let command = runs::skip_next(input.state, &job, until, input.now).map_err(|error| {
-                ProblemResponse::conflict(format!("no slot of {job} can be skipped")).because(error.to_string())
+                let reason = match error {
+                    SkipError::NoneUntil { next } => {
+                        format!("{error}; its next one is {}", local_time(next, &input.zone(&job)))
+                    }
+                    _ => error.to_string(),
+                };
+                ProblemResponse::conflict(format!("no slot of {job} can be skipped")).because(reason)
             })?;
             if let Command::SkipSlots { skipped, next, .. } = &command {
                 (response.first, response.last) = (Some(skipped.first.into()), Some(skipped.last.into()));
@@ -153,7 +159,8 @@ impl Input<'_> {
             let problem = ProblemResponse::conflict("the history cannot be read, so slots that have succeeded would run again");
             return Err(problem.remedy("see the log of the leader, and try again"));
         }
-        let plan = planned.map_err(|error| refusal(request, &error))?;
+        let zone = self.zone(&request.job);
+        let plan = planned.map_err(|error| refusal(request, &error, &zone))?;
         let describe = |slot: &RepairSlot| {
             let jobs = |steps: &[Step]| -> Vec<String> {
                 let is_among = |job: &&JobName| slot.steps.get(*job).is_some_and(|step| steps.contains(step));
@@ -168,13 +175,17 @@ impl Input<'_> {
             }
         };
         let slots: Vec<api::PlannedSlot> = plan.slots.iter().map(describe).collect();
+        // A run finishes after its slot and the creation of its job.
+        let created_at = plan.jobs.iter().filter_map(|job| self.state.jobs.get(job)).map(|entry| entry.record.created_at).min();
+        let since = plan.slots.first().map(|slot| slot.at).max(created_at).filter(|_| !request.all && plan.repair.is_some());
         let response = api::RepairPlan {
             api_version: ApiVersion,
             job: request.job.to_string(),
-            zone: self.zone(&request.job).iana_name().unwrap_or("UTC").to_owned(),
+            zone: zone.iana_name().unwrap_or("UTC").to_owned(),
             runs: slots.iter().map(|slot| slot.runs.len() as u64).sum(),
             slots,
             estimated_ms: plan.duration.map(|duration| duration.0),
+            incomplete_until: since.and_then(|since| self.history.incomplete_until(since, self.now)),
             repair: plan.repair.as_ref().filter(|_| !is_dry_run).map(|repair| api::Repair::new(self.state, repair)),
         };
         let start = |repair| Command::ChangeRepair { change: Box::new(RepairChange::Start(repair)), at: self.now };
@@ -211,7 +222,8 @@ impl Input<'_> {
     }
 
     fn times(&self, job: &JobName, path: &str, text: &str) -> Result<RangeInclusive<Timestamp>, ValidationError> {
-        let message = "must be a date or a time, such as 2026-12-24, \"2026-12-24 02:30\", 2026-12-24T01:30:00Z or yesterday";
+        let message =
+            "must be a date or a time, such as 2026-12-24, \"2026-12-24 02:30\", 2026-12-24T01:30:00Z, -3d or yesterday";
         read_times(text.trim(), &self.zone(job), self.now)
             .ok_or_else(|| ValidationError { path: path.into(), message: message.into() })
     }
@@ -235,6 +247,9 @@ fn read_times(text: &str, zone: &TimeZone, now: Timestamp) -> Option<RangeInclus
         "yesterday" => today.yesterday().ok()?,
         "today" => today,
         "tomorrow" => today.tomorrow().ok()?,
+        _ if text.starts_with('-') => {
+            today.checked_add(jiff::Span::new().try_days(text.strip_suffix('d')?.parse::<i64>().ok()?).ok()?).ok()?
+        }
         _ if text.contains([' ', 'T', 't']) => {
             let at = Timestamp::parse(text).or_else(|| instant(text.parse().ok()?))?;
             return Some(at..=at + Millis(if text.contains('.') { 0 } else { 999 }));
@@ -244,12 +259,23 @@ fn read_times(text: &str, zone: &TimeZone, now: Timestamp) -> Option<RangeInclus
     Some(instant(day.into())?..=instant(day.tomorrow().ok()?.into())? - Millis(1))
 }
 
+/// A time as the client prints it.
+fn local_time(at: Timestamp, zone: &TimeZone) -> String {
+    at.to_jiff().to_zoned(zone.clone()).strftime("%a %Y-%m-%d %H:%M:%S %Z").to_string()
+}
+
 fn invalid(path: &str, message: &str) -> ProblemResponse {
     ProblemResponse::invalid(vec![ValidationError { path: path.into(), message: message.into() }])
 }
 
-fn refusal(request: &Request, error: &PlanError) -> ProblemResponse {
-    let (job, text) = (&request.job, error.to_string());
+fn refusal(request: &Request, error: &PlanError, zone: &TimeZone) -> ProblemResponse {
+    let job = &request.job;
+    let text = match error {
+        PlanError::NoSlot(times) => {
+            format!("no slot has been due from {} to {}", local_time(*times.start(), zone), local_time(*times.end(), zone))
+        }
+        _ => error.to_string(),
+    };
     let too_large = || ProblemResponse::limit(StatusCode::UNPROCESSABLE_ENTITY, &text);
     let remedy = match error {
         PlanError::UnknownJob(_) => return ProblemResponse::not_found(format!("job {job}")),
@@ -271,6 +297,38 @@ fn refusal(request: &Request, error: &PlanError) -> ProblemResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use drover_core::job::{Job, Trigger};
+    use drover_core::job_change::{DefinitionRules, plan_put};
+    use drover_core::task::Program;
+
+    fn state_with_daily_job() -> (ClusterState, Timestamp) {
+        let now = Timestamp::parse("2026-12-27T12:00:00Z").unwrap();
+        let schedule = drover_core::schedule::parse("30 2 * * *", "Europe/Berlin", now).unwrap();
+        let job = Job::new(JobName::parse("etl").unwrap(), Trigger::Schedule(schedule), Program::Shell("true".into()));
+        let mut state = ClusterState::at_newest_version();
+        let command = plan_put(&state, job, DefinitionRules::chronos(10), now).unwrap();
+        state.apply(&command).result.unwrap();
+        (state, now + Millis(1000))
+    }
+
+    #[test]
+    fn a_backfill_says_that_the_history_is_incomplete() {
+        let (state, now) = state_with_daily_job();
+        for (all, expect) in [(false, Some(now.into())), (true, None)] {
+            let body = format!(r#"{{"from": "-3d", "to": "yesterday", "all": {all}}}"#);
+            let input = Input { state: &state, history: &Reader::default(), name: "etl", body: body.as_bytes(), now };
+            let plan = backfill(&input).ok().unwrap().response;
+            assert_eq!((plan.runs, plan.incomplete_until), (3, expect));
+        }
+    }
+
+    #[test]
+    fn a_refused_skip_names_the_next_slot_in_the_zone_of_the_job() {
+        let (state, now) = state_with_daily_job();
+        let input = Input { state: &state, history: &Reader::default(), name: "etl", body: br#"{"until": "today"}"#, now };
+        let problem = format!("{:?}", skip(&input).err().unwrap());
+        assert!(problem.contains("its next one is Mon 2026-12-28 02:30:00 CET"), "{problem}");
+    }
 
     #[test]
     fn a_date_is_a_day_in_the_zone_of_the_job() {
@@ -285,6 +343,8 @@ mod tests {
             ("2026-12-24 02:30", Some(("2026-12-24T01:30:00Z", "2026-12-24T01:30:00.999Z"))),
             ("2026-12-24T02:30:00Z", Some(("2026-12-24T02:30:00Z", "2026-12-24T02:30:00.999Z"))),
             ("2026-12-24T02:30:00.250+02:00", Some(("2026-12-24T00:30:00.250Z", "2026-12-24T00:30:00.250Z"))),
+            ("-3d", Some(("2026-12-24T23:00:00Z", "2026-12-25T22:59:59.999Z"))),
+            ("-3", None),
             ("2026-02-30", None),
             ("9999-12-31", None),
             ("last night", None),
