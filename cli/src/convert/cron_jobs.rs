@@ -199,7 +199,15 @@ impl Machine {
         fields.push(("resourceLimits", json!({"mem": "unlimited"})));
         fields
             .push(("unit", json!({"WorkingDirectory": home, "ProtectSystem": "no", "ProtectHome": "no", "PrivateTmp": "no"})));
-        Definition { source, list: if is_app { "apps" } else { "jobs" }, fields, comments: entry.comments.clone(), differences }
+        let list = if is_app { "apps" } else { "jobs" };
+        let mut definition = Definition { source, list, fields, comments: entry.comments.clone(), differences };
+        // A date such as 31 February is the usual way to keep a line without running it.
+        if definition.errors().iter().any(|error| error.contains("never comes")) {
+            definition.fields.retain(|(name, _)| !["schedule", "scheduleTimeZone", "missed", "spread"].contains(name));
+            definition.fields.push(("parents", json!([])));
+            definition.differences.push("its day never comes, so the job only runs on request".into());
+        }
+        definition
     }
 
     /// The field for `MAILTO`.

@@ -1,11 +1,11 @@
 //! `drover jobs history`: the runs and skipped slots of a job, with percentiles of what the runs have taken.
 
-use super::view::{duration, outcome, run_dot};
+use super::view::{cause, duration, outcome, run_dot};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Format, Listing, Screen, StatusDot, Table};
 use crate::{names, text};
-use drover_api::drover::{Cause, HISTORY_LIMIT_MAX, JobDetail, JobHistory, RepairKind, Run, RunState, SkippedSlots, Time};
+use drover_api::drover::{HISTORY_LIMIT_MAX, JobDetail, JobHistory, Run, RunState, SkippedSlots, Time};
 use drover_api::routes;
 use serde_json::{Value, json};
 
@@ -20,7 +20,7 @@ Examples:
   drover jobs history etl
   drover jobs history etl -n 3
   drover jobs history etl --since -7d --result failed,skipped
-  drover jobs history etl -o wide       with every attempt, and what was read and written")]
+  drover jobs history etl -o wide       with every attempt, the slot, and what was read and written")]
 pub(crate) struct HistoryArgs {
     /// Its name, or the start of it
     job: String,
@@ -112,7 +112,7 @@ fn table(history: &JobHistory, screen: &Screen) -> Table {
     let is_wide = screen.format == Format::Wide;
     let mut headings = vec!["RUN", "STARTED", "PASSED", "DURATION", "RESULT", "NODE", "CAUSE", "TRY", "LATE", "CPU", "MEMORY"];
     if is_wide {
-        headings.extend(["READ", "WRITTEN"]);
+        headings.extend(["READ", "WRITTEN", "SLOT"]);
     }
     headings.push("MESSAGE");
     let mut table = Table::new(&headings);
@@ -164,14 +164,6 @@ fn table(history: &JobHistory, screen: &Screen) -> Table {
 
 fn cells(run: &Run, screen: &Screen) -> Vec<String> {
     let (started_at, usage) = (run.started_at.unwrap_or(run.queued_at), run.usage.unwrap_or_default());
-    let cause = match (run.repair, run.cause) {
-        (Some(RepairKind::Rerun), _) => "rerun",
-        (Some(RepairKind::Skip), _) => "skip",
-        (Some(RepairKind::Backfill), _) => "backfill",
-        (None, Cause::Slot) => "schedule",
-        (None, Cause::Manual) => "manual",
-        (None, Cause::Parents) => "parents",
-    };
     let mut cells = vec![
         run.id.clone(),
         text::instant(started_at, &screen.zone),
@@ -179,7 +171,7 @@ fn cells(run: &Run, screen: &Screen) -> Vec<String> {
         duration(run, screen.now()),
         outcome(run),
         run.node.clone().unwrap_or_default(),
-        cause.to_owned(),
+        cause(run, &screen.zone),
         (run.attempt + 1).to_string(),
         run.late_ms.map(span).unwrap_or_default(),
         usage.cpu_ms.map(span).unwrap_or_default(),
@@ -187,6 +179,7 @@ fn cells(run: &Run, screen: &Screen) -> Vec<String> {
     ];
     if screen.format == Format::Wide {
         cells.extend([usage.io_read_bytes, usage.io_write_bytes].map(|bytes| bytes.map(text::size).unwrap_or_default()));
+        cells.push(text::instant(run.slot, &screen.zone));
     }
     cells.push(run.message.clone());
     cells

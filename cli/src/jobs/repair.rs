@@ -1,20 +1,19 @@
 //! `drover jobs rerun`, `skip`, `backfill` and `cancel-repair`. The masters read the times, because only they know the zone of a job.
 
+use super::{LOG_LINES, POLL_INTERVAL};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Color, Screen, StatusDot, Table};
-use crate::{logs, names, text};
+use crate::warning::warn;
+use crate::{logs, names, text, wait};
 use drover_api::drover::{BackfillRequest, Repair, RepairKind, RepairPlan, RepairState, RerunRequest, SkipRequest, Time};
 use drover_api::routes;
-use jiff::tz::TimeZoneDatabase;
+use jiff::tz::{TimeZone, TimeZoneDatabase};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Interval between two reads of a repair's progress.
-const POLL_INTERVAL: Duration = Duration::from_millis(300);
-
-/// Log lines shown of the run at which a repair has stopped.
-const LOG_LINES: u64 = 10;
+/// Longest wait for an event of a repair. The stream of a master that is cut off has none.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
 
 /// Number of slots shown at each end of a long preview.
 const SLOTS_SHOWN: usize = 8;
@@ -32,7 +31,7 @@ Examples:
         /// Any job of the chain
         job: String,
         /// The slot: a date or a time in the job's zone [default: the newest with a failure]
-        #[arg(long, value_name = "TIME")]
+        #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
         slot: Option<String>,
         /// Run only this job
         #[arg(long)]
@@ -42,6 +41,8 @@ Examples:
     },
     /// Skip the next slots of a job, or its failed run
     #[command(after_help = "\
+To take back a skip of future slots, disable the job and enable it again.
+
 Examples:
   drover jobs skip etl                        its next slot
   drover jobs skip etl --until 2027-01-06
@@ -56,7 +57,7 @@ Examples:
         #[arg(long)]
         failed: bool,
         /// The slot of that run [default: the newest in which the job has failed]
-        #[arg(long, value_name = "TIME", requires = "failed")]
+        #[arg(long, value_name = "TIME", requires = "failed", allow_hyphen_values = true)]
         slot: Option<String>,
         #[command(flatten)]
         mode: Mode,
@@ -72,10 +73,10 @@ Examples:
         /// Its name
         job: String,
         /// The first date or time, in the job's zone
-        #[arg(long, value_name = "TIME")]
+        #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
         from: String,
         /// The last date or time, which is included
-        #[arg(long, value_name = "TIME")]
+        #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
         to: String,
         /// Run only this job
         #[arg(long)]
@@ -116,7 +117,8 @@ pub(super) async fn run(context: &CommandContext, command: RepairCommand) -> Res
     | RepairCommand::Skip { job, .. }
     | RepairCommand::Backfill { job, .. }
     | RepairCommand::CancelRepair { job }) = &command;
-    let job = &names::exact_job(client, job).await?.job.name;
+    let known = names::exact_job(client, job).await?.job;
+    let job = &known.name;
     match command {
         RepairCommand::Rerun { slot, only, mode, .. } => {
             let reply = client.send(routes::RerunJob::at(job), &RerunRequest { slot, only, dry_run: mode.dry_run }).await?;
@@ -131,6 +133,7 @@ pub(super) async fn run(context: &CommandContext, command: RepairCommand) -> Res
                 is_shown = plan.runs > 0;
                 if is_shown {
                     screen.message(&slots(&plan, screen));
+                    warn_of_gap(&plan, screen);
                     context.confirm(&format!("This starts {}", totals(&plan)), false)?;
                 }
             }
@@ -144,13 +147,17 @@ pub(super) async fn run(context: &CommandContext, command: RepairCommand) -> Res
             if let Some(plan) = &skipped.plan {
                 return follow(context, plan, reply.json["plan"].clone(), mode, true).await;
             }
-            let time = |at: Option<Time>| at.map_or("none".to_owned(), |at| text::instant(at, &screen.zone));
+            let zone = zone(known.zone.as_deref().unwrap_or_default(), screen);
+            let time = |at: Option<Time>| at.map_or("none".to_owned(), |at| text::instant(at, &zone));
             let until = if skipped.count > 1 { format!(" to {}", time(skipped.last)) } else { String::new() };
             let (verb, count) = (if mode.dry_run { "would skip" } else { "skips" }, text::count(skipped.count, "slot"));
             screen.object(&reply.json, job, || {
                 let (dot, first, next) = (screen.out.dot(StatusDot::Off), time(skipped.first), time(skipped.next));
                 format!("{dot} {job}  {verb} {count}: {first}{until}; next: {next}\n")
             })?;
+            if !mode.dry_run {
+                screen.hint(&format!("to take it back: drover jobs disable {job} && drover jobs enable {job}"));
+            }
             Ok(Exit::Ok)
         }
         RepairCommand::CancelRepair { .. } => {
@@ -173,6 +180,9 @@ async fn follow(
     shows_slots: bool,
 ) -> Result<Exit, Failure> {
     let screen = &context.screen;
+    if shows_slots {
+        warn_of_gap(plan, screen);
+    }
     let describe = || {
         let table = if shows_slots { slots(plan, screen) } else { String::new() };
         match &plan.repair {
@@ -190,7 +200,7 @@ async fn follow(
         screen.print(&describe())?;
     }
     let repair = tokio::select! {
-        finished = wait_for_end(context, started) => finished?,
+        finished = wait_for_end(context, plan, started) => finished?,
         _ = tokio::signal::ctrl_c() => {
             screen.notice(&screen.err.paint(Color::Bold, "detached; the runs continue"));
             screen.notice(&format!("to stop them: drover jobs cancel-repair {}", plan.job));
@@ -215,9 +225,10 @@ async fn follow(
 }
 
 /// Waits until a repair has finished, and prints its progress.
-async fn wait_for_end(context: &CommandContext, started: &Repair) -> Result<Repair, Failure> {
+async fn wait_for_end(context: &CommandContext, plan: &RepairPlan, started: &Repair) -> Result<Repair, Failure> {
     let (screen, job) = (&context.screen, &started.job);
     let mut printed = String::new();
+    let mut events = context.client.open_events(routes::Events::at(), None).await.ok();
     loop {
         let line = match context.client.read(routes::ShowJob::at(job)).await.map(|detail| detail.job.repair) {
             Ok(Some(repair)) if (&repair.job, repair.started_at) == (job, started.started_at) => match repair.state {
@@ -236,7 +247,17 @@ async fn wait_for_end(context: &CommandContext, started: &Repair) -> Result<Repa
             screen.notice(&line);
             printed = line;
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        let is_own = |name: &String| name == job || plan.slots.iter().any(|slot| slot.runs.contains(name));
+        let changed = async {
+            while let Some(event) = wait::next_event(&mut events).await {
+                if event.job.as_ref().is_some_and(is_own) {
+                    return;
+                }
+            }
+            events = None;
+            tokio::time::sleep(POLL_INTERVAL).await;
+        };
+        _ = tokio::time::timeout(SILENCE_MAX, changed).await;
     }
 }
 
@@ -253,9 +274,21 @@ async fn print_log(context: &CommandContext, job: &str, repair: &Repair) {
     screen.notice(&format!("try: drover logs {}", run.id));
 }
 
+/// The zone of a job, or else that of the user.
+fn zone(name: &str, screen: &Screen) -> TimeZone {
+    TimeZoneDatabase::bundled().get(name).unwrap_or_else(|_| screen.zone.clone())
+}
+
+fn warn_of_gap(plan: &RepairPlan, screen: &Screen) {
+    if let Some(until) = plan.incomplete_until {
+        let until = text::instant(until, &zone(&plan.zone, screen));
+        warn(screen, &[format!("the leader's history may lack runs before {until}; jobs that succeeded then may run again")]);
+    }
+}
+
 /// The table of a plan, with times in the job's zone. Of a long one, only the first and the last rows.
 fn slots(plan: &RepairPlan, screen: &Screen) -> String {
-    let zone = TimeZoneDatabase::bundled().get(&plan.zone).unwrap_or_else(|_| screen.zone.clone());
+    let zone = zone(&plan.zone, screen);
     let list = |jobs: &[String]| match jobs.len() {
         0 => screen.out.none().to_owned(),
         count => text::listed(jobs.iter().take(6).map(String::as_str), count),

@@ -59,17 +59,23 @@ pub(super) fn table(jobs: &[&Job], wide: bool, style: Style, zone: &TimeZone, no
     table
 }
 
+/// What has started a run. That of a repair is long after its slot, so it names that.
+pub(super) fn cause(run: &Run, zone: &TimeZone) -> String {
+    let kind = match (run.repair, run.cause) {
+        (Some(RepairKind::Rerun), _) => "rerun",
+        (Some(RepairKind::Skip), _) => "skip",
+        (Some(RepairKind::Backfill), _) => "backfill",
+        (None, Cause::Slot) => "schedule",
+        (None, Cause::Manual) => "manual",
+        (None, Cause::Parents) => "parents",
+    };
+    if run.repair.is_some() { format!("{kind} of {}", text::instant(run.slot, zone)) } else { kind.to_owned() }
+}
+
 fn runs_table(runs: &[Run], zone: &TimeZone, now: Timestamp) -> Table {
     let mut table = Table::new(&["RUN", "STARTED", "PASSED", "DURATION", "RESULT", "NODE", "CAUSE", "TRY", "MESSAGE"]);
     for run in runs {
         let started_at = run.started_at.unwrap_or(run.queued_at);
-        let cause = match (run.repair, run.cause) {
-            (Some(RepairKind::Rerun | RepairKind::Skip), _) => "rerun",
-            (Some(RepairKind::Backfill), _) => "backfill",
-            (None, Cause::Slot) => "schedule",
-            (None, Cause::Manual) => "manual",
-            (None, Cause::Parents) => "parents",
-        };
         table.row(
             Some(run_dot(run)),
             vec![
@@ -79,7 +85,7 @@ fn runs_table(runs: &[Run], zone: &TimeZone, now: Timestamp) -> Table {
                 duration(run, now),
                 outcome(run),
                 run.node.clone().unwrap_or_default(),
-                cause.to_owned(),
+                cause(run, zone),
                 (run.attempt + 1).to_string(),
                 run.message.clone(),
             ],
