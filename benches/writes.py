@@ -30,9 +30,9 @@ def prepare() -> list:
 
 
 class Drover(Daemons):
-    def __init__(self, directory: Path):
+    def __init__(self, directory: Path, programs: tuple[Path, Path] | None = None):
         super().__init__("drover", directory)
-        droverd, drover = host.binaries()
+        droverd, drover = programs or host.binaries()
 
         def home(at: int) -> Path:
             home = self.directory / f"m{at}"

@@ -1,0 +1,110 @@
+"""The release build of HEAD beside that of the last release: CPU time of the build, writes of jobs and of apps, and decisions.
+
+Both are built from the git history with nothing compiled yet, once for each machine. That takes an hour on two processors, so `./bench`
+runs this benchmark only by name. The rounds alternate, and each has new clusters.
+"""
+
+import json
+import os
+import shutil
+import statistics
+import subprocess
+import tempfile
+from pathlib import Path
+
+from lab import host, releases
+from lab.enclosure import Enclosure
+from report import Ratio, Report, Table, spread
+from writes import Drover
+
+NEEDS_CLUSTER = False
+RELEASE = releases.COMMITS[-1]
+ROUNDS = 5
+DECIDE_ROUNDS = 3
+CLIENTS = [1, 32, 256]
+KINDS = {"drover": "jobs", "drover-apps": "apps"}
+AGENTS = 10_000
+# A loss within this is not told from the noise of a shared machine.
+TARGET = 0.95
+
+
+def built(commit: str) -> Path:
+    """The directory with the programs of a commit. Its file `seconds` has the CPU time of the build of droverd and drover."""
+    target = host.CACHE / "optimised" / host.run("git", "rev-parse", commit, cwd=host.REPO).strip()
+    if target.exists():
+        return target
+    target.parent.mkdir(parents=True, exist_ok=True)
+    with host.step(f"building {commit}"), tempfile.TemporaryDirectory(dir=target.parent) as temporary:
+        source, programs = Path(temporary, "source"), Path(temporary, "programs")
+        source.mkdir()
+        programs.mkdir()
+        host.run("git", "archive", f"--output={temporary}/source.tar", commit, cwd=host.REPO)
+        host.run("tar", "--extract", f"--file={temporary}/source.tar", f"--directory={source}")
+        cargo = ["cargo", "build", "--release", "--locked", "--target-dir=target"]
+        before = sum(os.times()[2:4])
+        host.run(*cargo, "--bin=droverd", "--bin=drover", cwd=source)
+        (programs / "seconds").write_text(f"{sum(os.times()[2:4]) - before:.0f}")
+        host.run(*cargo, "--workspace", "--bin=drover-load", cwd=source)
+        for name in (*releases.PROGRAMS, "drover-load"):
+            shutil.copy(source / "target/release" / name, programs)
+        programs.rename(target)
+    return target
+
+
+def prepare() -> list:
+    built(RELEASE)
+    built("HEAD")
+    return []
+
+
+def load(programs: Path, *argv: object) -> dict:
+    return json.loads(subprocess.run([programs / "drover-load", *map(str, argv)], capture_output=True, check=True).stdout)
+
+
+def writes(programs: Path, clients: Path, directory: Path) -> dict[str, float]:
+    """Writes per second of a new cluster of `programs`, with the load generator of `clients`."""
+    cluster = Drover(Path(tempfile.mkdtemp(dir=directory)), (programs / "droverd", programs / "drover"))
+    rates = {
+        f"{name}-{count}": load(clients, "writes", "--to", kind, "--address", cluster.leader(), "--clients", count, "--seconds", 2)["rate"]
+        for kind, name in KINDS.items()
+        for count in CLIENTS
+    }
+    for process in cluster.processes:
+        process.kill()
+        process.wait()
+    return rates
+
+
+def decisions(programs: Path) -> dict[str, float]:
+    """The times that have a goal."""
+    rows = load(programs, "decide", AGENTS)["rows"]
+    return {row["name"]: row["values"][-1] for row in rows if row["goal"] is not None and row["unit"] == "ms"}
+
+
+def measure(enclosure: Enclosure) -> Report:
+    host.run("ip", "link", "set", "lo", "up")
+    old, new = built(RELEASE), built("HEAD")
+    report = Report("released")
+    seconds = [float((programs / "seconds").read_text()) for programs in (old, new)]
+    meaning = f"CPU time of the build, divided by that of {RELEASE}: {seconds[1]:.0f} s and {seconds[0]:.0f} s"
+    report.ratios.append(Ratio("released-build", seconds[1] / seconds[0], 0.5, meaning, True))
+
+    rates = [[writes(programs, new, enclosure.directory) for programs in (old, new)] for _ in range(ROUNDS)]
+    table = Table("Writes per second: median of the rounds (minimum–maximum)", ["of, and clients", RELEASE, "HEAD", "ratio"])
+    for name in rates[0][0]:
+        ratios = [after[name] / before[name] for before, after in rates]
+        table.add(name, *(spread([pair[side][name] for pair in rates]) for side in (0, 1)), spread(ratios))
+        report.ratios.append(Ratio(f"released-{name}", statistics.median(ratios), TARGET, f"writes per second, divided by those of {RELEASE}"))
+    report.tables.append(table)
+
+    times = [[decisions(programs) for programs in (old, new)] for _ in range(DECIDE_ROUNDS)]
+    table = Table(f"Milliseconds for the decisions of `decide` with {AGENTS} agents", ["what", RELEASE, "HEAD", "speed"])
+    speeds = []
+    for name in times[0][0]:
+        ratios = [before[name] / after[name] for before, after in times]
+        table.add(name, *(spread([pair[side][name] for pair in times]) for side in (0, 1)), spread(ratios))
+        speeds.append(statistics.median(ratios))
+    report.tables.append(table)
+    meaning = f"speed of the decisions, divided by that of {RELEASE}: the geometric mean"
+    report.ratios.append(Ratio("released-decide", statistics.geometric_mean(speeds), TARGET, meaning))
+    return report
