@@ -9,6 +9,7 @@ use crate::agent::Agent;
 use crate::app::App;
 use crate::constraint::CompiledConstraint;
 use crate::ids::AgentId;
+use crate::ordered::Collect;
 use crate::state::{ClusterState, Command};
 use crate::task::Task;
 use crate::written_paths::{SHARED_LABEL, WrittenPaths};
@@ -38,13 +39,13 @@ impl DataNodes {
             return None;
         }
         let held: BTreeSet<AgentId> =
-            writers(state, app).filter(|task| !is_gone(task)).map(|task| task.agent.clone()).collect();
+            writers(state, app).filter(|task| !is_gone(task)).map(|task| task.agent.clone()).collect_set();
         let staying = || state.tasks_of_app(&app.id).filter(|task| task.kill.is_none() && !is_gone(task));
-        let occupied: BTreeSet<&AgentId> = staying().map(|task| &task.agent).collect();
+        let occupied: BTreeSet<&AgentId> = staying().map(|task| &task.agent).collect_set();
         let missing = (app.instances as usize).saturating_sub(staying().count());
         let is_allowed = allowed_by_name(app);
         let vacant = with_data(state, app).into_iter().filter(|agent| !occupied.contains(&agent.info.id) && is_allowed(agent));
-        let vacant: BTreeSet<AgentId> = vacant.take(missing).map(|agent| agent.info.id.clone()).collect();
+        let vacant: BTreeSet<AgentId> = vacant.take(missing).map(|agent| agent.info.id.clone()).collect_set();
         let hosts = names(if vacant.is_empty() { &held } else { &vacant }.iter().filter_map(|id| state.agents.get(id)));
         Some(Self { fresh: missing - vacant.len(), held, vacant, hosts })
     }

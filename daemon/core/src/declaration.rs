@@ -9,6 +9,7 @@
 //! ```
 
 use crate::ids::{AppId, JobName, NotifierName, OwnerName};
+use crate::ordered::Collect;
 use crate::ownership::Ownership;
 use crate::state::{ClusterState, Command, OwnerChange};
 use crate::time::Timestamp;
@@ -69,9 +70,9 @@ impl Declaration {
             let current = current.as_ref().filter(|current| current.owner == self.owner)?;
             Some(OwnerChange { from: Some(current.owner.clone()), to: current.clone() })
         };
-        let apps = state.apps.iter().filter_map(|(id, record)| Some((id.clone(), change(&record.ownership)?))).collect();
+        let apps = state.apps.iter().filter_map(|(id, record)| Some((id.clone(), change(&record.ownership)?))).collect_map();
         let jobs =
-            state.jobs.iter().filter_map(|(name, entry)| Some((name.clone(), change(&entry.record.ownership)?))).collect();
+            state.jobs.iter().filter_map(|(name, entry)| Some((name.clone(), change(&entry.record.ownership)?))).collect_map();
         Command::SetOwners { apps, jobs, at }
     }
 
@@ -86,7 +87,7 @@ impl Declaration {
             let change = self.change(state.jobs.get(name)?.record.ownership.as_ref(), *declares_scale)?;
             Some((name.clone(), change))
         });
-        let (apps, jobs): (BTreeMap<_, _>, BTreeMap<_, _>) = (apps.collect(), jobs.collect());
+        let (apps, jobs): (BTreeMap<_, _>, BTreeMap<_, _>) = (apps.collect_map(), jobs.collect_map());
         (!apps.is_empty() || !jobs.is_empty()).then_some(Command::SetOwners { apps, jobs, at })
     }
 

@@ -18,6 +18,7 @@ use crate::job::{Job, Trigger};
 use crate::job_change::{JobChangeError, plan_removals, plan_set};
 use crate::notifier::Notifier;
 use crate::notifier_change;
+use crate::ordered::Collect;
 use crate::ownership::Ownership;
 use crate::state::{ClusterState, Command, NotifierConflict, Outcome};
 use crate::time::{Millis, Timestamp};
@@ -152,7 +153,7 @@ fn edits(state: &ClusterState, request: &Request, errors: &mut Vec<Error>) -> BT
     });
     let defined = request.apps.iter().cloned().chain(restored).map(|app| (app.id.clone(), Edit::Put(Box::new(app))));
     let removed = request.declaration.iter().flat_map(|declaration| declaration.removed_apps(state));
-    defined.chain(removed.map(|id| (id.clone(), Edit::Remove))).collect()
+    defined.chain(removed.map(|id| (id.clone(), Edit::Remove))).collect_map()
 }
 
 fn bad_loans(state: &ClusterState, request: &Request) -> Vec<Error> {
@@ -170,7 +171,7 @@ fn other_owners(state: &ClusterState, declaration: &Declaration) -> Option<Error
     let other = |current: &Option<Ownership>| declaration.conflict(current.as_ref()).cloned();
     let apps = declaration.apps.keys().filter_map(|id| Some((id.clone(), other(&state.apps.get(id)?.ownership)?)));
     let jobs = declaration.jobs.keys().filter_map(|name| Some((name.clone(), other(&state.jobs.get(name)?.record.ownership)?)));
-    let (apps, jobs): (BTreeMap<_, _>, BTreeMap<_, _>) = (apps.collect(), jobs.collect());
+    let (apps, jobs): (BTreeMap<_, _>, BTreeMap<_, _>) = (apps.collect_map(), jobs.collect_map());
     (!apps.is_empty() || !jobs.is_empty()).then_some(Error::OtherOwners { apps, jobs })
 }
 
@@ -190,7 +191,7 @@ fn plan_apps(
     let is_own = |app: &AppId| state.apps.get(app).is_none_or(|record| declaration.owns(&record.ownership));
     let mut forced = change::plan_within(state, limits, change::Request { force: true, ..change })?;
     let replaced = forced.deployment.apps().into_iter().flat_map(|app| state.deployments_of(app));
-    let replaced: BTreeMap<_, _> = replaced.map(|deployment| (&deployment.id, deployment)).collect();
+    let replaced: BTreeMap<_, _> = replaced.map(|deployment| (&deployment.id, deployment)).collect_map();
     if !replaced.values().flat_map(|deployment| deployment.apps()).all(is_own) {
         return planned;
     }
@@ -206,13 +207,13 @@ fn plan_jobs(state: &ClusterState, request: &Request, jobs_max: usize, errors: &
         Job { disabled: current.map_or(job.disabled, |current| current.job.disabled), ..job.clone() }
     };
     let removed: BTreeSet<&JobName> =
-        request.declaration.iter().flat_map(|declaration| declaration.removed_jobs(state)).collect();
+        request.declaration.iter().flat_map(|declaration| declaration.removed_jobs(state)).collect_set();
     let mut commands = Vec::new();
     match plan_set(state, jobs.iter().map(complete).collect(), &removed, jobs_max, request.now) {
         Ok(definitions) => commands.extend(definitions.into_iter().flatten()),
         Err(rejected) => errors.extend(rejected.into_iter().map(|(index, error)| Error::Job(index, error))),
     }
-    match plan_removals(state, &removed, &jobs.iter().map(|job| &job.name).collect(), request.now) {
+    match plan_removals(state, &removed, &jobs.iter().map(|job| &job.name).collect_set(), request.now) {
         Ok(removals) => commands.extend(removals),
         Err(rejected) => errors.extend(rejected.into_iter().map(Error::Removal)),
     }
@@ -248,7 +249,7 @@ fn plan_notifiers(state: &ClusterState, request: &Request, errors: &mut Vec<Erro
 
 /// A warning if an app returns to a version whose secrets have been replaced since.
 fn newer_secrets(state: &ClusterState, id: &AppId, version: Timestamp) -> Option<String> {
-    let names: BTreeSet<_> = state.replaced_secrets(&state.apps.get(id)?.versions.get(&version)?.options).collect();
+    let names: BTreeSet<_> = state.replaced_secrets(&state.apps.get(id)?.versions.get(&version)?.options).collect_set();
     let first = names.first()?;
     let names = names.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(", ");
     Some(format!(

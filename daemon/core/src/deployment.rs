@@ -3,6 +3,7 @@
 
 use crate::app::App;
 use crate::ids::{AppId, DeploymentId, TaskId};
+use crate::ordered::Collect;
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,13 +54,13 @@ impl Deployment {
     /// The apps of its actions: those that it changes, and those whose actions it has taken over from a cancelled deployment
     /// ([`Plan::take_over_steps`](crate::change::Plan::take_over_steps)).
     pub fn apps(&self) -> BTreeSet<&AppId> {
-        self.steps.iter().flatten().map(|action| &action.app).collect()
+        self.steps.iter().flatten().map(|action| &action.app).collect_set()
     }
 
     /// The apps that wait for an earlier step.
     pub fn waiting_apps(&self) -> BTreeSet<&AppId> {
         let (started, later) = self.steps.split_at(self.steps.len().min(self.current + 1));
-        let mut waiting: BTreeSet<&AppId> = instance_actions(later).map(|action| &action.app).collect();
+        let mut waiting: BTreeSet<&AppId> = instance_actions(later).map(|action| &action.app).collect_set();
         instance_actions(started).for_each(|action| _ = waiting.remove(&action.app));
         waiting
     }

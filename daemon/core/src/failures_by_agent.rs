@@ -3,6 +3,7 @@
 
 use crate::app::Failures;
 use crate::ids::AgentId;
+use crate::ordered::Collect;
 use crate::time::{Millis, Timestamp, clock_was_set_back};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -39,7 +40,7 @@ impl FailuresByAgent {
     /// The failures that still count at `now`.
     pub fn recent(&self, now: Timestamp, wait: Millis) -> BTreeMap<AgentId, Failures> {
         let recent = self.0.iter().filter(|(_, failures)| is_recent(failures, now, wait));
-        recent.map(|(agent, failures)| (agent.clone(), *failures)).collect()
+        recent.map(|(agent, failures)| (agent.clone(), *failures)).collect_map()
     }
 }
 

@@ -11,6 +11,7 @@
 //! Unconnected parts of the graph are placed below each other. Apart from sorting, the time is proportional to the number of
 //! nodes and edges.
 
+use crate::ordered::{Collect, Order};
 use std::collections::BTreeMap;
 
 /// The positions of nodes and edges.
@@ -70,7 +71,7 @@ pub fn lay_out(count: usize, edges: &[(usize, usize)]) -> Layout {
     }
     for (nodes, edges) in parts.iter().zip(edges_of) {
         let mut part = Part::new(nodes, &edges, &columns);
-        part.sort();
+        part.order();
         let (rows, height) = part.rows();
         for (vertex, node) in nodes.iter().enumerate() {
             layout.cells[*node] = Cell { column: columns[*node], row: layout.rows + rows[vertex] };
@@ -183,12 +184,12 @@ struct Part {
 
 impl Part {
     fn new(nodes: &[usize], edges: &[(usize, (usize, usize))], column_of: &[usize]) -> Self {
-        let vertices: BTreeMap<usize, usize> = nodes.iter().enumerate().map(|(vertex, node)| (*node, vertex)).collect();
+        let vertices: BTreeMap<usize, usize> = nodes.iter().enumerate().map(|(vertex, node)| (*node, vertex)).collect_map();
         let length = |(from, to): (usize, usize)| column_of[to] - column_of[from];
         let mut columns = vec![Vec::new(); nodes.iter().map(|node| column_of[*node] + 1).max().unwrap_or(0)];
         nodes.iter().enumerate().for_each(|(vertex, node)| columns[column_of[*node]].push(vertex));
         let mut by_length = edges.to_vec();
-        by_length.sort_by_key(|(_, edge)| length(*edge));
+        by_length.order_by_key(|(_, edge)| length(*edge));
         let bends_max = edges.len() * BENDS_PER_EDGE;
         let mut count = nodes.len();
         let mut pairs = Vec::new();
@@ -253,7 +254,7 @@ impl Part {
             for vertex in column {
                 let after = self.links.after[*vertex].iter();
                 let mut indexes: Vec<usize> = after.map(|after| self.index_in_column[*after]).collect();
-                indexes.sort_unstable();
+                indexes.order();
                 for index in indexes {
                     let mut at = index + 1;
                     let mut not_below = 0;
@@ -290,7 +291,7 @@ impl Part {
         }
         // Remove empty rows.
         let mut used = rows.clone();
-        used.sort_unstable();
+        used.order();
         used.dedup();
         let new_row = |row: &i64| used.binary_search(row).expect("`used` contains all rows");
         (rows.iter().map(new_row).collect(), used.len())

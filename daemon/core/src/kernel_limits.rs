@@ -2,6 +2,7 @@
 //! written, so that one that could never start is rejected. The [`TaskSpec`] must be that of the future task, including what
 //! drover adds.
 
+use crate::ordered::Collect;
 use crate::sandbox;
 use crate::task::{Program, TaskSpec};
 use crate::unit::{Environment, command_line};
@@ -44,7 +45,7 @@ pub enum TooLarge {
 /// Returns what is too large for the kernel or for systemd. Arguments and environment together are only checked if nothing else
 /// is too large.
 pub fn check(spec: &TaskSpec) -> Vec<TooLarge> {
-    let arguments = command_line(spec, &Environment::new(&spec.env.iter().collect()));
+    let arguments = command_line(spec, &Environment::new(&spec.env.iter().collect_map()));
     let own_count = match &spec.program {
         Program::Shell(_) => 1,
         Program::Argv(words) => words.len(),

@@ -16,6 +16,7 @@ use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, Role, TaskId};
 use crate::job::StopReason;
 use crate::json::json_bytes;
 use crate::liveness::{self, Expunge, contact_deadline};
+use crate::ordered::Collect;
 use crate::outbox;
 use crate::released_ports::{PortRelease, ReleasedPorts};
 use crate::repairs;
@@ -513,7 +514,7 @@ impl Scheduler {
 
     /// Puts into the queue what changed apps and jobs want to launch.
     fn enqueue(&mut self, state: &ClusterState, changes: &Changes, scaling: &Scaling, runs: &RunDecision<'_>, now: Timestamp) {
-        let mut outdated: BTreeSet<LaunchKey> = changes.apps.iter().cloned().map(LaunchKey::App).collect();
+        let mut outdated: BTreeSet<LaunchKey> = changes.apps.iter().cloned().map(LaunchKey::App).collect_set();
         if !self.queue_state.entries.is_empty() {
             changes.jobs.iter().for_each(|job| outdated.extend(self.queue_state.runs_of(job).cloned()));
         }

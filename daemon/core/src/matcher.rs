@@ -8,6 +8,7 @@ use crate::data_nodes::DataNodes;
 use crate::device;
 use crate::ids::{AgentId, AppId, Role};
 use crate::job::Job;
+use crate::ordered::Collect;
 use crate::permissions::Privilege;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::{Allocation, Pools, Ports, Scalars};
@@ -495,7 +496,7 @@ fn open_ports(requirements: &Requirements, free: &Pools, agent: &Agent) -> Resul
     if requests.is_empty() {
         return Ok(Ports::default());
     }
-    let waiting: BTreeMap<u16, &AppId> = requirements.released_ports.waiting_ports(&agent.info.id).collect();
+    let waiting: BTreeMap<u16, &AppId> = requirements.released_ports.waiting_ports(&agent.info.id).collect_map();
     let mut left = Ports::from_ranges(free.ports.values().flat_map(|ports| ports.ranges().iter().copied()));
     let (mut missing, mut in_use, mut released) = (Vec::new(), Vec::new(), 0);
     for request in requests {

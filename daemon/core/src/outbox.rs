@@ -7,6 +7,7 @@
 use crate::ids::{JobName, NotifierName};
 use crate::notice::{Notice, Queue, Receipt};
 use crate::notifier::Notifier;
+use crate::ordered::Collect;
 use crate::runs;
 use crate::state::{BURST, ClusterState, Command, PACE};
 use crate::task::Exit;
@@ -146,7 +147,7 @@ pub fn run_for(state: &ClusterState, job: &JobName, notices: &[Notice], dropped:
     ];
     let mut command = runs::manual_run(state, job, Vec::new(), now)?;
     if let Command::StartRun { run, .. } = &mut command {
-        run.env = env.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+        run.env = env.into_iter().map(|(name, value)| (name.to_owned(), value)).collect_map();
     }
     Some(command)
 }

@@ -4,6 +4,7 @@
 //! A [`Privilege`] gives a task the rights of an account of the node or access beyond its unit.
 //! [`crate::sandbox::privileges`] returns those that a task needs.
 
+use crate::ordered::Collect;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,7 +99,7 @@ impl Permissions {
         let everything = || [(EVERYTHING.to_owned(), [EVERYTHING.to_owned()].into())].into();
         Self {
             users: [ANY_USER.to_owned()].into(),
-            capabilities: capabilities.into_iter().map(str::to_owned).collect(),
+            capabilities: capabilities.into_iter().map(str::to_owned).collect_set(),
             writable: [EVERYTHING.to_owned()].into(),
             credentials: everything(),
             volumes: PathsByScope::new(),

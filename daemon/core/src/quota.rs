@@ -5,6 +5,7 @@
 //! not. The roles of apps and jobs without a role of their own are `apps` and `jobs`.
 
 use crate::ids::Role;
+use crate::ordered::Collect;
 use crate::resources::{CustomValue, Pool, ResourceName, Scalars};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,7 +96,7 @@ impl FromIterator<(QuotaResource, u64)> for Limit {
 impl Quota {
     /// The custom resources that have a guarantee or a limit.
     pub fn custom_names(&self) -> BTreeSet<&ResourceName> {
-        self.guarantee.custom.iter().map(|(name, _)| name).chain(self.limit.custom_milli.keys()).collect()
+        self.guarantee.custom.iter().map(|(name, _)| name).chain(self.limit.custom_milli.keys()).collect_set()
     }
 
     /// Why a role with this quota that has `used` already may not use `more`. `None`: it may.

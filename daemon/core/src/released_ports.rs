@@ -11,6 +11,7 @@
 
 use crate::agent::Agent;
 use crate::ids::{AgentId, AppId};
+use crate::ordered::Collect;
 use crate::resources::Ports;
 use crate::state::{ClusterState, Command};
 use crate::table::Table;
@@ -65,7 +66,7 @@ impl ReleasedPorts {
                 continue;
             }
             let known = self.agents.get_or_insert_with(id.clone(), AgentPorts::default);
-            let before = std::mem::replace(&mut known.used, state.tasks_of_agent(id).flat_map(ports_of).collect());
+            let before = std::mem::replace(&mut known.used, state.tasks_of_agent(id).flat_map(ports_of).collect_map());
             // A port that was only in use between two calls also moves to the end.
             known.free.retain(|port| !known.used.contains_key(port) && !before.contains_key(port));
             for (port, app) in before.into_iter().filter(|(port, _)| !known.used.contains_key(port)) {

@@ -2,6 +2,7 @@
 //! It gets all errors together.
 
 use crate::ids::Role;
+use crate::ordered::{Collect, Order};
 use crate::quota::{Limit, Quota, QuotaResource};
 use crate::resources::{CUSTOM_RESOURCES_MAX, Scalars};
 use crate::state::{ClusterState, Command, WEIGHT_DEFAULT};
@@ -112,7 +113,7 @@ pub fn plan(
         errors.push(RoleChangeError { index: 0, field: RoleField::Role, why, can_be_forced: false });
     }
     if !errors.is_empty() {
-        errors.sort_by_key(|error| error.index);
+        errors.order_by_key(|error| error.index);
         return Err(errors);
     }
     Ok(commands(state, changes, now))
@@ -208,7 +209,7 @@ fn commands(state: &ClusterState, changes: &[RoleChange], at: Timestamp) -> Vec<
         let new = new.clone().filter(|new| *new != quota(state, role))?;
         Some((role.clone(), Some(new).filter(|new| *new != Quota::default())))
     });
-    let quotas: BTreeMap<Role, Option<Quota>> = new_quotas.collect();
+    let quotas: BTreeMap<Role, Option<Quota>> = new_quotas.collect_map();
     let quotas = (!quotas.is_empty()).then_some(Command::SetQuotas { quotas, at });
     weights.chain(quotas).collect()
 }

@@ -10,6 +10,7 @@ use crate::deployment::{Action, ActionKind, Deployment};
 use crate::health::Verdict;
 use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
+use crate::ordered::{Collect, Order};
 use crate::sandbox;
 use crate::settling::{Settling, is_current, is_outdated};
 use crate::state::{AppRecord, ClusterState, Command};
@@ -115,7 +116,7 @@ pub fn decide<'a>(
     let mut scaling = Scaling::default();
     let deployments: Vec<&Deployment> = deployments.iter().filter_map(|id| state.deployments.get(id)).collect();
     // Apps whose instances only a later step of their deployment launches or kills. They are not scaled yet.
-    let waiting: BTreeSet<&AppId> = deployments.iter().flat_map(|deployment| deployment.waiting_apps()).collect();
+    let waiting: BTreeSet<&AppId> = deployments.iter().flat_map(|deployment| deployment.waiting_apps()).collect_set();
     for id in apps {
         match state.apps.get(id) {
             Some(_) if waiting.contains(id) => {}
@@ -152,7 +153,7 @@ impl Scaling {
         let instances = Instances::of(state, app, now);
         self.wakes.extend(instances.wake_at.map(|at| (at, app.id.clone())));
         let desired = app.instances as usize;
-        let kill_first: BTreeSet<&TaskId> = state.deployments_of(&app.id).flat_map(|d| &d.kill_first).collect();
+        let kill_first: BTreeSet<&TaskId> = state.deployments_of(&app.id).flat_map(|d| &d.kill_first).collect_set();
 
         for &instance in &instances.overdue {
             self.commands.push(kill(instance, "it did not start in time", now));
@@ -210,7 +211,7 @@ impl Scaling {
         // If the app has also been scaled down, it does not need more than the desired number. Those that are up are killed
         // last.
         let surplus = running.len().saturating_sub(desired);
-        running.sort_by_key(|&instance| instances.kill_order(app, instance));
+        running.order_by_key(|&instance| instances.kill_order(app, instance));
         killed.extend(running.into_iter().take(spare.max(replaceable_not_up).max(surplus)));
         let (drained, outdated): (Vec<Instance<'_>>, Vec<Instance<'_>>) =
             killed.into_iter().partition(|instance| state.drain_of(instance.task()).is_some());
@@ -384,7 +385,7 @@ impl<'a> Instances<'a> {
         if failed.is_empty() {
             return None;
         }
-        failed.sort_by_key(|instance| (instance.has_been_healthy(), Reverse(instance.staged_at()), instance.id()));
+        failed.order_by_key(|instance| (instance.has_been_healthy(), Reverse(instance.staged_at()), instance.id()));
         let remaining = || self.new.iter().chain(&self.old).copied();
         let present = remaining().filter(|&instance| has_failed(instance) || self.counts_as_present(instance)).count();
         let last_failure = record.last_failure.as_ref().map(|last| last.at);

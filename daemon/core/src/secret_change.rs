@@ -6,6 +6,7 @@
 use crate::change::{self, ChangeError, Edit};
 use crate::ids::{DeploymentId, SecretName};
 use crate::job::Job;
+use crate::ordered::Collect;
 use crate::secret::{SECRETS_MAX, SealedValue};
 use crate::state::{ClusterState, Command, NewSecret, Rejection};
 use crate::time::{Millis, Timestamp};
@@ -66,7 +67,7 @@ pub fn plan(
     let mut after = state.clone();
     after.apply(&put).result?;
 
-    let edits = apps.into_iter().map(|app| (app.id.clone(), Edit::Put(Box::new(app.clone())))).collect();
+    let edits = apps.into_iter().map(|app| (app.id.clone(), Edit::Put(Box::new(app.clone())))).collect_map();
     let mut apps = change::plan(&after, change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now })?;
     apps.take_over_steps(&after);
     let mut commands = vec![put];

@@ -1,6 +1,7 @@
 //! Turns the values of a task's secrets into variables. The agent calls it, because only the node has them with the task's others.
 
 use crate::kernel_limits::{self, TooLarge};
+use crate::ordered::Collect;
 use crate::task::{Program, TaskSpec};
 use crate::unit::Environment;
 use std::collections::BTreeMap;
@@ -18,7 +19,7 @@ pub fn secret_variables(spec: &TaskSpec, values: &BTreeMap<&str, &[u8]>) -> Resu
         let why = || format!("the secret of the variable {name} is not text, or has a null character; use it as a file");
         secrets.insert(*name, text.ok_or_else(why)?);
     }
-    let all: BTreeMap<&str, &str> = spec.env.iter().chain(secrets.clone()).collect();
+    let all: BTreeMap<&str, &str> = spec.env.iter().chain(secrets.clone()).collect_map();
     // The node's own program is empty with an image, and the kernel's limits are about the same for any.
     let program = if spec.image.is_some() { Program::Shell(String::new()) } else { spec.program.clone() };
     match kernel_limits::check(&TaskSpec { env: all.clone().into(), program, ..spec.clone() }).into_iter().next() {

@@ -9,6 +9,7 @@
 //! copy and receive the changes. An edge that has lost the leader continues with its copy.
 
 use crate::ids::{AgentId, AppId, TaskId};
+use crate::ordered::Collect;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -216,9 +217,9 @@ pub const APPS_WITH_ERRORS_MAX: usize = 100;
 impl Services {
     /// Returns the changes that lead to `next`, in an order in which they can be applied.
     pub fn changes_to(&self, next: &Self) -> Vec<ServiceChange> {
-        let apps: BTreeSet<&AppId> = self.apps.keys().chain(next.apps.keys()).collect();
+        let apps: BTreeSet<&AppId> = self.apps.keys().chain(next.apps.keys()).collect_set();
         let apps = apps.into_iter().flat_map(|app| Service::changes(app, self.apps.get(app), next.apps.get(app)));
-        let nodes: BTreeSet<&AgentId> = self.nodes.keys().chain(next.nodes.keys()).collect();
+        let nodes: BTreeSet<&AgentId> = self.nodes.keys().chain(next.nodes.keys()).collect_set();
         let nodes = nodes.into_iter().filter_map(|id| ServiceNode::change(id, self.nodes.get(id), next.nodes.get(id)));
         apps.chain(nodes).collect()
     }

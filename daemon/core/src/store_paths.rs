@@ -10,6 +10,7 @@ use crate::app_spec;
 use crate::download::Source;
 use crate::health::{Checks, Probe};
 use crate::job::Job;
+use crate::ordered::Collect;
 use crate::task::{Program, TaskSpec};
 use crate::template::Template;
 use crate::time::Millis;
@@ -125,7 +126,7 @@ fn of_checks(checks: &Checks) -> impl Iterator<Item = &String> {
 }
 
 fn collect<'a>(texts: impl Iterator<Item = &'a str>) -> BTreeSet<StorePath> {
-    texts.flat_map(in_text).collect()
+    texts.flat_map(in_text).collect_set()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 
 use crate::app::{App, Constraint, Operator, UnreachableStrategy};
 use crate::container::ContainerOptions;
+use crate::ordered::Collect;
 use crate::sandbox::{SERVICES, plain_path};
 use crate::task::TaskSpec;
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,11 +47,11 @@ impl WrittenPaths {
         // A relative one is in the sandbox.
         let volumes = volumes.map(|volume| volume.host_path.as_str()).filter(|path| path.starts_with('/'));
         let opened = properties.get("ReadWritePaths").into_iter().flat_map(|text| text.split_whitespace());
-        let mut paths: BTreeSet<String> = volumes.chain(opened).map(plain_path).collect();
+        let mut paths: BTreeSet<String> = volumes.chain(opened).map(plain_path).collect_set();
         if !paths.is_empty() {
             let shared = shared().unwrap_or_default().split_whitespace().filter(|path| path.starts_with('/')).map(plain_path);
             let exempt: BTreeSet<String> =
-                shared.chain(VOLATILE.iter().chain(SERVICES).map(|path| (*path).to_owned())).collect();
+                shared.chain(VOLATILE.iter().chain(SERVICES).map(|path| (*path).to_owned())).collect_set();
             paths.retain(|path| !is_within_any(path, &exempt));
         }
         Self(paths)

@@ -1,6 +1,7 @@
 //! `docker.parameters`: the options of `docker run` that have a meaning here (docs/images.md#parameters).
 
 use super::paths::check_target;
+use crate::ordered::Order;
 use crate::sandbox::{all_capabilities, check_capability, check_env, check_user, is_capability_of_its_own};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -133,7 +134,7 @@ impl RunOptions {
             };
             errors.extend(result.err().map(|why| (index, why)));
         }
-        errors.sort();
+        errors.order();
         if errors.is_empty() { Ok(options) } else { Err(errors) }
     }
 

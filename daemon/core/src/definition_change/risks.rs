@@ -7,6 +7,7 @@ use crate::app::{App, PortDefinition};
 use crate::data_nodes::{allowed_by_name, names, warn_if_shared, with_data};
 use crate::feature::Feature;
 use crate::ids::AppId;
+use crate::ordered::Collect;
 use crate::services::renamed_port;
 use crate::state::{AppChange, ClusterState};
 use crate::written_paths::{SHARED_LABEL, WrittenPaths};
@@ -18,7 +19,7 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
     let mut warnings = Vec::new();
     // Most changes have no dependencies, and most clusters have many apps.
     let apps = std::cell::LazyCell::new(|| {
-        let mut apps: BTreeSet<&str> = state.apps.keys().map(AppId::as_str).collect();
+        let mut apps: BTreeSet<&str> = state.apps.keys().map(AppId::as_str).collect_set();
         for change in changes {
             _ = if change.to.is_some() { apps.insert(change.id.as_str()) } else { apps.remove(change.id.as_str()) };
         }

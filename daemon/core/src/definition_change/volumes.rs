@@ -3,6 +3,7 @@
 
 use crate::app::App;
 use crate::job::Job;
+use crate::ordered::Collect;
 use crate::state::{ClusterState, Command};
 use crate::volume::{Volume, VolumeOwner, VolumeRequest};
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,7 +75,7 @@ impl<'a> After<'a> {
                 open.extend((*count == 0).then_some(user));
             }
         }
-        waits.into_iter().filter(|(_, count)| *count > 0).map(|(user, _)| user).collect()
+        waits.into_iter().filter(|(_, count)| *count > 0).map(|(user, _)| user).collect_set()
     }
 }
 
@@ -90,7 +91,7 @@ pub(super) fn errors<'a>(
     if defined.clone().all(|(_, requests)| requests.iter().all(VolumeRequest::is_own)) {
         return Vec::new();
     }
-    let after = After { state, changed: removed.map(|owner| (owner, &[][..])).chain(defined).collect() };
+    let after = After { state, changed: removed.map(|owner| (owner, &[][..])).chain(defined).collect_map() };
     let deadlocked = after.deadlocked();
     let mut errors = Vec::new();
     for (user, requests) in &after.changed {

@@ -6,6 +6,7 @@ use super::holds::Hold;
 use crate::agent::Agent;
 use crate::ids::{AgentId, AppId, Role};
 use crate::matcher::utilization_of;
+use crate::ordered::Order;
 use crate::quota::unreserved_part;
 use crate::reservation::Transfer;
 use crate::resource_sum::ResourceSum;
@@ -299,7 +300,7 @@ impl AgentCapacities {
         self.change(id, |capacity| {
             capacity.held.retain(|held| held.hold.app != *app);
             capacity.held.extend(hold.map(|hold| Held { hold, resources: Pools::default(), tasks: 0 }));
-            capacity.held.sort_by(|a, b| (a.hold.version, &a.hold.app).cmp(&(b.hold.version, &b.hold.app)));
+            capacity.held.order_by(|a, b| (a.hold.version, &a.hold.app).cmp(&(b.hold.version, &b.hold.app)));
         });
         is_schedulable
     }

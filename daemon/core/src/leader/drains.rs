@@ -13,6 +13,7 @@ use super::timers::Timers;
 use crate::agent::Reachability;
 use crate::draining;
 use crate::ids::{AgentId, AppId, JobName};
+use crate::ordered::Collect;
 use crate::quota::unreserved_part;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::Scalars;
@@ -86,7 +87,7 @@ impl Drains {
     pub(super) fn kill_unmoved_tasks(&mut self, state: &ClusterState, changes: &Changes, now: Timestamp) -> Vec<Command> {
         let deadlines = &mut self.deadlines;
         let changed = changes.agents.iter().filter(|agent| state.is_draining(agent) || deadlines.contains(agent));
-        let mut agents: BTreeSet<AgentId> = changed.cloned().collect();
+        let mut agents: BTreeSet<AgentId> = changed.cloned().collect_set();
         agents.extend(std::iter::from_fn(|| deadlines.pop(now)));
         let mut commands = Vec::new();
         for agent in &agents {
@@ -156,10 +157,10 @@ impl Drains {
             }
             _ => None,
         });
-        let mut killed: BTreeSet<&str> = killed.map(|task| task.spec.workload.name()).collect();
+        let mut killed: BTreeSet<&str> = killed.map(|task| task.spec.workload.name()).collect_set();
         for agent in self.deadlines.keys() {
             let by_app: BTreeMap<&str, &Task> =
-                state.tasks_of_agent(agent).map(|task| (task.spec.workload.name(), task)).collect();
+                state.tasks_of_agent(agent).map(|task| (task.spec.workload.name(), task)).collect_map();
             if by_app.keys().all(|app| !killed.contains(app)) && waits_for(state, agent, now).is_none() {
                 killed.extend(by_app.keys());
                 commands.extend(by_app.values().map(|task| kill_drained(task.id.clone(), IMMOVABLE, now)));

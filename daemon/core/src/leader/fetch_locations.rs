@@ -4,6 +4,7 @@
 
 use crate::ids::AgentId;
 use crate::image::ImageName;
+use crate::ordered::Collect;
 use crate::store_paths::StorePath;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -40,7 +41,7 @@ struct Locations {
 impl FetchLocations {
     /// The agents that probably have this.
     pub(super) fn agents_with(&self, fetched: &Fetched) -> BTreeSet<AgentId> {
-        self.entries.get(fetched).into_iter().flat_map(|entry| entry.agents.iter().cloned()).collect()
+        self.entries.get(fetched).into_iter().flat_map(|entry| entry.agents.iter().cloned()).collect_set()
     }
 
     /// Records that `agent` has this, or is about to fetch it.

@@ -15,6 +15,7 @@ use crate::health::Verdict;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
 use crate::json::json_bytes;
 use crate::kernel_limits;
+use crate::ordered::Collect;
 use crate::reservation::{RESERVATIONS_MAX, ReservationChange, Transfer, VOLUMES_MAX};
 use crate::resources::Scalars;
 use crate::state::{ClusterState, Command};
@@ -319,7 +320,7 @@ impl Scheduler {
         launches: &mut Launches<'_>,
     ) {
         let is_own = |id: &&OfferId| self.frameworks.book.get(id).is_some_and(|offer| offer.framework == *framework);
-        let own: BTreeSet<OfferId> = offers.iter().filter(is_own).cloned().collect();
+        let own: BTreeSet<OfferId> = offers.iter().filter(is_own).cloned().collect_set();
         let ended: Vec<Arc<Offer>> = own.iter().filter_map(|id| self.end_offer(id)).collect();
         if operations.is_empty() {
             for offer in &ended {
@@ -467,7 +468,7 @@ fn names_launched_task(call: &FrameworkCall, commands: &[Command]) -> bool {
         FrameworkCall::Reconcile { framework, tasks } => (framework, tasks.as_slice()),
         _ => return false,
     };
-    let names: BTreeSet<&str> = tasks.iter().map(|task| task.name.as_str()).collect();
+    let names: BTreeSet<&str> = tasks.iter().map(|task| task.name.as_str()).collect_set();
     commands.iter().flat_map(Command::launches).any(|launch| match &launch.spec.workload {
         Workload::Framework { framework: owner, task, .. } => owner == framework && names.contains(task.as_str()),
         _ => false,

@@ -9,6 +9,7 @@ use crate::app::App;
 use crate::data_nodes::DataNodes;
 use crate::ids::{AgentId, AppId, Role};
 use crate::matcher::{PortRequest, port_requests};
+use crate::ordered::Collect;
 use crate::resources::{Ports, Scalars};
 use crate::state::ClusterState;
 use crate::task::Task;
@@ -76,7 +77,7 @@ pub(super) fn holds_of(state: &ClusterState, app: &App) -> BTreeMap<AgentId, Hol
 fn vacancies<'a>(state: &'a ClusterState, app: &App) -> Vec<(AgentId, Option<&'a Task>)> {
     if !app.has_own_volumes() {
         let Some(nodes) = DataNodes::of(state, app, |_| false) else { return Vec::new() };
-        let stopping: BTreeMap<&AgentId, &Task> = state.tasks_of_app(&app.id).map(|task| (&task.agent, task)).collect();
+        let stopping: BTreeMap<&AgentId, &Task> = state.tasks_of_app(&app.id).map(|task| (&task.agent, task)).collect_map();
         return nodes.vacant().map(|agent| (agent.clone(), stopping.get(agent).copied())).collect();
     }
     let owner = VolumeOwner::App(app.id.clone());

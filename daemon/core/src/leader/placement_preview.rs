@@ -11,6 +11,7 @@ use crate::data_nodes::DataNodes;
 use crate::ids::{AgentId, Role};
 use crate::job::Job;
 use crate::matcher::{NoMatchReason, Offered, Requirements, count_tasks, no_match_reasons};
+use crate::ordered::Collect;
 use crate::quota::{QuotaReason, unreserved_part};
 use crate::resources::{Pools, Scalars};
 use crate::state::ClusterState;
@@ -58,11 +59,11 @@ pub(super) fn name_old_instances<'a>(
     reasons: impl Iterator<Item = (&'a AgentId, &'a mut Vec<NoMatchReason>)>,
 ) {
     let old: BTreeMap<&AgentId, &Task> =
-        state.tasks_of_app(&app.id).filter(|task| is_old(task)).map(|task| (&task.agent, task)).collect();
+        state.tasks_of_app(&app.id).filter(|task| is_old(task)).map(|task| (&task.agent, task)).collect_map();
     if old.is_empty() {
         return;
     }
-    let mut reasons: BTreeMap<&AgentId, &mut Vec<NoMatchReason>> = reasons.collect();
+    let mut reasons: BTreeMap<&AgentId, &mut Vec<NoMatchReason>> = reasons.collect_map();
     if reasons.values().any(|reasons| reasons.is_empty()) {
         return;
     }

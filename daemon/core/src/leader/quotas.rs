@@ -10,6 +10,7 @@
 
 use super::offers::Offer;
 use crate::ids::Role;
+use crate::ordered::Collect;
 use crate::quota::{Limit, Quota, QuotaReason, QuotaResource, unreserved_part};
 use crate::resource_sum::ResourceSum;
 use crate::resources::{Allocation, Scalars};
@@ -60,7 +61,7 @@ impl Quotas {
             self.records = state.roles.clone();
             let quotas = state.roles.iter().filter_map(|(role, record)| Some((role, record.quota.clone()?)));
             let unused = |quota| RoleQuota { quota, consumed: Scalars::ZERO, offered: Scalars::ZERO };
-            self.by_role = quotas.map(|(role, quota)| (role.clone(), unused(quota))).collect();
+            self.by_role = quotas.map(|(role, quota)| (role.clone(), unused(quota))).collect_map();
             if !self.by_role.is_empty() {
                 offers.for_each(|offer| self.add_offer(offer));
             }

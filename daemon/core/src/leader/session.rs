@@ -10,6 +10,7 @@ use crate::agent::{ABSENCE_MAX, AgentInfo, Reachability};
 use crate::feature::Feature;
 use crate::health::Health;
 use crate::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
+use crate::ordered::Collect;
 use crate::reservation::volume_keys;
 use crate::state::{ClusterState, ClusterVersion, Command, supported_version};
 use crate::task::{Task, TaskState, TaskStatus, Workload};
@@ -313,9 +314,9 @@ impl Session {
         let all = || state.tasks_of_agent(&self.agent);
         let to_kill = all().filter(|task| task.kill.is_some() && !was_sent(&task.id));
         let drains: BTreeMap<TaskId, Drain> =
-            to_kill.filter_map(|task| Some((task.id.clone(), self.drain(state, task)?))).collect();
+            to_kill.filter_map(|task| Some((task.id.clone(), self.drain(state, task)?))).collect_map();
         let is_killed = |task: &Task| task.kill.is_some() && !drains.contains_key(&task.id);
-        let now: BTreeMap<TaskId, bool> = all().map(|task| (task.id.clone(), is_killed(task))).collect();
+        let now: BTreeMap<TaskId, bool> = all().map(|task| (task.id.clone(), is_killed(task))).collect_map();
         let has_changed = |id: &TaskId, is_killed: bool| before.is_none_or(|before| before.get(id) != Some(&is_killed));
         let tasks = all().filter(|task| has_changed(&task.id, is_killed(task))).map(|task| TaskAssignment {
             id: task.id.clone(),
@@ -329,7 +330,7 @@ impl Session {
             full: before.is_none(),
             tasks: tasks.collect(),
             removed: before.into_iter().flatten().map(|(id, _)| id).filter(|id| !now.contains_key(*id)).cloned().collect(),
-            volumes: volume_keys(&agent.reservations).collect(),
+            volumes: volume_keys(&agent.reservations).collect_set(),
         };
         self.sent = Some((agent.generation, now));
         self.drains = drains;

@@ -7,6 +7,7 @@
 use super::paths::{OF_DROVER, SERVICES, SYSTEMD, plain};
 use super::property::may_notify;
 use super::value::PropertyValue;
+use crate::ordered::Collect;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The parts that stay visible: the journal, and lookups of hosts and users.
@@ -26,9 +27,9 @@ pub fn hide(
     skeleton: &str,
 ) {
     let opened: BTreeSet<String> =
-        properties.get("ReadWritePaths").into_iter().flat_map(|text| text.split_whitespace()).map(plain).collect();
+        properties.get("ReadWritePaths").into_iter().flat_map(|text| text.split_whitespace()).map(plain).collect_set();
     let closed = SERVICES.iter().filter(|path| !opened.contains(**path) && **path != SYSTEMD);
-    let hidden: BTreeSet<&str> = closed.chain(OF_DROVER).chain(own).copied().collect();
+    let hidden: BTreeSet<&str> = closed.chain(OF_DROVER).chain(own).copied().collect_set();
     // The prefix `-` ignores paths that this node does not have.
     add(resolved, "InaccessiblePaths", hidden.into_iter().map(|path| format!("-{path}")));
     // ProtectSystem=strict does not cover separate mounts such as /run.

@@ -3,6 +3,7 @@
 
 use super::{Instances, ReplacementLimits, next_launch_at};
 use crate::instance::Instance;
+use crate::ordered::Order;
 use crate::settling::{Settling, is_outdated};
 use crate::state::{AppRecord, ClusterState};
 use crate::task::TaskState;
@@ -69,13 +70,13 @@ pub fn replacements<'a>(
     let is_waiting = state.deployments_of(&app.id).any(|deployment| deployment.waiting_apps().contains(&app.id));
 
     let mut new = instances.new.clone();
-    new.sort_by_key(|&instance| (!instances.is_up(instance), instance.staged_at(), instance.id()));
+    new.order_by_key(|&instance| (!instances.is_up(instance), instance.staged_at(), instance.id()));
     let mut old: Vec<Instance<'_>> = state
         .instances_of_app(&app.id)
         .filter(|&instance| instance.is_being_killed() && is_outdated(state, app, instance))
         .collect();
     let mut remaining = instances.old.clone();
-    remaining.sort_by_cached_key(|&instance| instances.kill_order(app, instance));
+    remaining.order_by_key(|&instance| instances.kill_order(app, instance));
     old.extend(remaining);
 
     let launchable = desired.min(instances.new_max(app));

@@ -9,6 +9,7 @@
 
 use super::{RoutingError, ServiceDefinition, ServicePort};
 use crate::ids::AppId;
+use crate::ordered::Collect;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Bound;
@@ -456,5 +457,5 @@ fn is_name(value: &str) -> bool {
 }
 
 fn groups(value: &str) -> BTreeSet<String> {
-    value.split(',').map(str::trim).filter(|group| !group.is_empty()).map(str::to_owned).collect()
+    value.split(',').map(str::trim).filter(|group| !group.is_empty()).map(str::to_owned).collect_set()
 }

@@ -7,6 +7,7 @@ use crate::app::{App, PortDefinition};
 use crate::event::{Event, EventKind};
 use crate::health::Probe;
 use crate::ids::{AgentId, AppId};
+use crate::ordered::Collect;
 use crate::settling::Settling;
 use crate::state::{AppRecord, ClusterState};
 use crate::task::{TaskState, Workload};
@@ -47,8 +48,8 @@ impl Tracker {
     }
 
     fn with_all(mut self, state: &ClusterState, now: Timestamp) -> Self {
-        let apps = state.apps.keys().chain(state.apps_with_tasks()).cloned().collect();
-        self.update(state, ChangedObjects { apps, agents: state.agents.keys().cloned().collect() }, now);
+        let apps = state.apps.keys().chain(state.apps_with_tasks()).cloned().collect_set();
+        self.update(state, ChangedObjects { apps, agents: state.agents.keys().cloned().collect_set() }, now);
         self
     }
 
@@ -187,7 +188,7 @@ fn add_closing_ports(state: &ClusterState, app: &AppId, service: &mut Option<Ser
         let Some(address) = task.address.filter(|_| !has_service || task.kill.is_some()) else { continue };
         let draining = || ServiceInstance { address, ports: Vec::new(), state: InstanceState::Draining };
         let ports = &mut service.get_or_insert_default().instances.entry(task.id.clone()).or_insert_with(draining).ports;
-        let known: BTreeSet<u16> = ports.iter().copied().collect();
+        let known: BTreeSet<u16> = ports.iter().copied().collect_set();
         ports.extend(task.allocation.ports.iter().filter(|port| !known.contains(port)));
     }
 }
@@ -203,7 +204,7 @@ impl ServiceDefinition {
                 Probe::Http { request, .. } if !request.is_tls => app.checked_port(request.endpoint),
                 Probe::Http { .. } | Probe::Tcp(_) | Probe::Command(_) => None,
             })
-            .collect();
+            .collect_set();
         let port = |(index, port): (usize, &PortDefinition)| {
             let has_protocol = |wanted| port.protocol.split(',').any(|protocol| protocol.trim() == wanted);
             ServicePort {

@@ -11,6 +11,7 @@ use crate::feature::Feature;
 use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::notice::{Cause, Notice, Subject};
+use crate::ordered::Collect;
 use crate::table::Table;
 use crate::task::Task;
 use std::collections::BTreeSet;
@@ -44,7 +45,7 @@ impl ClusterState {
             return Err(Rejection::Stale("the set of apps".into()));
         }
         let locked_by: BTreeSet<&DeploymentId> =
-            deployment.apps().iter().filter_map(|app| self.index.locked_by.get(*app)).collect();
+            deployment.apps().iter().filter_map(|app| self.index.locked_by.get(*app)).collect_set();
         let conflicts: Vec<DeploymentId> = locked_by.into_iter().cloned().collect();
         if !conflicts.is_empty() && !force {
             return Err(Rejection::Locked(conflicts));

@@ -9,6 +9,7 @@ use crate::job::{Job, Run};
 use crate::json::json_bytes;
 use crate::notice::{Alarm, Cause, Notice, Queue, Receipt, Subject};
 use crate::notifier::{NAMED_MAX, is_mail_address};
+use crate::ordered::Collect;
 use crate::run_spec;
 use crate::time::{Millis, Timestamp};
 use std::collections::BTreeSet;
@@ -57,11 +58,13 @@ impl ClusterState {
     fn addressees(&self, subject: &Subject) -> BTreeSet<Addressee> {
         let named = |name: &NotifierName| (name.clone(), None);
         match subject {
-            Subject::App(id) => self.apps.get(id).iter().flat_map(|record| &record.app.notify.notifiers).map(named).collect(),
+            Subject::App(id) => {
+                self.apps.get(id).iter().flat_map(|record| &record.app.notify.notifiers).map(named).collect_set()
+            }
             Subject::Job(name) => self.jobs.get(name).map_or_else(BTreeSet::new, |entry| {
-                entry.job.notify.notifiers.iter().map(named).chain(self.owners_of(&entry.job)).collect()
+                entry.job.notify.notifiers.iter().map(named).chain(self.owners_of(&entry.job)).collect_set()
             }),
-            Subject::Node(_) => self.notifiers.values().filter(|one| one.nodes).map(|one| named(&one.name)).collect(),
+            Subject::Node(_) => self.notifiers.values().filter(|one| one.nodes).map(|one| named(&one.name)).collect_set(),
         }
     }
 

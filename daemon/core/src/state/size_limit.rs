@@ -15,6 +15,7 @@ use super::byte_counts::{
     AppBytes, ByteCounts, JobBytes, bytes_of_framework, bytes_of_reservations, bytes_of_secret, bytes_of_updates,
 };
 use super::{ClusterState, Command, Rejection};
+use crate::ordered::Order;
 use std::fmt;
 
 /// Number of apps and jobs in the message about a full state.
@@ -44,7 +45,7 @@ impl ClusterState {
         let apps = byte_counts.apps().map(|(id, bytes)| (bytes, "app", id.as_str()));
         let jobs = byte_counts.jobs().map(|(name, bytes)| (bytes, "job", name.as_str()));
         let mut all: Vec<_> = apps.chain(jobs).collect();
-        all.sort_unstable_by(|a, b| b.cmp(a));
+        all.order_by(|a, b| b.cmp(a));
         let largest = all.iter().take(LARGEST_SHOWN).map(|(bytes, kind, name)| format!("{kind} {name} ({})", Bytes(*bytes)));
         largest.collect::<Vec<_>>().join(", ")
     }

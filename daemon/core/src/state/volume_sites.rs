@@ -7,6 +7,7 @@
 use super::{ClusterState, Rejection};
 use crate::framework::Launch;
 use crate::ids::{AgentId, VolumeId};
+use crate::ordered::Collect;
 use crate::task::Task;
 use crate::time::Timestamp;
 use crate::volume::{BoundVolume, VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
@@ -157,7 +158,7 @@ impl ClusterState {
             (Some(BoundVolume { id, is_new }), None) => *is_new && !self.volumes.contains_key(id),
             (None, _) => false,
         };
-        let ids: BTreeSet<&VolumeId> = launch.spec.volume_ids().collect();
+        let ids: BTreeSet<&VolumeId> = launch.spec.volume_ids().collect_set();
         let is_valid = site.wait.is_none()
             && site.agent().is_none_or(|agent| *agent == launch.agent)
             && ids.len() == requests.len()

@@ -7,6 +7,7 @@ use crate::ids::{AgentId, FrameworkId, Role};
 use crate::leader::capacities::AgentCapacity;
 use crate::leader::offers::{Filters, Offer};
 use crate::leader::{LaunchQueue, Scheduler};
+use crate::ordered::Collect;
 use crate::quota::Limit;
 use crate::resources::Ports;
 use crate::table::Table;
@@ -95,7 +96,7 @@ impl SubscribedFrameworks {
             return reasons;
         }
         let own = offers.iter().filter(|offer| offer.framework == framework.id);
-        let offered: BTreeSet<&AgentId> = own.map(|offer| &offer.agent).collect();
+        let offered: BTreeSet<&AgentId> = own.map(|offer| &offer.agent).collect_set();
         for (id, capacity) in queue.capacities.iter().filter(|(id, _)| !offered.contains(id)) {
             let (reason, until) = self.reason(framework, &roles, queue, id, capacity);
             let group = reasons.entry(reason).or_default();

@@ -21,6 +21,7 @@ use crate::leader::launch::scalars_of;
 use crate::leader::offers::Offer;
 use crate::leader::queue::QueuePosition;
 use crate::leader::{LAUNCHES_MAX, Scheduler};
+use crate::ordered::Collect;
 use crate::quota::{Limit, unreserved_part};
 use crate::released_ports::ReleasedPorts;
 use crate::resources::{CustomResources, Pool, Pools, Ports, Scalars};
@@ -242,8 +243,8 @@ impl Scheduler {
     fn clients(&mut self, state: &ClusterState) -> Clients {
         let by_role = self.frameworks.by_role(state);
         let shares: BTreeMap<Role, Share> =
-            by_role.keys().map(|role| (role.clone(), self.share_of_role(state, role))).collect();
-        let roles = shares.iter().map(|(role, share)| (share.clone(), role.clone())).collect();
+            by_role.keys().map(|role| (role.clone(), self.share_of_role(state, role))).collect_map();
+        let roles = shares.iter().map(|(role, share)| (share.clone(), role.clone())).collect_set();
         Clients { by_role, roles, shares, ..Clients::default() }
     }
 
@@ -309,7 +310,7 @@ impl Scheduler {
             dominant_share(used.map_or(&Scalars::ZERO, |(_, used)| used), &self.capacities.total())
         };
         let frameworks = clients.get(role).into_iter().flatten();
-        frameworks.map(|framework| (share_of(framework), framework.clone())).collect()
+        frameworks.map(|framework| (share_of(framework), framework.clone())).collect_set()
     }
 
     /// Roles that use less than they are guaranteed come first.

@@ -5,6 +5,7 @@ use super::messages::FrameworkEvent;
 use crate::framework::StatusUpdates;
 use crate::ids::TaskId;
 use crate::leader::timers::Timers;
+use crate::ordered::Collect;
 use crate::state::ClusterState;
 use crate::table::Table;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +32,7 @@ impl SentUpdates {
     pub(super) fn take_due(&mut self, state: &ClusterState, now: Duration) -> BTreeSet<TaskId> {
         let before = std::mem::replace(&mut self.last, state.status_updates.clone());
         let changes = state.status_updates.changes_since(&before);
-        let mut due: BTreeSet<TaskId> = changes.map(|(task, ..)| task.clone()).collect();
+        let mut due: BTreeSet<TaskId> = changes.map(|(task, ..)| task.clone()).collect_set();
         while let Some(task) = self.repeats.pop(now) {
             if let Some((_, count)) = self.sent.get_mut(&task) {
                 *count += 1;
