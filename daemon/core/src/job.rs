@@ -243,13 +243,16 @@ impl JobRecord {
         if self.errors_since_success == 0 {
             return None;
         }
-        let ended = self.history.iter().rev().filter_map(|run| match run.state {
-            RunState::Done { state, at } => Some((state, at)),
+        self.failures_since_success().next().map(|(_, at)| at).or(self.last_error)
+    }
+
+    /// The runs in its history that have failed after its last success, each with its end, oldest first.
+    pub(crate) fn failures_since_success(&self) -> impl Iterator<Item = (&Run, Timestamp)> {
+        self.history.iter().filter_map(|run| match run.state {
+            RunState::Done { state: TaskState::Finished | TaskState::Killed | TaskState::Dropped, .. } => None,
+            RunState::Done { at, .. } if Some(at) > self.last_success => Some((run, at)),
             _ => None,
-        });
-        let since_success = ended.take_while(|(_, at)| self.last_success.is_none_or(|success| *at > success));
-        let failures = since_success.filter(|(state, _)| !matches!(state, TaskState::Killed | TaskState::Dropped));
-        failures.last().map(|(_, at)| at).or(self.last_error)
+        })
     }
 
     /// The median duration of the successful runs in its history.

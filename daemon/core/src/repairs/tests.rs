@@ -435,3 +435,14 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_success_for_an_older_slot_is_no_recovery() {
+    let mut story = Story::new("a");
+    let record = |story: &Story| story.state.jobs["a"].record.clone();
+    story.tell("-a backfill,a,7,8 ...");
+    let failing = record(&story);
+    assert_eq!((failing.success_count, failing.errors_since_success, failing.last_success), (2, 1, None));
+    story.tell("rerun,a ...");
+    assert_eq!((record(&story).success_count, record(&story).errors_since_success), (3, 0));
+}

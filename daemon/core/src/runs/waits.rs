@@ -39,6 +39,8 @@ pub enum Wait {
     Run(RunId),
     /// Its job has `everyNode`, and no node can take a run.
     Nodes,
+    /// Its task is on the node with this host name, which is unreachable.
+    Unreachable(String),
 }
 
 /// What a run waits for, if anything. Only call this to answer a request.
@@ -47,6 +49,11 @@ pub fn wait_of(state: &ClusterState, run: &Run) -> Option<Wait> {
     let replaced = |run: &Run| (run.stopped == Some(StopReason::Replaced)).then(|| Wait::Replaced(run.id.clone()));
     if run.awaits_callback() {
         return Some(Wait::Callback { task: task_id(run), until: callbacks::deadline(job, run) });
+    }
+    if let RunState::Active { task } = &run.state
+        && let Some(task) = state.tasks.get(task).filter(|task| task.unreachable_since.is_some())
+    {
+        return Some(Wait::Unreachable(task.host.clone()));
     }
     if !matches!(run.state, RunState::Queued { .. }) {
         return replaced(run).filter(|_| run.is_live());
@@ -94,6 +101,9 @@ impl fmt::Display for Wait {
             }
             Self::Replaced(run) => write!(f, "{run} is replaced, and has not terminated yet"),
             Self::Run(run) => write!(f, "it waits until {run} has finished"),
+            Self::Unreachable(host) => {
+                write!(f, "its node {host} is unreachable; the attempt is lost unless the node returns in time")
+            }
             Self::Nodes => write!(f, "it waits for a node that is reachable, is not cordoned, and fits its constraints"),
         }
     }

@@ -68,9 +68,15 @@ impl ClusterState {
         Ok(())
     }
 
-    /// Reports skipped slots. Those that the definition does not expect cause a notice.
+    /// Reports skipped slots. Those that the definition does not expect cause a notice, one for each reason and hour.
     pub(super) fn record_skip(&mut self, skipped: Skipped, events: &mut EventSink) {
         let Some(entry) = self.jobs.get_mut(&skipped.job) else { return };
+        let hour = |slot: Timestamp| slot.0.div_euclid(3_600_000);
+        let is_repeated = entry
+            .record
+            .last_skipped
+            .as_ref()
+            .is_some_and(|before| before.reason == skipped.reason && hour(before.last) == hour(skipped.last));
         if entry.record.last_skipped.as_ref().is_none_or(|before| before.last <= skipped.last) {
             entry.record.last_skipped = Some(skipped.clone());
         }
@@ -79,7 +85,7 @@ impl ClusterState {
             SkipReason::Deadline => Some("not launched before the startDeadline"),
             SkipReason::Missed | SkipReason::Overlap | SkipReason::Requested => None,
         };
-        if let Some(reason) = reason.filter(|_| !self.notifiers.is_empty()) {
+        if let Some(reason) = reason.filter(|_| !is_repeated && !self.notifiers.is_empty()) {
             let detail = match skipped.count {
                 1 => format!("its slot was {reason}"),
                 count => format!("{count} slots until {} were {reason}", skipped.last),

@@ -144,18 +144,20 @@ impl ClusterState {
         let release = if run.siblings.is_some() { is_soft || counted == RunOutcome::Succeeded } else { release };
         let disabled_after =
             entry.filter(|_| counted == RunOutcome::Failed && run.repair.is_none()).and_then(failures_at_limit);
+        let is_up_to_date = entry.is_none_or(|entry| !entry.record.has_failed_after(&run));
         if let Some(failures) = disabled_after {
             let message = format!("the job is disabled after {failures} consecutive failures; {}", run.message);
             self.notify_of_outcome(&run.job, Some(&Run { message, ..run.clone() }), RunOutcome::Failed, at);
         } else if outcome == RunOutcome::Failed {
             self.notify_of_outcome(&run.job, Some(&run), outcome, at);
-        } else if counted == RunOutcome::Succeeded {
+        } else if counted == RunOutcome::Succeeded && is_up_to_date {
             self.notify_of_outcome(&run.job, Some(&run), counted, at);
         }
         if let Some(entry) = self.jobs.get_mut(&run.job) {
             let record = &mut entry.record;
             match counted {
-                RunOutcome::Succeeded => record.count_success(at),
+                RunOutcome::Succeeded if is_up_to_date => record.count_success(at),
+                RunOutcome::Succeeded => record.success_count += 1,
                 RunOutcome::Failed => {
                     record.error_count += 1;
                     record.errors_since_success += 1;
@@ -281,6 +283,16 @@ fn failures_at_limit(JobEntry { job, record }: &JobEntry) -> Option<u64> {
 }
 
 impl JobRecord {
+    /// Whether a run is that of a repair, and the job has failed for a later slot. Then its success is no recovery.
+    fn has_failed_after(&self, run: &Run) -> bool {
+        if run.repair.is_none() || self.errors_since_success == 0 {
+            return false;
+        }
+        // A long backfill removes the failure from the history.
+        let newest_regular = || self.parent_slots.values().copied().max().max(self.last_slot);
+        self.failures_since_success().map(|(failed, _)| failed.slot).max().or_else(newest_regular) > Some(run.slot)
+    }
+
     fn count_success(&mut self, at: Timestamp) {
         self.success_count += 1;
         self.errors_since_success = 0;

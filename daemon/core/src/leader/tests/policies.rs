@@ -110,6 +110,8 @@ fn a_queued_run_is_skipped_at_its_deadline_with_a_notice() {
     assert_eq!((sim.state.runs.len(), sim.headlines()), (0, vec!["job huge did not start".to_owned()]));
     let record = &sim.state.jobs["huge"].record;
     assert!(record.history[0].is_skipped() && record.last_skipped.is_some() && record.error_count == 0, "{record:?}");
+    sim.pass_with_decisions(10);
+    assert_eq!((sim.state.jobs["huge"].record.history.len(), sim.headlines().len()), (2, 1), "one notice in an hour");
 }
 
 #[test]

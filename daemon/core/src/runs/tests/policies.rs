@@ -101,6 +101,15 @@ fn a_backlog_ends_although_its_runs_are_longer_than_the_period() {
 }
 
 #[test]
+fn a_run_on_an_unreachable_node_says_so() {
+    let mut cluster = TestCluster::with(&[tick(|_| {})]);
+    cluster.pass(10);
+    cluster.apply(Command::MarkAgentUnreachable { agent: AgentId::new("a1"), at: cluster.now });
+    let run = cluster.state.runs.values().next().unwrap();
+    assert_eq!(wait_of(&cluster.state, run), Some(Wait::Unreachable("n1".into())));
+}
+
+#[test]
 fn enabling_a_job_ends_a_requested_skip() {
     let mut cluster = TestCluster::with(&[tick(|_| {})]);
     cluster.apply(skip_next(&cluster.state, &name("tick"), Some(at("2062-01-06T00:00:00Z")), cluster.now).unwrap());
