@@ -94,16 +94,6 @@ impl Reader {
         }
     }
 
-    /// The finished runs of a job that belong to a slot, newest first.
-    pub fn runs_of_slot(&self, entry: &JobEntry, slot: Timestamp) -> Vec<Run> {
-        self.rows(entry, ALL_TIMES).filter(|row| row.slot == slot).filter_map(|row| self.run(&row)).collect()
-    }
-
-    /// The last `count` finished runs of a job, newest first.
-    pub fn newest_runs(&self, entry: &JobEntry, count: usize) -> Vec<Run> {
-        self.rows(entry, ALL_TIMES).filter_map(|row| self.run(&row)).take(count).collect()
-    }
-
     /// For Chronos' statistics: the milliseconds from queued to finished of a job's successes. Like Chronos, it takes the newest 1028.
     pub fn success_times(&self, entry: &JobEntry) -> Vec<u64> {
         let successes = self.rows(entry, ALL_TIMES).filter(|row| row.outcome == Outcome::Succeeded);

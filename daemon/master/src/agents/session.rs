@@ -7,7 +7,7 @@ use crate::services::{EncodedUpdate, ServiceSubscription, ServiceWatcher, Unconf
 use crate::{clock, metrics};
 use drover_api::agent::{AgentMessage, EncodedServices, MasterMessage, NoSharedProtocol, NotLeader, Protocols};
 use drover_api::drover as api;
-use drover_consensus::Consensus;
+use drover_consensus::{Consensus, tasks};
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::leader::edges::next_revision;
 use drover_core::leader::session::{self, SessionEffect, SessionInput, SessionOutput};
@@ -71,7 +71,7 @@ impl Agents {
             sent_membership: None,
         };
         let span = info_span!("session", agent_id = %agent, number);
-        tokio::spawn(session.run(request.into_body()).instrument(span));
+        tasks::spawn(session.run(request.into_body()).instrument(span));
         // The agent stays connected while it receives data. So the response must stop soon after this master has closed the session.
         Response::new(interruptible(messages, |message, to| {
             let before = to.len();

@@ -73,7 +73,7 @@ impl Parameters<'_> {
     }
 
     /// The values of a parameter. `rule` is the error if one is invalid.
-    fn all<T>(&mut self, name: &str, rule: &str, parse: impl Fn(&str) -> Option<T>) -> Vec<T> {
+    fn all<T>(&mut self, name: &str, rule: &str, parse: fn(&str) -> Option<T>) -> Vec<T> {
         let values: Option<Vec<T>> = self.query.iter().filter(|(key, _)| key == name).map(|(_, text)| parse(text)).collect();
         if values.is_none() {
             self.error(name, rule);

@@ -7,20 +7,19 @@ use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
 use bytes::Bytes;
 use drover_api::drover::{self as api, ApiVersion, ValidationError};
-use drover_consensus::ProposeError;
+use drover_consensus::{ProposeError, tasks};
 use drover_core::access;
 use drover_core::feature::Feature;
 use drover_core::ids::JobName;
 use drover_core::repair::{RepairChange, RepairKind, RepairSlot, Step};
 use drover_core::repair_plan::{self, PlanError, Request, Results};
 use drover_core::runs::{self, SkipError};
-use drover_core::schedule::Zone;
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::{Millis, Timestamp};
 use drover_history::{ALL_TIMES, Outcome, Reader};
 use hyper::StatusCode;
 use jiff::civil::{Date, DateTime};
-use jiff::tz::{Offset, TimeZone, TimeZoneDatabase};
+use jiff::tz::TimeZone;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -54,7 +53,7 @@ pub(super) async fn carry_out<T: Send + 'static>(
     let mut more_attempts = 1..ATTEMPTS;
     loop {
         let (shared, grant, name, body) = (Arc::clone(api), caller.grant.clone(), name.to_owned(), body.clone());
-        let planning = tokio::task::spawn_blocking(move || {
+        let planning = tasks::blocking(move || {
             let history = shared.history.reader();
             shared.read(|state| {
                 ProposeError::require(state.version, Feature::Repairs)?;
@@ -214,11 +213,7 @@ impl Input<'_> {
     /// The zone of the schedule that a job has or follows.
     fn zone(&self, job: &JobName) -> TimeZone {
         let roots = repair_plan::scheduled_roots(self.state, job);
-        let zone = roots.first().and_then(|root| root.job.schedules().next()).and_then(|schedule| match &schedule.zone {
-            Zone::Offset(seconds) => Offset::from_seconds(*seconds).ok().map(TimeZone::fixed),
-            Zone::Named(name) => TimeZoneDatabase::bundled().get(name).ok(),
-        });
-        zone.unwrap_or(TimeZone::UTC)
+        roots.first().and_then(|root| root.job.schedules().next()?.zone.time_zone()).unwrap_or(TimeZone::UTC)
     }
 
     fn times(&self, job: &JobName, path: &str, text: &str) -> Result<RangeInclusive<Timestamp>, ValidationError> {
@@ -300,6 +295,7 @@ mod tests {
     use drover_core::job::{Job, Trigger};
     use drover_core::job_change::{DefinitionRules, plan_put};
     use drover_core::task::Program;
+    use jiff::tz::TimeZoneDatabase;
 
     fn state_with_daily_job() -> (ClusterState, Timestamp) {
         let now = Timestamp::parse("2026-12-27T12:00:00Z").unwrap();
