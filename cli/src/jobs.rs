@@ -16,6 +16,7 @@ use crate::warning::warn;
 use crate::{graph, logs, text, wait, why};
 use clap::ValueEnum;
 use drover_api::drover::{ApplyRequest, ChangeKind, Job, JobDetail, JobState, Run, RunRequest, RunState, TaskState};
+use drover_api::ordered::Order;
 use drover_api::routes;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -166,7 +167,7 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
     let reply = context.client.call(routes::ListJobs::at()).await?;
     let jobs = reply.decode()?.jobs;
     let mut order: Vec<(&Job, Value)> = jobs.iter().zip(reply.items("jobs").iter().cloned()).collect();
-    order.sort_by(|(a, _), (b, _)| (a.next.is_none(), a.next, &a.name).cmp(&(b.next.is_none(), b.next, &b.name)));
+    order.order_by(|(a, _), (b, _)| (a.next.is_none(), a.next, &a.name).cmp(&(b.next.is_none(), b.next, &b.name)));
     let (sorted, items): (Vec<&Job>, Vec<Value>) = order.into_iter().unzip();
     let screen = &context.screen;
     let listing = Listing {

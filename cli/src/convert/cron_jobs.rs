@@ -191,7 +191,12 @@ impl Machine {
         fields.extend((!env.is_empty()).then(|| ("env", json!(env))));
         fields.extend(self.node.as_ref().map(|node| ("constraints", json!([["hostname", "IS", node]]))));
         if !is_app {
-            fields.extend([("retries", json!(0)), ("missed", json!("skip")), ("overlap", json!("allow"))]);
+            fields.extend([
+                ("retries", json!(0)),
+                ("missed", json!("skip")),
+                ("startDeadline", json!("1min")),
+                ("overlap", json!("allow")),
+            ]);
             fields.extend(delay.filter(|minutes| minutes != "0").map(|minutes| ("spread", json!(format!("{minutes}min")))));
             fields.extend(self.owner(&mail_to.unwrap_or_default(), &mut differences));
         }
@@ -203,7 +208,9 @@ impl Machine {
         let mut definition = Definition { source, list, fields, comments: entry.comments.clone(), differences };
         // A date such as 31 February is the usual way to keep a line without running it.
         if definition.errors().iter().any(|error| error.contains("never comes")) {
-            definition.fields.retain(|(name, _)| !["schedule", "scheduleTimeZone", "missed", "spread"].contains(name));
+            definition
+                .fields
+                .retain(|(name, _)| !["schedule", "scheduleTimeZone", "missed", "startDeadline", "spread"].contains(name));
             definition.fields.push(("parents", json!([])));
             definition.differences.push("its day never comes, so the job only runs on request".into());
         }

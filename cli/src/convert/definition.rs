@@ -20,7 +20,9 @@ pub(super) struct Definition {
 
 impl Definition {
     pub(super) fn json(&self) -> Value {
-        self.fields.iter().cloned().collect()
+        let mut object = serde_json::Map::new();
+        self.fields.iter().for_each(|(name, value)| _ = object.insert((*name).to_owned(), value.clone()));
+        Value::Object(object)
     }
 
     pub(super) fn errors(&self) -> Vec<String> {

@@ -131,8 +131,8 @@ fn table(history: &JobHistory, screen: &Screen) -> Table {
     };
     for run in &history.runs {
         let is_later = |slots: &&SkippedSlots| run.state == RunState::Done && run.ended_at.is_some_and(|end| slots.at > end);
-        while let Some(slots) = skipped.next_if(is_later) {
-            table.row(Some(StatusDot::Off), skipped_row(slots));
+        for slots in joined(&mut std::iter::from_fn(|| skipped.next_if(is_later))) {
+            table.row(Some(StatusDot::Off), skipped_row(&slots));
         }
         table.row(Some(run_dot(run)), cells(run, screen));
         let earlier = run.attempts.iter().rev().skip(usize::from(matches!(run.state, RunState::Done | RunState::Ending)));
@@ -158,8 +158,21 @@ fn table(history: &JobHistory, screen: &Screen) -> Table {
             table.row(Some(run_dot(&as_run)), cells);
         }
     }
-    skipped.for_each(|slots| table.row(Some(StatusDot::Off), skipped_row(slots)));
+    joined(&mut skipped).iter().for_each(|slots| table.row(Some(StatusDot::Off), skipped_row(slots)));
     table
+}
+
+/// Joins ranges, newest first, that have the same reason. Each slot that is skipped during a long run is a range of its own.
+fn joined(ranges: &mut dyn Iterator<Item = &SkippedSlots>) -> Vec<SkippedSlots> {
+    let mut joined: Vec<SkippedSlots> = ranges.cloned().collect();
+    joined.dedup_by(|older, newer| {
+        let is_same = (&older.reason, &older.by) == (&newer.reason, &newer.by) && older.last < newer.first;
+        if is_same {
+            (newer.first, newer.count) = (older.first, newer.count + older.count);
+        }
+        is_same
+    });
+    joined
 }
 
 fn cells(run: &Run, screen: &Screen) -> Vec<String> {
@@ -221,4 +234,23 @@ fn summary(history: &JobHistory, screen: &Screen) -> String {
     }
     out.extend(history.hint.as_ref().map(|hint| format!("hint: {hint}\n")));
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn consecutive_skips_with_one_reason_are_one_row() {
+        let ranges = [(4, "overlap"), (3, "overlap"), (2, "overlap"), (1, "missed")].map(|(at, reason)| SkippedSlots {
+            at: Time(at),
+            first: Time(at),
+            last: Time(at),
+            count: 1,
+            reason: reason.to_owned(),
+            by: None,
+        });
+        let rows: Vec<_> = joined(&mut ranges.iter()).iter().map(|slots| (slots.first.0, slots.last.0, slots.count)).collect();
+        assert_eq!(rows, [(2, 4, 3), (1, 1, 1)]);
+    }
 }

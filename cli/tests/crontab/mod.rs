@@ -46,6 +46,15 @@ fn variables_apply_to_the_lines_below_them() {
 }
 
 #[test]
+fn nothing_runs_that_cron_would_not_run() {
+    let outcome = convert("crontabs/ann", "0 0 31 2 * parked\n* * * * * often\n", &[]);
+    let file = definitions(&outcome);
+    assert_eq!((column(&file, "schedule"), column(&file, "startDeadline")), (vec!["", "* * * * *"], vec!["", "1min"]));
+    assert_eq!(file["jobs"][0]["parents"], json!([]));
+    outcome.expect(0, &["crontabs/ann:1: its day never comes"]);
+}
+
+#[test]
 fn a_system_crontab_names_its_users() {
     let text =
         "25 6 * * * root test -x /usr/sbin/anacron || { cd / && run-parts --report /etc/cron.daily; }\n@reboot www-data up &\n";
