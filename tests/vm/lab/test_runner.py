@@ -7,7 +7,7 @@ from collections import Counter
 from contextlib import redirect_stdout
 from io import StringIO
 
-from lab import scenarios
+from lab import room, scenarios
 from lab.runner import Runner
 from lab.stage import Options
 from lab.turns import Queue, Result, evaluate
@@ -49,15 +49,28 @@ class FakeLab:
         return 0
 
 
+class FakeRoom:
+    """Has the load that a function returns, and needs no time to settle."""
+
+    def __init__(self, load):
+        self._load = load
+
+    def change(self, labs: int) -> int:
+        return room.change(labs, self._load(), room.SETTLING_SECONDS)
+
+    def note_change(self) -> None:
+        pass
+
+
 class Running(unittest.TestCase):
     def setUp(self):
         # Use existing scenarios: the runner reads a failed one again by its name.
         self.chosen = [each for each in scenarios.read_all() if not each.systemd][:8]
         self.names = [each.name for each in self.chosen]
 
-    def run_with(self, ends: dict[str, list[str]]):
+    def run_with(self, ends: dict[str, list[str]], load=lambda: 0):
         self.played = []
-        runner = Runner(Options(), lambda systemd, options: FakeLab(systemd, options, ends, self.played))
+        runner = Runner(Options(), lambda systemd, options: FakeLab(systemd, options, ends, self.played), FakeRoom(load))
         queue = Queue(self.chosen, ["252", "257"])
         with redirect_stdout(StringIO()):
             first = runner.play(queue, ["252", "257"])
@@ -70,6 +83,15 @@ class Running(unittest.TestCase):
         verdict = self.run_with({})
         self.assertEqual((verdict.passed, verdict.failed, verdict.flaky), (8, [], []))
         self.assertEqual(set(Counter(systemd for _, systemd, _ in self.played).values()), {4})
+
+    def test_an_overloaded_machine_runs_everything_in_one_lab(self):
+        self.run_with({}, load=lambda: 50)
+        self.assertEqual({systemd for _, systemd, _ in self.played}, {"252"})
+
+    def test_a_lab_pauses_during_an_overload_and_continues_afterwards(self):
+        self.run_with({}, load=lambda: 50 if 2 <= len(self.played) < 5 else 0)
+        versions = [systemd for _, systemd, _ in self.played]
+        self.assertEqual((len(set(versions[2:5])), len(set(versions[5:]))), (1, 2), versions)
 
     def test_a_failed_scenario_is_repeated_on_the_same_version(self):
         verdict = self.run_with({self.names[2]: ["fails"]})
