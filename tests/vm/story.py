@@ -441,7 +441,9 @@ def slots_fired(job="tick"):
 def wait_ticking(job="tick", seconds=2):
     """Waits until a slot has fired that is `seconds` later than now."""
     now = int(agents[0].succeed("date +%s"))
-    eventually(f"{job} fires", lambda: slots_fired(job)[-1] >= now + seconds)
+    # Reading the journals is expensive, and useless before the slot is due.
+    due = time.monotonic() + seconds - 1
+    eventually(f"{job} fires", lambda: time.monotonic() >= due and slots_fired(job)[-1] >= now + seconds)
 
 
 def stop_ticking(start, job="tick"):

@@ -3,6 +3,7 @@
 from pathlib import Path
 
 from . import host, nixos
+from .nixos_root import link
 
 # Target directories of the files in units/, by suffix.
 HOMES = {
@@ -17,6 +18,9 @@ HOMES = {
 }
 # The units that a package enables. systemd skips them until the node has an identity.
 ENABLED = ["droverd-master.service", "droverd-agent.service"]
+# Units that nothing needs at boot, by the target that wants them. They still start on demand. Each mount makes the sandbox of every task
+# slower to set up.
+NOT_AT_BOOT = {"multi-user.target": ["systemd-logind.service"], "sysinit.target": ["ldconfig.service", "dev-hugepages.mount"]}
 # Target directories of .conf files, by a word in their path: units/sysusers.d/drover.conf, units/drover.sysusers.conf, …
 CONF_HOMES = {
     "sysusers": "usr/lib/sysusers.d",
@@ -30,6 +34,9 @@ def furnish(root: Path, node, lab, accounts: bool = True) -> None:
     _write(root / "etc/lab-network", f"ADDRESS={node.address}\n")
     hosts = ["127.0.0.1 localhost", "::1 localhost", *(f"{address} {name}" for name, address in lab.names.items())]
     _write(root / "etc/hosts", "\n".join(hosts) + "\n")
+    for target, units in NOT_AT_BOOT.items():
+        for unit in units:
+            link(root / f"etc/systemd/system/{target}.wants" / unit, "/dev/null")
     if lab.is_bare:
         return
     if lab.is_nixos:

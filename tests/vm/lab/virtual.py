@@ -163,8 +163,8 @@ class Virtual(Machine):
         (payload / "etc/machine-id").write_text(uuid.uuid4().hex + "\n")
         for place, program in self.lab.programs.items():
             (payload / place.lstrip("/")).parent.mkdir(parents=True, exist_ok=True)
-            # Without debugging information it is faster to copy.
-            run("strip", "--strip-debug", "-o", str(payload / place.lstrip("/")), str(program))
+            # Without debugging information and symbols it is faster to copy.
+            run("strip", "-o", str(payload / place.lstrip("/")), str(program))
         (payload / "usr/lib/lab-modules").mkdir(parents=True)
         for name in MODULES:
             shutil.copy(next(self.kernel.root.glob(f"usr/lib/uml/modules/**/{name}.ko")), payload / "usr/lib/lab-modules")
