@@ -29,6 +29,7 @@ class Check(unittest.TestCase):
         program(self.root / "tests/vm/run", "echo '5 passed, 0 failed'")
         program(self.root / "tests/vm/nemesis/run", "exit 0")
         program(self.root / "tests/clients/run", "echo '3 passed, 0 failed'")
+        program(self.root / "tests/clients/install", "exit 0")
         program(self.root / "tests/lint", "exit 0")
         program(self.root / "tests/tools", "exit 0")
         program(self.root / "packaging/deb", "exit 0")
@@ -89,6 +90,23 @@ class Check(unittest.TestCase):
         self.assertEqual((status, lines[-3:-1]), (1, ["failed: nemesis", "failed: clients of Marathon, Chronos, Mesos and Prometheus"]))
         self.assertRegex(lines[-1], r"^\d+ passed, 2 failed$")
         self.assertIn("VIOLATION", lines)
+
+    def test_the_clients_are_installed_early_and_run_after_the_nemesis(self):
+        program(self.root / "tests/clients/install", "touch installed")
+        # The nemesis exits only when the scenarios have run beside it.
+        program(self.root / "tests/vm/run", "[ $1 = --prepare ] || touch scenarios; echo '5 passed, 0 failed'")
+        program(self.root / "tests/vm/nemesis/run", "[ -e installed ] || exit 1; until [ -e scenarios ]; do sleep 0.01; done; touch nemesis")
+        program(self.root / "tests/clients/run", "[ -e nemesis ] && echo '3 passed, 0 failed'")
+        status, lines = self.run_check()
+        self.assertEqual(status, 0, lines)
+
+    def test_the_full_check_lints_the_package_of_the_release_build(self):
+        program(self.root / "daemon/fuzz/run", "echo '2 passed, 0 failed'")
+        program(self.root / "bin/rustc", "exit 0")
+        program(self.root / "tests/vm/run", "echo $DROVER_LAB_PROFILE > packaged; echo '5 passed, 0 failed'")
+        program(self.root / "packaging/deb", "[ $1 != --lint ] || grep -q release packaged")
+        status, lines = self.run_check("full")
+        self.assertEqual(status, 0, lines)
 
     def test_an_interrupt_stops_all_parts(self):
         # The reader of its messages ends, too.

@@ -135,8 +135,9 @@ def package() -> Path:
 
 
 # With these arguments, cargo selects the same features of dependencies as for the tests, and can use what was compiled for them.
-# Without an example, it would ignore what only tests need, and compile all of drover again.
-LIKE_TESTS = ("--workspace", "--example", "probes")
+# Without an example, it would ignore what only tests need, and compile all of drover again. A release build has the features that
+# users get.
+LIKE_TESTS = () if PROFILE == "release" else ("--workspace", "--example", "probes")
 
 
 def build_drover(*more: str) -> None:
