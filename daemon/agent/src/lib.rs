@@ -177,6 +177,7 @@ pub fn run(
             enforces: cgroup::enforced_controllers(facts::manager_cgroup(config.manager).as_deref()),
             memory: NodeMemory { offered_bytes: resources.total().mem_bytes, total_bytes: facts::machine_memory() },
             devices: config.devices.clone(),
+            failed_devices: Vec::new(),
             permissions: config.permissions.clone(),
             nix_store,
             cat: programs::find("cat", None).ok().map(|path| path.to_string_lossy().into_owned()),

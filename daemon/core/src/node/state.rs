@@ -451,6 +451,11 @@ impl AgentState {
     fn handle_start_result(&mut self, task: TaskId, unit: String, outcome: StartOutcome) {
         self.starting -= 1;
         self.units.end_operation(&unit);
+        if let (StartOutcome::JobFailed | StartOutcome::Rejected(_), Some(failed)) = (&outcome, self.units.known().get(&unit)) {
+            self.facts.failed_devices.retain(|path| !failed.devices.contains(path));
+            // Reversed, so that a task with several does not keep getting the first of them.
+            self.facts.failed_devices.extend(failed.devices.iter().rev().cloned());
+        }
         match outcome {
             StartOutcome::Started | StartOutcome::JobFailed => {
                 if self.units.confirm_start(&unit, &task) {

@@ -97,7 +97,11 @@ pub(super) fn grant(spec: &TaskSpec, facts: &NodeFacts, holders: &Holders) -> Re
         };
         let count = if exclusive.is_empty() { 0 } else { usize::try_from(count).unwrap_or(usize::MAX) };
         let holder = |paths: &Vec<String>| paths.iter().find_map(|path| holders.get(path));
-        let chosen: Vec<_> = exclusive.iter().enumerate().filter(|(_, paths)| holder(paths).is_none()).take(count).collect();
+        let mut chosen: Vec<_> = exclusive.iter().enumerate().filter(|(_, paths)| holder(paths).is_none()).collect();
+        // One that is broken or missing must not keep tasks from the others.
+        chosen.order_by_key(|(_, paths)| facts.failed_devices.iter().rposition(|failed| paths.contains(failed)));
+        chosen.truncate(count);
+        chosen.order_by_key(|(number, _)| *number);
         if chosen.len() < count {
             return Err(match exclusive.iter().filter_map(holder).map(String::as_str).collect::<Vec<_>>() {
                 _ if count > exclusive.len() => missing(),

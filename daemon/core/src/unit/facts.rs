@@ -34,6 +34,8 @@ pub struct NodeFacts {
     pub memory: NodeMemory,
     /// The devices that it grants, by name.
     pub devices: BTreeMap<String, NodeDevice>,
+    /// The paths of devices with which a start has failed, the most recent last. The agent cannot see whether a device exists.
+    pub failed_devices: Vec<String>,
     /// What tasks may use on this node, whatever the masters assign.
     pub permissions: Permissions,
     /// Path of `nix-store`, if store paths can be fetched on this node.
@@ -85,6 +87,7 @@ impl NodeFacts {
             enforces: BTreeSet::new(),
             memory: NodeMemory::default(),
             devices: BTreeMap::new(),
+            failed_devices: Vec::new(),
             permissions: Permissions::default(),
             nix_store: None,
             cat: None,

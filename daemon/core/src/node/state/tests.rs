@@ -735,3 +735,27 @@ fn the_terminal_status_of_a_run_waits_for_its_usage_and_its_slice_goes_with_it()
     let effects = step(&mut agent, assigned(2, vec![]));
     assert!(matches!(&effects[..], [Effect::Unload { unit, .. }] if unit.starts_with("drover-jobs-backup-_")), "{effects:?}");
 }
+
+#[test]
+fn a_device_with_which_a_start_has_failed_is_granted_last() {
+    let exclusive = ["/dev/g0", "/dev/g1"].map(|path| vec![path.to_owned()]).into();
+    let devices = [("gpus".to_owned(), crate::device::NodeDevice { shared: Vec::new(), exclusive })].into();
+    let mut agent =
+        AgentState::new(Ledger::default(), NodeFacts { devices, ..NodeFacts::example() }, "boot".into(), None, at(0));
+    agent.handle(Input::Completed(Completion::Connected { manager_started_at: 1, units: vec![] }), at(0)).unwrap();
+    let mut spec = spec();
+    spec.resources.gpus = 1;
+    for (generation, name, expect) in [(1, "a", "/dev/g0"), (2, "b", "/dev/g1"), (3, "c", "/dev/g0")] {
+        let task = TaskId::new(name);
+        let wanted =
+            TaskAssignment { id: task.clone(), spec: spec.clone().into(), kill: None, committed_seq: 0, ports: vec![] };
+        agent.handle(assigned(generation, vec![wanted]), at(0)).unwrap();
+        agent.reconcile(at(0));
+        let effects = persist(&mut agent);
+        let has_it = |effect: &Effect| matches!(effect, Effect::Start { plan, .. } if plan.devices == [expect]);
+        assert!(effects.iter().any(has_it), "{name}: {effects:?}");
+        let outcome = StartOutcome::Rejected(StartError::Missing("the device is missing".into()));
+        agent.handle(Input::Completed(Completion::Started { unit: unit_name(&task), task, outcome }), at(0)).unwrap();
+        agent.reconcile(at(0));
+    }
+}
