@@ -84,10 +84,10 @@ pub struct RunRequest<'a> {
     pub lease: Option<Millis>,
 }
 
-/// Decides about the runs of these jobs. Ignores jobs that do not exist.
+/// Decides about the runs of these jobs, which are in the order of their names. Ignores jobs that do not exist.
 pub fn decide<'a, 'b>(state: &'a ClusterState, jobs: impl IntoIterator<Item = &'b JobName>, now: Timestamp) -> RunDecision<'a> {
     let mut decision = RunDecision::default();
-    let mut starts = BTreeMap::new();
+    let (mut starting, mut starts) = (Vec::new(), Vec::new());
     for (name, entry) in jobs.into_iter().filter_map(|name| state.jobs.get_key_value(name)) {
         let unfinished: Vec<&Run> = state.runs_of_job(name).collect();
         // The runs that this decision leaves as they are.
@@ -102,7 +102,8 @@ pub fn decide<'a, 'b>(state: &'a ClusterState, jobs: impl IntoIterator<Item = &'
         let (started, wake) = Starts { state, entry, unfinished: &unfinished, is_finishing, now }.decide();
         let is_replacing = started.iter().any(|command| matches!(command, Command::StopRun { .. }));
         if !started.is_empty() {
-            starts.insert(name, started);
+            starting.push(name);
+            starts.push(started);
         }
         let expiries = idle.iter().filter_map(|run| results::expires_at(&entry.job, run));
         decision.wakes.extend(wake.into_iter().chain(expiries).min().map(|at| (at, name.clone())));
@@ -117,7 +118,7 @@ pub fn decide<'a, 'b>(state: &'a ClusterState, jobs: impl IntoIterator<Item = &'
     }
     // Starts come before finishes. The start of a run sets the job's successes to zero in the records of its dependents, and
     // the success of a run that finishes now must remain.
-    decision.commands.splice(0..0, chains::children_first(state, starts));
+    decision.commands.splice(0..0, chains::children_first(state, &starting, starts));
     decision.requests.order_by_key(|open| (Reverse(open.job.high_priority), open.run.queued_at, &open.run.id));
     decision
 }
