@@ -72,3 +72,15 @@ tests:
         exp_alerts:
           - exp_labels: { notifier: ops }
             exp_annotations: { summary: "Notices wait for the notifier ops. Run: drover notifiers show ops" }
+
+  - interval: 1m
+    input_series:
+      - { series: 'drover_master_history_failed{instance="n1"}', values: "1x10" }
+      - { series: 'drover_master_history_failed{instance="n2"}', values: "1 0x9" }
+    alert_rule_test:
+      - { alertname: DroverHistoryIsNotRecorded, eval_time: 4m, exp_alerts: [] }
+      - alertname: DroverHistoryIsNotRecorded
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { instance: n1 }
+            exp_annotations: { summary: "n1 cannot write its history. See its log, and the free space of its disk." }
