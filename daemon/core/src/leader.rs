@@ -47,6 +47,7 @@ pub use launch::{LaunchKey, recent_failures, role_of_app, role_of_jobs};
 pub use queue::{LaunchQueue, QueuedLaunch};
 
 mod borrowers;
+pub mod burst;
 mod capacities;
 mod changes;
 pub mod drains;

@@ -252,7 +252,7 @@ impl Zone {
 
     /// The zone's rules. `None` only if a later zone database had removed the name, which has not happened yet. Such a
     /// schedule has no slots.
-    fn time_zone(&self) -> Option<TimeZone> {
+    pub fn time_zone(&self) -> Option<TimeZone> {
         match self {
             Zone::Offset(seconds) => Some(TimeZone::fixed(Offset::from_seconds(*seconds).ok()?)),
             Zone::Named(name) => zone::find(name),

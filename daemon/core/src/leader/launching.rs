@@ -159,6 +159,7 @@ impl Scheduler {
                 partly_launched.entry(role).or_default().push_back((position, request));
             }
         }
+        self.queue_state.mark_pooled_if_full(state, &pooled);
         for (role, requests) in partly_launched {
             requests.into_iter().for_each(|(position, _)| self.queue_state.mark_untried(role.clone(), position));
         }

@@ -51,6 +51,12 @@ impl<K: Ord + Clone, T: Ord + Copy> Timers<K, T> {
         self.by_time.first().map(|(at, _)| *at)
     }
 
+    /// How many keys have the earliest deadline. Counts up to `most`.
+    pub(super) fn count_next(&self, most: usize) -> usize {
+        let next = self.next();
+        self.by_time.iter().take(most).take_while(|(at, _)| Some(*at) == next).count()
+    }
+
     /// Removes the earliest deadline and returns its key, if it is not later than `now`.
     pub(super) fn pop(&mut self, now: T) -> Option<K> {
         self.by_time.first().filter(|(at, _)| *at <= now)?;
