@@ -9,13 +9,16 @@
 //! A short recovery does not end an alarm, so an app that flaps causes one notice.
 
 use crate::ids::{AppId, JobName};
-use crate::job::{Run, RunState};
+use crate::job::{Run, RunState, SkipReason};
 use crate::notice::{Alarm, Cause, Notice, Subject};
 use crate::notifier::{DOWN_AFTER_DEFAULT, LATE_AFTER_DEFAULT};
 use crate::runs::{Wait, wait_of};
 use crate::state::{AppRecord, ClusterState, Command, JobEntry};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
 use std::collections::BTreeSet;
+
+/// A failure that is this much older than an alarm still counts as its cause. Its time is from the clock of its node.
+const FAILURE_AGE_MAX: Millis = Millis::from_secs(60);
 
 /// The decision about some apps and jobs.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -79,8 +82,7 @@ fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, now: T
         return if alarm == before { Step::Wait(due) } else { Step::Set(Some(alarm), None) };
     }
     let mut notice = Notice { since: Some(alarm.since), failures: record.failures.count.into(), ..notice(Cause::Down) };
-    // The failure that has started the alarm is a little older, by the clock of its node.
-    if let Some(failure) = record.last_failure.as_ref().filter(|failure| failure.at + DOWN_AFTER_DEFAULT >= alarm.since) {
+    if let Some(failure) = record.last_failure.as_ref().filter(|failure| failure.at + FAILURE_AGE_MAX >= alarm.since) {
         let (task, agent, host) = (Some(failure.task.clone()), Some(failure.agent.clone()), Some(failure.host.clone()));
         notice = Notice { task, agent, host, ..notice.because(&failure.message) };
     }
@@ -95,7 +97,8 @@ fn of_job(state: &ClusterState, entry: &JobEntry, alarm: Option<Alarm>, now: Tim
     let after = job.notify.after.unwrap_or(LATE_AFTER_DEFAULT);
     let notice = |cause| Notice::new(Subject::Job(job.name.clone()), cause, now);
     let runs = state.runs_of_job(&job.name).filter_map(|run| Some((awaited_since(state, run)?, Some(run))));
-    let oldest = runs.chain(entry.record.next.map(|slot| (job.due_at(slot), None))).min_by_key(|(since, _)| *since);
+    let slot = skipped_for_overlap(state, entry).or(entry.record.next);
+    let oldest = runs.chain(slot.map(|slot| (job.due_at(slot), None))).min_by_key(|(since, _)| *since);
     // The first slot of a new definition may be in the past.
     let due = oldest.map(|(since, _)| (since + after).max(end_of(job.changed_at, after, now)));
     let Some((since, run)) = oldest.filter(|_| due <= Some(now)) else {
@@ -122,6 +125,13 @@ fn of_job(state: &ClusterState, entry: &JobEntry, alarm: Option<Alarm>, now: Tim
             Step::Set(Some(Alarm { since, is_notified: true, calm_since: None }), Some(Box::new(notice)))
         }
     }
+}
+
+/// The first slot that was skipped because of a run that has still not finished. Otherwise nobody would hear of a run that hangs.
+fn skipped_for_overlap(state: &ClusterState, entry: &JobEntry) -> Option<Timestamp> {
+    let skipped = entry.record.last_skipped.as_ref().filter(|skipped| skipped.reason == SkipReason::Overlap)?;
+    let busy_since = state.runs_of_job(&entry.job.name).map(|run| run.queued_at).min()?;
+    entry.job.slot_after(busy_since).filter(|slot| *slot <= skipped.last)
 }
 
 /// When the current attempt of a run should have started, if it has not.

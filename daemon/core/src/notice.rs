@@ -69,9 +69,9 @@ pub enum Cause {
     Failed,
     /// A job has succeeded after a failure.
     Recovered,
-    /// A run has not started in time.
+    /// A run has not started in time, or slots keep being skipped because a run does not finish.
     Late,
-    /// Slots of a job were skipped.
+    /// Slots of a job were skipped although its definition does not expect that.
     Skipped,
     /// A job is not late any more.
     OnTime,

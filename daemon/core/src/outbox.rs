@@ -60,7 +60,8 @@ impl Batch {
         self.receipt(true, now)
     }
 
-    /// The command that removes its notices because the recipient rejects them permanently. Those of an owner count as dropped.
+    /// The command that removes its notices because the recipient rejects them permanently. Those of an owner count as dropped, so
+    /// that the recipients of the notifier hear of it.
     pub fn give_up(&self, now: Timestamp) -> Command {
         self.receipt(false, now)
     }

@@ -189,6 +189,16 @@ fn a_full_queue_drops_its_oldest_notices_and_the_next_message_counts_them() {
 }
 
 #[test]
+fn an_owner_may_have_a_name_before_the_address() {
+    let mut state = cluster();
+    let contact = "Doe, Ann <ann@example.org>, bob@example.org".into();
+    put_job(&mut state, Job { contact, ..notifying("backup", &[], None) });
+    run(&mut state, "backup", RunOutcome::Failed, NOW);
+    let owners: Vec<_> = state.outbox.queues["mail"].notices.values().map(|notice| notice.owner.as_deref()).collect();
+    assert_eq!(owners, [Some("ann@example.org"), Some("bob@example.org")]);
+}
+
+#[test]
 fn pings_leave_in_order_unless_they_are_outdated() {
     use RunOutcome::{Failed, Succeeded};
     for (outcomes, seconds_later, expect) in [

@@ -47,7 +47,7 @@ impl ClusterState {
 
     /// The addresses in the contact of a job that get mail, each with the first notifier that serves its domain.
     fn owners_of<'a>(&'a self, job: &'a Job) -> impl Iterator<Item = Addressee> + 'a {
-        let addresses = job.contact.split(',').take(NAMED_MAX).map(str::trim).filter(|text| is_mail_address(text));
+        let addresses = job.contact.split(',').map(without_name).filter(|text| is_mail_address(text)).take(NAMED_MAX);
         addresses.filter_map(move |address| {
             let notifier = self.notifiers.values().find(|notifier| notifier.serves_owner(address))?;
             let gets_it_anyway = notifier.lists(address) && job.notify.notifiers.contains(&notifier.name);
@@ -177,6 +177,12 @@ impl ClusterState {
         }
         Ok(())
     }
+}
+
+/// The address in `Ann <ann@example.org>`, or the whole text if it has no brackets.
+fn without_name(contact: &str) -> &str {
+    let contact = contact.trim();
+    contact.strip_suffix('>').and_then(|rest| rest.rsplit_once('<')).map_or(contact, |(_, address)| address)
 }
 
 fn notice_of_node(id: &AgentId, host: &str, cause: Cause, since: Timestamp, at: Timestamp) -> Notice {

@@ -101,6 +101,19 @@ fn a_late_job_has_one_notice_with_the_reason() {
 }
 
 #[test]
+fn a_run_that_hangs_makes_a_job_late_that_skips_its_slots() {
+    let mut sim = Sim::with_webhook(&["a1"]);
+    let mut etl = Job { notify: ops().into(), ..job("etl", "R//PT5S", sim.now) };
+    etl.policies.overlap = crate::job_policies::Overlap::Skip;
+    sim.define(etl);
+    sim.pass_with_decisions(12);
+    assert!(sim.state.jobs["etl"].record.last_skipped.is_some() && sim.headlines().is_empty(), "a skip is expected");
+    sim.pass_with_decisions(30);
+    assert_eq!(sim.headlines(), ["job etl is late"]);
+    assert_eq!(sim.state.outbox.queues["ops"].notices.values().next().unwrap().detail, "another run has not finished");
+}
+
+#[test]
 fn a_lost_node_has_a_notice_unless_it_was_cordoned() {
     let mut sim = Sim::with_webhook(&["a1", "b1"]);
     let [a1, b1] = ["a1", "b1"].map(|host| sim.state.agent_by_host(host).unwrap().info.id.clone());
