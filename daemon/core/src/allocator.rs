@@ -11,14 +11,14 @@
 
 use crate::ids::Role;
 use crate::resources::Scalars;
+use litemap::LiteMap;
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 
 /// The resources that each role uses, and the total of all agents.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Shares {
     /// The used and offered resources by role, without roles that have none.
-    used: BTreeMap<Role, Used>,
+    used: LiteMap<Role, Used>,
     total: Scalars,
 }
 

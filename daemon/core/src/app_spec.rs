@@ -6,10 +6,10 @@ use crate::app::App;
 use crate::container::PortMapping;
 use crate::ids::TaskId;
 use crate::task::{TaskSpec, Workload};
-use crate::variables::Variables;
+use crate::variables::{NamedValues, Variables};
 use crate::written_paths::{SHARED_LABEL, SHARED_VARIABLE};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Labels with longer keys or values are omitted from the environment, as in Marathon.
 const LABEL_BYTES_MAX: usize = 512;
@@ -21,12 +21,14 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         network.assign(ports);
         network.map_checks(&mut spec.checks);
     }
-    let mut env = BTreeMap::new();
+    let mut env = NamedValues::with_capacity(OWN_VARIABLES + app.env.len() + app.labels.len());
     port_variables(app, ports, spec.image.as_ref().map_or(&[], |image| image.options.network.mappings()), &mut env);
     app_variables(app, &mut env);
     env.insert("HOST".into(), host.into());
     env.insert("MESOS_TASK_ID".into(), task.as_str().into());
-    env.extend(app.env.iter().map(|(name, value)| (name.into(), value.into())));
+    for (name, value) in &app.env {
+        env.insert(name.into(), value.into());
+    }
     // Agents read it, so only the label itself may set it.
     match app.labels.get(SHARED_LABEL).filter(|paths| !paths.contains('\0')) {
         Some(paths) => env.insert(SHARED_VARIABLE.into(), paths.into()),
@@ -49,10 +51,10 @@ pub fn largest_spec(app: &App) -> TaskSpec {
 /// Length of the UUID in a task id.
 const UNIQUE_BYTES: usize = 36;
 
-/// Names with values. Most of them are only copied once, into the description.
-type Environment<'a> = BTreeMap<Cow<'a, str>, Cow<'a, str>>;
+/// About as many variables come from drover.
+pub(crate) const OWN_VARIABLES: usize = 16;
 
-fn port_variables(app: &App, ports: &[u16], mappings: &[PortMapping], env: &mut Environment<'_>) {
+fn port_variables(app: &App, ports: &[u16], mappings: &[PortMapping], env: &mut NamedValues<'_>) {
     let Some(first) = ports.first() else { return };
     let all: Vec<String> = ports.iter().map(u16::to_string).collect();
     env.insert("PORT".into(), first.to_string().into());
@@ -70,19 +72,19 @@ fn port_variables(app: &App, ports: &[u16], mappings: &[PortMapping], env: &mut 
     }
 }
 
-fn app_variables<'a>(app: &'a App, env: &mut Environment<'a>) {
-    let mut set = |name: &'static str, value: String| env.insert(name.into(), value.into());
-    set("MARATHON_APP_ID", app.id.to_string());
-    set("MARATHON_APP_VERSION", app.version.to_string());
-    set("MARATHON_APP_ENFORCE_GROUP_ROLE", "FALSE".to_owned());
+fn app_variables<'a>(app: &'a App, env: &mut NamedValues<'a>) {
+    let mut set = |name: &'static str, value: Cow<'a, str>| env.insert(name.into(), value);
+    set("MARATHON_APP_ENFORCE_GROUP_ROLE", "FALSE".into());
+    set("MARATHON_APP_ID", app.id.as_str().into());
     if let Some(container) = &app.container {
-        set("MARATHON_APP_DOCKER_IMAGE", container.source.reference.clone());
+        set("MARATHON_APP_DOCKER_IMAGE", container.source.reference.as_str().into());
     }
     let resources = &app.resources;
-    set("MARATHON_APP_RESOURCE_CPUS", format!("{:?}", resources.cpus_milli as f64 / 1000.0));
-    set("MARATHON_APP_RESOURCE_MEM", mebibytes(resources.mem_bytes));
-    set("MARATHON_APP_RESOURCE_DISK", mebibytes(resources.disk_bytes));
-    set("MARATHON_APP_RESOURCE_GPUS", resources.gpus.to_string());
+    set("MARATHON_APP_RESOURCE_CPUS", cpus(resources.cpus_milli).into());
+    set("MARATHON_APP_RESOURCE_DISK", mebibytes(resources.disk_bytes).into());
+    set("MARATHON_APP_RESOURCE_GPUS", resources.gpus.to_string().into());
+    set("MARATHON_APP_RESOURCE_MEM", mebibytes(resources.mem_bytes).into());
+    set("MARATHON_APP_VERSION", app.version.to_string().into());
     let (mut keys, mut seen) = (Vec::new(), BTreeSet::new());
     for (key, value) in &app.labels {
         if !reaches_instances(key, value) {
@@ -97,8 +99,13 @@ fn app_variables<'a>(app: &'a App, env: &mut Environment<'a>) {
     env.insert("MARATHON_APP_LABELS".into(), keys.join(" ").into());
 }
 
+/// The number of CPUs with at least one fraction digit.
+pub(crate) fn cpus(milli: u64) -> String {
+    format!("{:?}", milli as f64 / 1000.0)
+}
+
 /// The amount in MiB with at least one fraction digit, as in Marathon: `32.0`, `0.5`.
-fn mebibytes(bytes: u64) -> String {
+pub(crate) fn mebibytes(bytes: u64) -> String {
     format!("{:?}", bytes as f64 / f64::from(1 << 20))
 }
 
@@ -124,6 +131,7 @@ mod tests {
     use crate::app::{KILL_GRACE_DEFAULT, PortDefinition, Program};
     use crate::ids::AppId;
     use crate::time::Timestamp;
+    use std::collections::BTreeMap;
 
     fn app(id: &str) -> App {
         let mut app = App::new(AppId::parse(id).unwrap(), Program::Shell("sleep 600".into()));

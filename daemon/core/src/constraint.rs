@@ -112,8 +112,8 @@ impl<'a> TaskCounts<'a> {
     /// Creates it from the agents of the tasks, each with whether the task stays, and the recent failures. `find` returns an agent.
     pub fn new<'b>(
         constraints: &[CompiledConstraint],
-        placed: impl Iterator<Item = (&'b AgentId, bool)>,
-        find: impl Fn(&AgentId) -> Option<&'a Agent>,
+        placed: &mut dyn Iterator<Item = (&'b AgentId, bool)>,
+        find: &dyn Fn(&AgentId) -> Option<&'a Agent>,
         failures_by_agent: BTreeMap<AgentId, Failures>,
     ) -> Self {
         let fields = |is_limit: bool| -> ByValue {
@@ -135,9 +135,9 @@ impl<'a> TaskCounts<'a> {
 
     /// Sets the agents that `GROUP_BY` considers: those that could run one more task if no constraint depended on the other
     /// tasks. Agents with repeated failures are left out if there are others, so that they do not block the distribution.
-    pub fn set_open(&mut self, constraints: &[CompiledConstraint], open: impl Iterator<Item = &'a Agent>) {
+    pub fn set_open(&mut self, constraints: &[CompiledConstraint], open: Vec<&'a Agent>) {
         let (reliable, unreliable): (Vec<&Agent>, Vec<&Agent>) =
-            open.partition(|agent| self.repeated_failures(&agent.info.id) == 0);
+            open.into_iter().partition(|agent| self.repeated_failures(&agent.info.id) == 0);
         self.open = if reliable.is_empty() { unreliable } else { reliable };
         let mut counting = constraints.iter().filter(|compiled| compiled.counts_tasks());
         if let (Some(only), None) = (counting.next().filter(|compiled| compiled.is_group_by()), counting.next()) {

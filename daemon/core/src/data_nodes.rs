@@ -35,9 +35,10 @@ impl DataNodes {
     /// `None` unless the app is exclusive. Its definition need not be the current one. `is_gone`: whether an instance is taken to
     /// have terminated.
     pub fn of(state: &ClusterState, app: &App, is_gone: impl Fn(&Task) -> bool) -> Option<Self> {
-        if !app.is_exclusive() {
-            return None;
-        }
+        app.is_exclusive().then(|| Self::of_exclusive(state, app, &is_gone))
+    }
+
+    fn of_exclusive(state: &ClusterState, app: &App, is_gone: &dyn Fn(&Task) -> bool) -> Self {
         let held: BTreeSet<AgentId> =
             writers(state, app).filter(|task| !is_gone(task)).map(|task| task.agent.clone()).collect_set();
         let staying = || state.tasks_of_app(&app.id).filter(|task| task.kill.is_none() && !is_gone(task));
@@ -46,8 +47,9 @@ impl DataNodes {
         let is_allowed = allowed_by_name(app);
         let vacant = with_data(state, app).into_iter().filter(|agent| !occupied.contains(&agent.info.id) && is_allowed(agent));
         let vacant: BTreeSet<AgentId> = vacant.take(missing).map(|agent| agent.info.id.clone()).collect_set();
-        let hosts = names(if vacant.is_empty() { &held } else { &vacant }.iter().filter_map(|id| state.agents.get(id)));
-        Some(Self { fresh: missing - vacant.len(), held, vacant, hosts })
+        let shown = if vacant.is_empty() { &held } else { &vacant };
+        let hosts = names(&Vec::from_iter(shown.iter().filter_map(|id| state.agents.get(id))));
+        Self { fresh: missing - vacant.len(), held, vacant, hosts }
     }
 
     /// The nodes that have data and need an instance.
@@ -124,9 +126,9 @@ pub fn warn_if_shared(app: &App) -> Option<String> {
 }
 
 /// The first host names, and the number of the others.
-pub fn names<'a>(mut agents: impl Iterator<Item = &'a Agent>) -> String {
-    let named = agents.by_ref().take(NAMED_MAX).map(|agent| agent.info.host.as_str()).collect::<Vec<_>>().join(", ");
-    match agents.count() {
+pub fn names(agents: &[&Agent]) -> String {
+    let named = agents.iter().take(NAMED_MAX).map(|agent| agent.info.host.as_str()).collect::<Vec<_>>().join(", ");
+    match agents.len().saturating_sub(NAMED_MAX) {
         0 => named,
         more => format!("{named} and {more} more"),
     }

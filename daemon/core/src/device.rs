@@ -3,7 +3,7 @@
 //! The masters only count them: [`GPUS`] as the standard resource, any other as the custom resource `device/NAME`. So offers, reservations,
 //! shares and quotas need no code for them. Which device a task gets is the decision of its node.
 
-use crate::resources::{CustomResources, CustomValue, ResourceName, Scalars};
+use crate::resources::{CustomValue, ResourceName, Scalars};
 use std::collections::BTreeMap;
 
 /// The name of the device that the resource `gpus` counts.
@@ -50,12 +50,15 @@ pub fn check_name(name: &str) -> Result<(), String> {
 
 /// The resources that count these numbers of devices.
 pub fn as_resources<'a>(counts: impl IntoIterator<Item = (&'a str, u64)>) -> Scalars {
-    let (gpus, others): (Vec<_>, Vec<_>) = counts.into_iter().partition(|(name, _)| *name == GPUS);
-    let resource = |(name, count): (&str, u64)| {
-        Some((ResourceName::parse(&format!("{RESOURCE_PREFIX}{name}")).ok()?, CustomValue::Milli(count.saturating_mul(1000))))
-    };
-    let custom: CustomResources = others.into_iter().filter_map(resource).collect();
-    Scalars { gpus: gpus.iter().map(|(_, count)| count).sum(), custom, ..Scalars::ZERO }
+    let mut resources = Scalars::ZERO;
+    for (name, count) in counts {
+        if name == GPUS {
+            resources.gpus += count;
+        } else if let Ok(name) = ResourceName::parse(&format!("{RESOURCE_PREFIX}{name}")) {
+            resources.custom.set(&name, CustomValue::Milli(count.saturating_mul(1000)));
+        }
+    }
+    resources
 }
 
 /// The numbers of devices among resources, without GPUs. A part of a device counts as a whole one.

@@ -3,6 +3,7 @@
 use crate::agent::AgentInfo;
 use crate::framework::{ExecutorInfo, Framework, TaskInfo};
 use crate::ids::{FrameworkId, Role, TaskId};
+use crate::ordered::Collect;
 use crate::permissions::Privilege;
 use crate::task::{ExecutorPart, Program, TaskSpec, Workload};
 use crate::template::Template;
@@ -45,13 +46,15 @@ pub fn task_spec(info: &TaskInfo, framework: &FrameworkId, role: &Role, user: &s
 pub fn executor_spec(executor: &ExecutorInfo, framework: &Framework, role: &Role, agent: &AgentInfo) -> TaskSpec {
     let spec = task_spec(&executor.process, &framework.id, role, &framework.info.user, agent);
     let shutdown_grace = format!("{}ms", spec.kill_grace.0);
-    let mut env: BTreeMap<&str, &str> = BTreeMap::from([
+    let mut env: BTreeMap<&str, &str> = [
         ("MESOS_EXECUTOR_SHUTDOWN_GRACE_PERIOD", shutdown_grace.as_str()),
         // It continues while its agent is stopped, and connects again.
         ("MESOS_CHECKPOINT", "1"),
         ("MESOS_RECOVERY_TIMEOUT", "365days"),
         ("MESOS_SUBSCRIPTION_BACKOFF_MAX", "2secs"),
-    ]);
+    ]
+    .into_iter()
+    .collect_map();
     env.extend(spec.env.iter());
     let process = ExecutorPart::Process {
         info: executor.info.clone(),
@@ -60,7 +63,7 @@ pub fn executor_spec(executor: &ExecutorInfo, framework: &Framework, role: &Role
     };
     TaskSpec {
         env: env.into(),
-        properties: [("KillSignal".to_owned(), EXECUTOR_KILL_SIGNAL.to_owned())].into(),
+        properties: [("KillSignal".to_owned(), EXECUTOR_KILL_SIGNAL.to_owned())].into_iter().collect_map(),
         executor: Some(Box::new(process)),
         ..spec
     }

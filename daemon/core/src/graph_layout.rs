@@ -71,7 +71,7 @@ pub fn lay_out(count: usize, edges: &[(usize, usize)]) -> Layout {
     }
     for (nodes, edges) in parts.iter().zip(edges_of) {
         let mut part = Part::new(nodes, &edges, &columns);
-        part.order();
+        part.sort();
         let (rows, height) = part.rows();
         for (vertex, node) in nodes.iter().enumerate() {
             layout.cells[*node] = Cell { column: columns[*node], row: layout.rows + rows[vertex] };

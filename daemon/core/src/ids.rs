@@ -233,7 +233,7 @@ impl AppId {
 
     /// `prod_web`: the prefix of the app's task ids.
     pub fn task_prefix(&self) -> String {
-        self.segments().collect::<Vec<_>>().join("_")
+        self.0.trim_start_matches('/').replace('/', "_")
     }
 }
 
@@ -434,7 +434,10 @@ impl RunId {
 impl TaskId {
     /// The id of an instance of `app`. The caller provides a `unique` part, because this crate does not use random numbers.
     pub fn of_app(app: &AppId, unique: &str) -> Self {
-        Self(format!("{}.{unique}", app.task_prefix()).into())
+        let mut id = app.task_prefix();
+        id.reserve(1 + unique.len());
+        id.extend([".", unique]);
+        Self(id.into())
     }
 
     /// The id of a framework's task. It starts with the framework's own id of the task, as far as a unit name can contain it.
@@ -483,6 +486,18 @@ impl Role {
         // Nearly all resources have this role, so they share its text.
         static ANY: LazyLock<Role> = LazyLock::new(|| Role("*".into()));
         ANY.clone()
+    }
+
+    /// [`Role::APPS`]. Copies share their text, so they are compared without reading it.
+    pub fn apps() -> Self {
+        static APPS: LazyLock<Role> = LazyLock::new(|| Role::new(Role::APPS));
+        APPS.clone()
+    }
+
+    /// The same for [`Role::JOBS`].
+    pub fn jobs() -> Self {
+        static JOBS: LazyLock<Role> = LazyLock::new(|| Role::new(Role::JOBS));
+        JOBS.clone()
     }
 
     /// Whether it is [`Role::any`].

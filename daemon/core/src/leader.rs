@@ -16,7 +16,6 @@ use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, Role, TaskId};
 use crate::job::StopReason;
 use crate::json::json_bytes;
 use crate::liveness::{self, Expunge, contact_deadline};
-use crate::ordered::Collect;
 use crate::outbox;
 use crate::released_ports::{PortRelease, ReleasedPorts};
 use crate::repairs;
@@ -123,9 +122,9 @@ pub struct Scheduler {
     used: BTreeMap<WorkloadId, (Role, Scalars)>,
     /// The launches of the last decision, which may be rejected.
     proposed_launches: BTreeMap<TaskId, ProposedLaunch>,
-    unhealthy: BTreeMap<AppId, Unhealthy>,
+    unhealthy: Table<AppId, Unhealthy>,
     /// The agents on which resources are held for each app.
-    held_on: BTreeMap<AppId, Vec<AgentId>>,
+    held_on: Table<AppId, Vec<AgentId>>,
     /// The instances with volumes that are killed as soon as their replacements will fit.
     outdated: Table<AppId, Vec<TaskId>>,
     borrowers: Borrowers,
@@ -204,8 +203,8 @@ impl Scheduler {
             shares: Shares::default(),
             used: BTreeMap::new(),
             proposed_launches: BTreeMap::new(),
-            unhealthy: BTreeMap::new(),
-            held_on: BTreeMap::new(),
+            unhealthy: Table::default(),
+            held_on: Table::default(),
             outdated: Table::default(),
             borrowers: Borrowers::default(),
             drains: Drains::default(),
@@ -288,7 +287,7 @@ impl Scheduler {
         commands.extend(replaced);
         commands.extend(moved);
         changes.apps.iter().for_each(|app| _ = self.unhealthy.remove(app));
-        self.unhealthy.extend(scaling.unhealthy);
+        scaling.unhealthy.into_iter().for_each(|(app, unhealthy)| _ = self.unhealthy.insert(app, unhealthy));
         let unplaced = |app: &AppId| {
             let entry = self.queue_state.entries.get(&LaunchKey::App(app.clone()));
             entry.filter(|entry| entry.fits_nowhere).map_or(0, |entry| entry.count)
@@ -482,7 +481,7 @@ impl Scheduler {
     /// Updates what the tasks of apps, jobs and frameworks use.
     fn update_usage(&mut self, state: &ClusterState, changes: &Changes) {
         let role_of = |workload: &WorkloadId| match workload {
-            WorkloadId::App(id) => state.apps.get(id).map_or_else(|| Role::new(Role::APPS), |record| role_of_app(&record.app)),
+            WorkloadId::App(id) => state.apps.get(id).map_or_else(Role::apps, |record| role_of_app(&record.app)),
             WorkloadId::Job(_) => role_of_jobs(),
             WorkloadId::Framework(_, role) => role.clone(),
         };
@@ -499,24 +498,33 @@ impl Scheduler {
 
     /// The tasks of `workload` belong to `role`, use `added` in addition, and no longer use `removed`.
     fn change_usage(&mut self, workload: WorkloadId, role: &Role, added: &Scalars, removed: &Scalars) {
-        let (before_role, before) = self.used.get(&workload).cloned().unwrap_or_else(|| (role.clone(), Scalars::default()));
-        let used = before.plus(added).minus(removed);
-        if before_role == *role {
-            self.shares.replace(role, &before, &used);
+        let Some((known_role, used)) = self.used.get_mut(&workload) else {
+            let used = added.minus(removed);
+            if !used.is_zero() {
+                self.shares.add(role, &used);
+                self.used.insert(workload, (role.clone(), used));
+            }
+            return;
+        };
+        let after = used.plus(added).minus(removed);
+        if *known_role == *role {
+            self.shares.replace(role, used, &after);
         } else {
-            self.shares.remove(&before_role, &before);
-            self.shares.add(role, &used);
+            self.shares.remove(known_role, used);
+            self.shares.add(role, &after);
+            known_role.clone_from(role);
         }
-        match used.is_zero() {
-            true => _ = self.used.remove(&workload),
-            false => _ = self.used.insert(workload, (role.clone(), used)),
+        *used = after;
+        if used.is_zero() {
+            self.used.remove(&workload);
         }
     }
 
     /// Puts into the queue what changed apps and jobs want to launch.
     fn enqueue(&mut self, state: &ClusterState, changes: &Changes, scaling: &Scaling, runs: &RunDecision<'_>, now: Timestamp) {
-        let mut outdated: BTreeSet<LaunchKey> = changes.apps.iter().cloned().map(LaunchKey::App).collect_set();
+        let mut outdated: BTreeSet<LaunchKey> = BTreeSet::new();
         if !self.queue_state.entries.is_empty() {
+            outdated.extend(changes.apps.iter().cloned().map(LaunchKey::App));
             changes.jobs.iter().for_each(|job| outdated.extend(self.queue_state.runs_of(job).cloned()));
         }
         let entry = |count, job, delayed_until| QueuedLaunch {

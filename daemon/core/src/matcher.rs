@@ -8,7 +8,6 @@ use crate::data_nodes::DataNodes;
 use crate::device;
 use crate::ids::{AgentId, AppId, Role};
 use crate::job::Job;
-use crate::ordered::Collect;
 use crate::permissions::Privilege;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::{Allocation, Pools, Ports, Scalars};
@@ -296,25 +295,33 @@ pub type Offered<'a, 'b> = (&'a Agent, Cow<'b, Pools>, u32);
 /// agent. `offered` is only used if a constraint is `GROUP_BY`.
 pub fn count_tasks<'a, 'b, 'c>(
     requirements: &Requirements,
-    offered: impl Iterator<Item = Offered<'a, 'b>>,
-    placed: impl Iterator<Item = (&'c AgentId, bool)>,
+    mut offered: impl Iterator<Item = Offered<'a, 'b>>,
+    mut placed: impl Iterator<Item = (&'c AgentId, bool)>,
     find: impl Fn(&AgentId) -> Option<&'a Agent>,
     failures_by_agent: BTreeMap<AgentId, Failures>,
 ) -> TaskCounts<'a> {
-    let constraints = &requirements.constraints;
-    let mut counts = TaskCounts::new(constraints, placed, find, failures_by_agent);
+    let mut counts = TaskCounts::new(&requirements.constraints, &mut placed, &find, failures_by_agent);
     if requirements.has_group_by() {
-        let is_open = |(agent, free, free_task_count): &Offered<'_, '_>| {
-            agent.is_schedulable()
-                && *free_task_count > 0
-                && requirements.data_allows(agent)
-                && constraints.iter().all(|compiled| counts.allows_if_none_counted(compiled, agent))
-                && missing_resources(requirements, agent, free).is_empty()
-        };
-        let open: Vec<&Agent> = offered.filter(is_open).map(|(agent, ..)| agent).collect();
-        counts.set_open(constraints, open.into_iter());
+        let open = open_agents(requirements, &counts, &mut offered);
+        counts.set_open(&requirements.constraints, open);
     }
     counts
+}
+
+/// The agents that could run one more task if no constraint depended on the other tasks.
+fn open_agents<'a, 'b>(
+    requirements: &Requirements,
+    counts: &TaskCounts<'_>,
+    offered: &mut dyn Iterator<Item = Offered<'a, 'b>>,
+) -> Vec<&'a Agent> {
+    let is_open = |(agent, free, free_task_count): &Offered<'_, '_>| {
+        agent.is_schedulable()
+            && *free_task_count > 0
+            && requirements.data_allows(agent)
+            && requirements.constraints.iter().all(|compiled| counts.allows_if_none_counted(compiled, agent))
+            && missing_resources(requirements, agent, free).is_empty()
+    };
+    offered.filter(is_open).map(|(agent, ..)| agent).collect()
 }
 
 /// Whether one more task fits on `agent`, which offers `free` and accepts `free_task_count` more tasks.
@@ -496,7 +503,8 @@ fn open_ports(requirements: &Requirements, free: &Pools, agent: &Agent) -> Resul
     if requests.is_empty() {
         return Ok(Ports::default());
     }
-    let waiting: BTreeMap<u16, &AppId> = requirements.released_ports.waiting_ports(&agent.info.id).collect_map();
+    let waiting: Vec<(u16, &AppId)> = requirements.released_ports.waiting_ports(&agent.info.id).collect();
+    let is_released = |port: u16| waiting.iter().any(|(own, app)| *own == port && requirements.app.as_ref() != Some(*app));
     let mut left = Ports::from_ranges(free.ports.values().flat_map(|ports| ports.ranges().iter().copied()));
     let (mut missing, mut in_use, mut released) = (Vec::new(), Vec::new(), 0);
     for request in requests {
@@ -505,7 +513,7 @@ fn open_ports(requirements: &Requirements, free: &Pools, agent: &Agent) -> Resul
                 missing.push(port);
             } else if (tcp && used.tcp.contains(port)) || (udp && used.udp.contains(port)) {
                 in_use.push(port);
-            } else if waiting.get(&port).is_some_and(|app| requirements.app.as_ref() != Some(*app)) {
+            } else if is_released(port) {
                 released += 1;
             }
             left.remove(port);
@@ -526,7 +534,7 @@ fn open_ports(requirements: &Requirements, free: &Pools, agent: &Agent) -> Resul
         }
     } else {
         // This also applies to the app's own ports: its instances may use the port for another service than before.
-        waiting.keys().for_each(|port| left.remove(*port));
+        waiting.iter().for_each(|(port, _)| left.remove(*port));
         released += dynamic.saturating_sub(left.len());
     }
     if !in_use.is_empty() {

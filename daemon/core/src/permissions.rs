@@ -96,15 +96,16 @@ pub enum Privilege {
 impl Permissions {
     /// Allows everything, for a machine on which only its own administrator defines tasks.
     pub fn all(capabilities: impl IntoIterator<Item = &'static str>) -> Self {
-        let everything = || [(EVERYTHING.to_owned(), [EVERYTHING.to_owned()].into())].into();
+        let only = |text: &str| std::iter::once(text.to_owned()).collect_set();
+        let everything = || std::iter::once((EVERYTHING.to_owned(), only(EVERYTHING))).collect_map();
         Self {
-            users: [ANY_USER.to_owned()].into(),
+            users: only(ANY_USER),
             capabilities: capabilities.into_iter().map(str::to_owned).collect_set(),
-            writable: [EVERYTHING.to_owned()].into(),
+            writable: only(EVERYTHING),
             credentials: everything(),
             volumes: PathsByScope::new(),
             writable_volumes: everything(),
-            privileged: [EVERYTHING.to_owned()].into(),
+            privileged: only(EVERYTHING),
             devices: BTreeMap::new(),
         }
     }

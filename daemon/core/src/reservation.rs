@@ -201,10 +201,10 @@ impl Transfer {
 
     /// The resources in the pool where they are now.
     pub(crate) fn moved(&self) -> Pools {
-        Pools {
-            scalars: [(self.from.clone(), self.scalars.clone())].into_iter().collect(),
-            ports: [(self.from.clone(), self.ports.clone())].into_iter().collect(),
-        }
+        let mut pools = Pools::default();
+        pools.scalars.insert(self.from.clone(), self.scalars.clone());
+        pools.ports.insert(self.from.clone(), self.ports.clone());
+        pools
     }
 
     /// Moves the resources.

@@ -281,12 +281,14 @@ impl Pools {
         if self.scalars.keys().chain(self.ports.keys()).all(&is_included) {
             return Cow::Borrowed(self);
         }
-        let scalars = self.scalars.iter().filter(|(pool, _)| is_included(pool));
-        let ports = self.ports.iter().filter(|(pool, _)| is_included(pool));
-        Cow::Owned(Pools {
-            scalars: scalars.map(|(pool, part)| (pool.clone(), part.clone())).collect(),
-            ports: ports.map(|(pool, ports)| (pool.clone(), ports.clone())).collect(),
-        })
+        Cow::Owned(self.copy_of(&is_included))
+    }
+
+    fn copy_of(&self, is_included: &dyn Fn(&Pool) -> bool) -> Pools {
+        let mut pools = self.clone();
+        pools.scalars.retain(|pool, _| is_included(pool));
+        pools.ports.retain(|pool, _| is_included(pool));
+        pools
     }
 
     /// What a task of `role` gets that needs `wanted` and `ports`: first what is reserved for the role, then what is reserved

@@ -2,13 +2,14 @@
 //! is launched; the description does not change afterwards.
 
 use crate::agent::HOST_BYTES_MAX;
+use crate::app_spec::{OWN_VARIABLES, cpus, mebibytes};
 use crate::ids::{RunId, TaskId};
 use crate::job::{Cause, Job, Run};
 use crate::task::{Program, TaskSpec, Workload};
 use crate::template::Template;
 use crate::time::{Millis, Timestamp};
+use crate::variables::NamedValues;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 /// The id of the task for the current attempt of a run.
 pub fn task_id(run: &Run) -> TaskId {
@@ -19,24 +20,25 @@ pub fn task_id(run: &Run) -> TaskId {
 /// `lease`: see [`TaskSpec::lease`].
 pub fn task_spec(job: &Job, run: &Run, lease: Option<Millis>, host: &str) -> TaskSpec {
     let task = task_id(run);
-    let mib = |bytes: u64| format!("{:?}", bytes as f64 / f64::from(1 << 20));
-    let mut env: BTreeMap<&str, Cow<'_, str>> =
-        job.env.iter().chain(&run.env).map(|(name, value)| (name.as_str(), value.into())).collect();
-    let mut set = |name, value: String| env.insert(name, value.into());
-    set("mesos_task_id", task.to_string());
-    set("MESOS_TASK_ID", task.to_string());
-    set("HOST", host.to_owned());
-    set("CHRONOS_JOB_OWNER", job.contact.clone());
-    set("CHRONOS_JOB_NAME", job.name.to_string());
-    set("CHRONOS_RESOURCE_CPU", format!("{:?}", job.resources.cpus_milli as f64 / 1000.0));
-    set("CHRONOS_RESOURCE_MEM", mib(job.resources.mem_bytes));
-    set("CHRONOS_RESOURCE_DISK", mib(job.resources.disk_bytes));
+    let mut env = NamedValues::with_capacity(OWN_VARIABLES + job.env.len() + run.env.len());
+    let mut set = |name, value| _ = env.insert(Cow::Borrowed(name), value);
+    for (name, value) in job.env.iter().chain(&run.env) {
+        set(name.as_str(), Cow::Borrowed(value.as_str()));
+    }
+    set("mesos_task_id", task.as_str().into());
+    set("MESOS_TASK_ID", task.as_str().into());
+    set("HOST", host.into());
+    set("CHRONOS_JOB_OWNER", job.contact.as_str().into());
+    set("CHRONOS_JOB_NAME", job.name.as_str().into());
+    set("CHRONOS_RESOURCE_CPU", cpus(job.resources.cpus_milli).into());
+    set("CHRONOS_RESOURCE_MEM", mebibytes(job.resources.mem_bytes).into());
+    set("CHRONOS_RESOURCE_DISK", mebibytes(job.resources.disk_bytes).into());
     // The time of the slot, not the current time: a job that processes the data of an hour or a day needs it.
     // As in Chronos, a dependent job gets the time of its start.
-    set("CHRONOS_JOB_RUN_TIME", if run.cause == Cause::Parents { run.due() } else { run.slot }.0.to_string());
-    set("CHRONOS_JOB_RUN_ATTEMPT", run.attempt.to_string());
-    set("DROVER_JOB_SLOT", run.slot.to_string());
-    set("DROVER_RUN", run.id.to_string());
+    set("CHRONOS_JOB_RUN_TIME", if run.cause == Cause::Parents { run.due() } else { run.slot }.0.to_string().into());
+    set("CHRONOS_JOB_RUN_ATTEMPT", run.attempt.to_string().into());
+    set("DROVER_JOB_SLOT", run.slot.to_string().into());
+    set("DROVER_RUN", run.id.as_str().into());
     let workload = Workload::Run { job: job.name.clone(), run: run.id.clone(), attempt: run.attempt };
     let template = Template { program: &with_arguments(&job.program, &run.arguments), ..job.template() };
     TaskSpec { lease, ..template.spec(workload, env.into()) }

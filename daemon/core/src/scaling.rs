@@ -305,7 +305,7 @@ impl<'a> Instances<'a> {
                 grouped.drained += usize::from(drain.is_some());
                 continue;
             }
-            if instance.number().is_some_and(|number| number >= app.instances) && app.has_own_volumes() {
+            if app.has_own_volumes() && instance.number().is_some_and(|number| number >= app.instances) {
                 grouped.surplus.push(instance);
                 *(if is_new { &mut grouped.new_killed } else { &mut grouped.old_killed }) += 1;
                 continue;
@@ -449,26 +449,24 @@ fn victims<'a>(
     let order = |instance: Instance<'a>| {
         (!kill_first.contains(instance.id()), (condition_order(instance), instances.is_up(instance), age_order(app, instance)))
     };
-    let mut groups: BTreeMap<Option<&str>, BinaryHeap<_>> = BTreeMap::new();
+    let mut by_value: BTreeMap<Option<&str>, BinaryHeap<_>> = BTreeMap::new();
     for (index, &instance) in instances.new.iter().enumerate() {
-        groups.entry(value(instance)).or_default().push(Reverse((order(instance), index)));
+        by_value.entry(value(instance)).or_default().push(Reverse((order(instance), index)));
     }
+    let mut groups: Vec<_> = by_value.into_values().collect();
     // The groups in the order of their next instance. Larger groups come first.
-    let mut next = BTreeMap::new();
-    type Order<'a> = (u8, bool, (i64, &'a TaskId));
-    type Group<'a> = BinaryHeap<Reverse<((bool, Order<'a>), usize)>>;
-    let enqueue = |next: &mut BTreeMap<(bool, Reverse<usize>, Order<'a>), Group<'a>>, group: Group<'a>| {
-        if let Some(Reverse(((is_unselected, order), _))) = group.peek() {
-            next.insert((*is_unselected, Reverse(group.len()), *order), group);
-        }
+    type Group<'a> = BinaryHeap<Reverse<((bool, (u8, bool, (i64, &'a TaskId))), usize)>>;
+    let turn = |group: &Group<'a>, at: usize| {
+        group.peek().map(|Reverse(((is_unselected, order), _))| Reverse((*is_unselected, Reverse(group.len()), *order, at)))
     };
-    groups.into_values().for_each(|group| enqueue(&mut next, group));
+    let mut next: BinaryHeap<_> = groups.iter().enumerate().filter_map(|(at, group)| turn(group, at)).collect();
     let mut victims = Vec::with_capacity(count);
     while victims.len() < count
-        && let Some((_, mut group)) = next.pop_first()
+        && let Some(Reverse((.., at))) = next.pop()
     {
+        let group = &mut groups[at];
         victims.extend(group.pop().map(|Reverse((_, index))| instances.new[index]));
-        enqueue(&mut next, group);
+        next.extend(turn(group, at));
     }
     victims
 }

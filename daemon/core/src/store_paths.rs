@@ -10,7 +10,6 @@ use crate::app_spec;
 use crate::download::Source;
 use crate::health::{Checks, Probe};
 use crate::job::Job;
-use crate::ordered::Collect;
 use crate::task::{Program, TaskSpec};
 use crate::template::Template;
 use crate::time::Millis;
@@ -73,29 +72,34 @@ fn is_path(name: &str) -> bool {
 
 /// Returns the store paths that a task names.
 pub fn of_task(spec: &TaskSpec) -> BTreeSet<StorePath> {
-    of(spec.template(), spec.env.iter().map(|(_, value)| value))
+    of(spec.template(), &mut spec.env.iter().map(|(_, value)| value))
 }
 
 /// Returns the store paths that the instances of an app name. Its labels are part of their environment.
 pub fn of_app(app: &App) -> BTreeSet<StorePath> {
     let labels = app.labels.iter().filter(|(key, value)| app_spec::reaches_instances(key, value)).map(|(_, value)| value);
-    of(app.template(), app.env.values().chain(labels).map(String::as_str))
+    of(app.template(), &mut app.env.values().chain(labels).map(String::as_str))
 }
 
 /// Returns the store paths that a run of a job with these additional `arguments` names.
 pub fn of_run(job: &Job, arguments: &[String]) -> BTreeSet<StorePath> {
-    of(job.template(), job.env.values().chain(arguments).chain([&job.contact]).map(String::as_str))
+    of(job.template(), &mut job.env.values().chain(arguments).chain([&job.contact]).map(String::as_str))
 }
 
 /// The paths in a template and in `more` texts. A task with an image has none: its paths are those of the image.
-fn of<'a>(template: Template<'a>, more: impl Iterator<Item = &'a str>) -> BTreeSet<StorePath> {
+fn of<'a>(template: Template<'a>, more: &mut dyn Iterator<Item = &'a str>) -> BTreeSet<StorePath> {
     if template.image.is_some() {
         return BTreeSet::new();
     }
     let own = of_program(template.program).chain(of_checks(template.checks)).chain(template.properties.values());
     let sources = template.options.downloads.iter().filter_map(|download| download.source().ok());
     let copied = sources.filter_map(|source| if let Source::Node(path) = source { Some(path) } else { None });
-    collect(own.map(String::as_str).chain(copied).chain(more))
+    let mut paths = BTreeSet::new();
+    // Most texts are shorter than any path, and a search takes time to prepare.
+    for text in own.map(String::as_str).chain(copied).chain(more).filter(|text| text.len() > STORE.len() + HASH_BYTES) {
+        paths.extend(in_text(text));
+    }
+    paths
 }
 
 /// Additional time that a task may take to start, to fetch its store paths or to pull its image, and for its downloads.
@@ -123,10 +127,6 @@ fn of_checks(checks: &Checks) -> impl Iterator<Item = &String> {
         Probe::Command(line) => Some(line),
         Probe::Http { .. } | Probe::Tcp(_) => None,
     })
-}
-
-fn collect<'a>(texts: impl Iterator<Item = &'a str>) -> BTreeSet<StorePath> {
-    texts.flat_map(in_text).collect_set()
 }
 
 #[cfg(test)]

@@ -92,8 +92,7 @@ impl Sub<Millis> for Timestamp {
 /// Formats it in UTC with exactly three fraction digits, as in all dialects of the API.
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let time = self.to_jiff().to_zoned(jiff::tz::TimeZone::UTC);
-        write!(f, "{}.{:03}Z", time.strftime("%Y-%m-%dT%H:%M:%S"), time.millisecond())
+        write!(f, "{:.3}", self.to_jiff())
     }
 }
 
@@ -105,6 +104,8 @@ mod tests {
     fn milliseconds_are_printed_with_three_digits_and_parsed() {
         let t = Timestamp(1_704_103_200_005);
         assert_eq!(t.to_string(), "2024-01-01T10:00:00.005Z");
+        assert_eq!(Timestamp(0).to_string(), "1970-01-01T00:00:00.000Z");
+        assert_eq!(Timestamp(i64::MAX).to_string(), "9999-12-30T22:00:00.999Z");
         assert_eq!(Timestamp::parse(&t.to_string()), Some(t));
         assert_eq!(Timestamp::parse("2024-01-01T11:00:00+01:00"), Some(Timestamp(1_704_103_200_000)));
         assert_eq!(Timestamp::parse("yesterday"), None);

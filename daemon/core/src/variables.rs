@@ -1,7 +1,10 @@
 //! The environment variables of a task. A cluster has a hundred thousand tasks with some twenty variables each, so they are
 //! stored as one text.
 
+use crate::ordered::Collect;
+use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -31,7 +34,29 @@ const COMMON_NAMES: [&str; 9] = [
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Name(u32);
 
+/// Variables while a description is put together. Most are borrowed, and only copied into the description.
+pub(crate) type NamedValues<'a> = LiteMap<Cow<'a, str>, Cow<'a, str>>;
+
 impl Variables {
+    /// # Panics
+    /// Names and values have more than 4 GiB together.
+    fn of_sorted(variables: &[(&str, &str)]) -> Self {
+        let common = |name: &str| COMMON_NAMES.iter().position(|common| *common == name);
+        let stored = |name: &str| if common(name).is_some() { 0 } else { name.len() };
+        let mut text = String::with_capacity(variables.iter().map(|(name, value)| stored(name) + value.len()).sum());
+        let mut ends = Vec::with_capacity(variables.len());
+        let narrow = |number: usize| u32::try_from(number).expect("an environment has less than 4 GiB");
+        for &(name, value) in variables {
+            let name = common(name).unwrap_or_else(|| {
+                text.push_str(name);
+                COMMON_NAMES.len() + name.len()
+            });
+            text.push_str(value);
+            ends.push((Name(narrow(name)), narrow(text.len())));
+        }
+        Self { text: text.into(), ends: ends.into() }
+    }
+
     /// All names with their values.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, &str)> + Clone {
         let start = |index: usize| index.checked_sub(1).map_or(0, |before| self.ends[before].1 as usize);
@@ -57,31 +82,21 @@ impl Variables {
     }
 }
 
-/// # Panics
-/// Names and values have more than 4 GiB together.
 impl<N: AsRef<str>, V: AsRef<str>> From<BTreeMap<N, V>> for Variables {
     fn from(variables: BTreeMap<N, V>) -> Self {
-        let common = |name: &str| COMMON_NAMES.iter().position(|common| *common == name);
-        let stored = |name: &str| if common(name).is_some() { 0 } else { name.len() };
-        let bytes = variables.iter().map(|(name, value)| stored(name.as_ref()) + value.as_ref().len()).sum();
-        let mut text = String::with_capacity(bytes);
-        let mut ends = Vec::with_capacity(variables.len());
-        let narrow = |number: usize| u32::try_from(number).expect("an environment has less than 4 GiB");
-        for (name, value) in &variables {
-            let name = common(name.as_ref()).unwrap_or_else(|| {
-                text.push_str(name.as_ref());
-                COMMON_NAMES.len() + name.as_ref().len()
-            });
-            text.push_str(value.as_ref());
-            ends.push((Name(narrow(name)), narrow(text.len())));
-        }
-        Self { text: text.into(), ends: ends.into() }
+        Self::of_sorted(&Vec::from_iter(variables.iter().map(|(name, value)| (name.as_ref(), value.as_ref()))))
+    }
+}
+
+impl From<NamedValues<'_>> for Variables {
+    fn from(variables: NamedValues<'_>) -> Self {
+        Self::of_sorted(&Vec::from_iter(variables.iter().map(|(name, value)| (&**name, &**value))))
     }
 }
 
 impl<const N: usize> From<[(String, String); N]> for Variables {
     fn from(variables: [(String, String); N]) -> Self {
-        BTreeMap::from(variables).into()
+        variables.into_iter().collect_map().into()
     }
 }
 
@@ -89,7 +104,7 @@ impl<const N: usize> From<[(String, String); N]> for Variables {
 impl Extend<(String, String)> for Variables {
     fn extend<I: IntoIterator<Item = (String, String)>>(&mut self, variables: I) {
         let known = self.iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
-        *self = known.chain(variables).collect::<BTreeMap<_, _>>().into();
+        *self = known.chain(variables).collect_map().into();
     }
 }
 

@@ -78,7 +78,7 @@ impl VolumePlaces {
         if agents.is_empty() {
             agents.extend(state.volumes_of(user).map(|volume| &volume.agent));
         }
-        places.hosts = names(agents.into_iter().filter_map(|id| state.agents.get(id)));
+        places.hosts = names(&Vec::from_iter(agents.into_iter().filter_map(|id| state.agents.get(id))));
         Some(places)
     }
 

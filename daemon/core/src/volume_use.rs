@@ -40,6 +40,9 @@ impl TaskSpec {
 impl Template<'_> {
     /// What one task takes of its agent: its resources, its devices, and the sizes of its own volumes as disk.
     pub fn room(&self) -> Scalars {
+        if self.options.volumes.is_empty() && self.options.devices.is_empty() {
+            return self.resources.clone();
+        }
         let sizes = self.options.volumes.iter().filter(|request| request.is_own()).filter_map(|request| request.size);
         let devices =
             crate::device::as_resources(self.options.devices.iter().map(|(name, count)| (name.as_str(), (*count).into())));

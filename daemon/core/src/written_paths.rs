@@ -30,19 +30,22 @@ impl WrittenPaths {
     /// Those of each instance of an app.
     pub fn of_app(app: &App) -> Self {
         let options = app.container.as_ref().map(|container| &container.options);
-        Self::new(&app.properties, options, || app.labels.get(SHARED_LABEL).map(String::as_str))
+        Self::new(&app.properties, options, &|| app.labels.get(SHARED_LABEL).map(String::as_str))
     }
 
     /// Those of a task.
     pub fn of_task(spec: &TaskSpec) -> Self {
-        Self::new(&spec.properties, spec.image.as_ref().map(|image| &image.options), || spec.env.get(SHARED_VARIABLE))
+        Self::new(&spec.properties, spec.image.as_ref().map(|image| &image.options), &|| spec.env.get(SHARED_VARIABLE))
     }
 
     fn new<'a>(
         properties: &BTreeMap<String, String>,
         options: Option<&ContainerOptions>,
-        shared: impl Fn() -> Option<&'a str>,
+        shared: &dyn Fn() -> Option<&'a str>,
     ) -> Self {
+        if properties.is_empty() && options.is_none() {
+            return Self::default();
+        }
         let volumes = options.into_iter().flat_map(|options| &options.volumes).filter(|volume| volume.is_writable);
         // A relative one is in the sandbox.
         let volumes = volumes.map(|volume| volume.host_path.as_str()).filter(|path| path.starts_with('/'));

@@ -77,7 +77,7 @@ fn left_behind(state: &ClusterState, before: &App, after: Option<&App>) -> Optio
         Some(after) if (1..nodes.len()).contains(&(after.instances as usize)) && after.is_exclusive() => {
             return Some(format!(
                 "{id} leaves its data in {paths} behind on those of {} that lose their instance",
-                names(nodes.into_iter())
+                names(&nodes)
             ));
         }
         Some(after) => {
@@ -87,7 +87,7 @@ fn left_behind(state: &ClusterState, before: &App, after: Option<&App>) -> Optio
         }
     };
     let verb = if after.is_some_and(|after| !after.is_exclusive()) { "may leave" } else { "leaves" };
-    (!nodes.is_empty()).then(|| format!("{id} {verb} its data in {paths} behind on {}: {why}", names(nodes.into_iter())))
+    (!nodes.is_empty()).then(|| format!("{id} {verb} its data in {paths} behind on {}: {why}", names(&nodes)))
 }
 
 /// Data in a path that the app no longer writes.
@@ -100,7 +100,7 @@ fn path_dropped(state: &ClusterState, before: &App, after: &App) -> Option<Strin
     Some(format!(
         "{} leaves its data in {path} behind on {}: it writes {new} now, and drover copies no data",
         after.id,
-        names(nodes.into_iter())
+        names(&nodes)
     ))
 }
 
@@ -144,8 +144,8 @@ fn not_found_again(state: &ClusterState, before: &App, after: &App) -> Option<St
         format!(
             "{} stays on {}, and does not return to its older data on {}: a constraint on hostname chooses the node",
             after.id,
-            names(nodes.into_iter()),
-            names(unused.into_iter())
+            names(&nodes),
+            names(&unused)
         )
     })
 }

@@ -358,6 +358,8 @@ impl AgentCapacities {
 
 /// Those of `ports` that each pool has.
 fn ports_among(pools: &Pools, ports: &Ports) -> LiteMap<Pool, Ports> {
-    let parts = pools.ports.iter().map(|(pool, own)| (pool.clone(), ports.minus(&ports.minus(own))));
-    parts.filter(|(_, part)| !part.is_empty()).collect()
+    let mut parts = pools.ports.clone();
+    parts.iter_mut().for_each(|(_, own)| *own = ports.minus(&ports.minus(own)));
+    parts.retain(|_, part| !part.is_empty());
+    parts
 }

@@ -1,5 +1,6 @@
 //! What a decision must check: everything that has changed since the last one.
 
+use super::borrowers::borrows;
 use crate::agent::Agent;
 use crate::deployment::Deployment;
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, Role, RunId, TaskId, VolumeId};
@@ -97,6 +98,8 @@ pub(super) struct Changes {
     pub(super) usage: BTreeMap<WorkloadId, (Scalars, Scalars)>,
     /// Agents on which the tasks are not those that the last decision expected, so that ports may be free again.
     pub(super) agents_with_other_tasks: BTreeSet<AgentId>,
+    /// The apps and jobs among these that mount volumes of others, or did so before.
+    pub(super) borrowers: Vec<VolumeOwner>,
     /// Whether an agent was removed or renamed, so that apps may no longer have to wait for their data on it.
     pub(super) has_lost_host: bool,
 }
@@ -172,9 +175,19 @@ impl Changes {
         if has_other_nodes {
             self.jobs.extend(now.jobs_on_every_node().cloned());
         }
-        self.apps.extend(now.apps.changes_since(&before.apps).map(|(id, ..)| id.clone()));
-        self.jobs.extend(now.jobs.changes_since(&before.jobs).map(|(name, ..)| name.clone()));
-        // An earlier leader may have proposed the change.
+        for (id, old, new) in now.apps.changes_since(&before.apps) {
+            self.apps.insert(id.clone());
+            if old.into_iter().chain(new).any(|record| borrows(&record.app.options.volumes)) {
+                self.borrowers.push(VolumeOwner::App(id.clone()));
+            }
+        }
+        for (name, old, new) in now.jobs.changes_since(&before.jobs) {
+            self.jobs.insert(name.clone());
+            if old.into_iter().chain(new).any(|entry| borrows(&entry.job.options.volumes)) {
+                self.borrowers.extend(new.or(old).map(|entry| VolumeOwner::of_job(&entry.job)));
+            }
+        }
+        // An earlier leader may have proposed the change. The key is a kind and a name, and only the id of an app has slashes.
         for (subject, ..) in now.alarms.changes_since(&before.alarms) {
             let name = subject.split_once(' ').unwrap_or_default().1;
             self.apps.extend(now.apps.get_key_value(name).map(|(id, _)| id.clone()));

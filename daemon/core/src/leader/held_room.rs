@@ -17,13 +17,16 @@ impl Scheduler {
                 true => self.held_on.remove(id),
                 false => self.held_on.insert(id.clone(), holds.keys().cloned().collect()),
             };
-            let ended: Vec<AgentId> = before.into_iter().flatten().filter(|agent| !holds.contains_key(agent)).collect();
-            let all =
-                ended.into_iter().map(|agent| (agent, None)).chain(holds.into_iter().map(|(agent, hold)| (agent, Some(hold))));
-            for (agent, hold) in all {
-                if self.capacities.set_hold(&agent, id, hold) {
-                    freed.push(agent);
+            let mut set = |agent: &AgentId, hold| {
+                if self.capacities.set_hold(agent, id, hold) {
+                    freed.push(agent.clone());
                 }
+            };
+            for agent in before.as_deref().into_iter().flatten().filter(|agent| !holds.contains_key(*agent)) {
+                set(agent, None);
+            }
+            for (agent, hold) in holds {
+                set(&agent, Some(hold));
             }
         }
         freed

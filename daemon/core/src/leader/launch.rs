@@ -22,12 +22,12 @@ keys!(Self: LaunchKey);
 
 /// The role to which the resources of an app's tasks are charged; `apps` if the app has the role `*`.
 pub fn role_of_app(app: &App) -> Role {
-    if app.role.is_any() { Role::new(Role::APPS) } else { app.role.clone() }
+    if app.role.is_any() { Role::apps() } else { app.role.clone() }
 }
 
 /// The role to which the resources of all jobs are charged.
 pub fn role_of_jobs() -> Role {
-    Role::new(Role::JOBS)
+    Role::jobs()
 }
 
 /// The agents on which tasks of the app, or attempts of the run's job, have failed recently. Other agents are preferred to them.

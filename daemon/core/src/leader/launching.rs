@@ -17,6 +17,7 @@ use crate::state::{ClusterState, Command};
 use crate::time::Timestamp;
 use crate::volume::VolumeOwner;
 use crate::volume_places::VolumePlaces;
+use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Upper limit for the size of a `LaunchTask` command without the values of its launch, in bytes of JSON.
@@ -41,7 +42,7 @@ impl Launched {
 }
 
 /// The apps and runs that have got a task in this decision and need more, by role.
-type PartlyLaunched<'a> = BTreeMap<Role, VecDeque<(QueuePosition, Box<LaunchRequest<'a>>)>>;
+type PartlyLaunched<'a> = LiteMap<Role, VecDeque<(QueuePosition, Box<LaunchRequest<'a>>)>>;
 
 impl Scheduler {
     /// Must be called at the beginning of each decision.
@@ -76,7 +77,7 @@ impl Scheduler {
         // whatever did not fit into them does not fit later either.
         let mut free: Option<Vec<Scalars>> = None;
         // The same for reserved resources, for roles that may not use more unreserved ones.
-        let mut reserved: BTreeMap<Role, Vec<Scalars>> = BTreeMap::new();
+        let mut reserved: LiteMap<Role, Vec<Scalars>> = LiteMap::new();
         let mut partly_launched = PartlyLaunched::default();
         // The owners of the volumes that the launched tasks write.
         let mut written: BTreeSet<VolumeOwner> = BTreeSet::new();
@@ -168,7 +169,7 @@ impl Scheduler {
 
     /// The role that gets the next task.
     fn next_role(&self, state: &ClusterState, partly_launched: &PartlyLaunched<'_>) -> Option<Role> {
-        let waiting = self.queue_state.roles().chain(partly_launched.keys());
+        let waiting = self.queue_state.roles().chain(partly_launched.iter().map(|(role, _)| role));
         let first = waiting.clone().next()?;
         // Usually there is only one role, so its share does not matter.
         if waiting.clone().all(|role| role == first) {

@@ -25,7 +25,7 @@ use std::sync::Arc;
 /// current one, and the app need not exist. `without_instances` ignores the current instances, because they terminate before
 /// their replacements start.
 pub fn for_app<'a>(state: &'a ClusterState, app: &App, without_instances: bool) -> Vec<(&'a Agent, Vec<NoMatchReason>)> {
-    let mut reasons = reasons_for_app(state, app, state.agents.values(), |_| without_instances);
+    let mut reasons = reasons_for_app(state, app, &mut state.agents.values(), &|_| without_instances);
     let is_kept = state.apps.get(&app.id).is_some_and(|record| record.app.can_keep_instances(app));
     let is_old = |task: &Task| !without_instances && (task.kill.is_some() || !(is_kept || app.stops_first()));
     name_old_instances(state, app, is_old, reasons.iter_mut().map(|(agent, reasons)| (&agent.info.id, reasons)));
@@ -70,7 +70,7 @@ pub(super) fn name_old_instances<'a>(
     // The check below does not know these two.
     let has_other_cause =
         |reason: &NoMatchReason| matches!(reason, NoMatchReason::Quota { .. } | NoMatchReason::PortsReleased { .. });
-    for (agent, without) in reasons_for_app(state, app, old.keys().filter_map(|id| state.agents.get(*id)), is_old) {
+    for (agent, without) in reasons_for_app(state, app, &mut old.keys().filter_map(|id| state.agents.get(*id)), &is_old) {
         if let Some(reasons) = reasons.get_mut(&agent.info.id)
             && without.is_empty()
             && !reasons.iter().any(has_other_cause)
@@ -88,11 +88,11 @@ pub fn for_job<'a>(state: &'a ClusterState, job: &Job) -> Vec<(&'a Agent, Vec<No
     let requirements = Requirements { volumes, ..Requirements::of_run(job, &[], Arc::default()) };
     reasons_by_agent(
         state,
-        state.agents.values(),
+        &mut state.agents.values(),
         &requirements,
         &role_of_jobs(),
-        std::iter::empty(),
-        |_| true,
+        &mut std::iter::empty(),
+        &|_| true,
         &BTreeMap::new(),
     )
 }
@@ -121,18 +121,26 @@ pub fn for_move<'a>(
         return state.agents.values().map(|agent| (agent, Vec::new())).collect();
     };
     let requirements = Requirements { scalars: room.clone(), ..requirements };
-    let placed = others.into_iter().map(|task| (&task.agent, placement::stays(state, task)));
-    reasons_by_agent(state, state.agents.values(), &requirements, &role, placed, stays, &held_for_others(state, owner.as_str()))
+    let mut placed = others.into_iter().map(|task| (&task.agent, placement::stays(state, task)));
+    reasons_by_agent(
+        state,
+        &mut state.agents.values(),
+        &requirements,
+        &role,
+        &mut placed,
+        &stays,
+        &held_for_others(state, owner.as_str()),
+    )
 }
 
 /// `placed`: as for [`count_tasks`]. `stays`: whether a task keeps its resources. `held` is not free either.
 fn reasons_by_agent<'a>(
     state: &'a ClusterState,
-    agents: impl Iterator<Item = &'a Agent>,
+    agents: &mut dyn Iterator<Item = &'a Agent>,
     requirements: &Requirements,
     role: &Role,
-    placed: impl Iterator<Item = (&'a AgentId, bool)>,
-    stays: impl Fn(&Task) -> bool,
+    placed: &mut dyn Iterator<Item = (&'a AgentId, bool)>,
+    stays: &dyn Fn(&Task) -> bool,
     held: &BTreeMap<AgentId, (Scalars, u32)>,
 ) -> Vec<(&'a Agent, Vec<NoMatchReason>)> {
     let free = |agent: &'a Agent| {
@@ -155,15 +163,15 @@ fn reasons_by_agent<'a>(
 fn reasons_for_app<'a>(
     state: &'a ClusterState,
     app: &App,
-    agents: impl Iterator<Item = &'a Agent>,
-    is_gone: impl Fn(&Task) -> bool,
+    agents: &mut dyn Iterator<Item = &'a Agent>,
+    is_gone: &dyn Fn(&Task) -> bool,
 ) -> Vec<(&'a Agent, Vec<NoMatchReason>)> {
     let is_instance = |task: &Task| matches!(&task.spec.workload, Workload::App { app: id, .. } if *id == app.id);
     let instances = state.tasks_of_app(&app.id).filter(|task| !is_gone(task));
-    let placed = instances.map(|task| (&task.agent, placement::stays(state, task)));
+    let mut placed = instances.map(|task| (&task.agent, placement::stays(state, task)));
     let is_own_gone = |task: &Task| is_instance(task) && is_gone(task);
     let volumes = VolumePlaces::of(state, &VolumeOwner::App(app.id.clone()), app.template(), app.instances, &is_own_gone);
     let requirements =
-        Requirements { volumes, ..Requirements::of_app(app, DataNodes::of(state, app, &is_gone), Arc::default()) };
-    reasons_by_agent(state, agents, &requirements, &role_of_app(app), placed, |task| !is_own_gone(task), &BTreeMap::new())
+        Requirements { volumes, ..Requirements::of_app(app, DataNodes::of(state, app, is_gone), Arc::default()) };
+    reasons_by_agent(state, agents, &requirements, &role_of_app(app), &mut placed, &|task| !is_own_gone(task), &BTreeMap::new())
 }

@@ -7,6 +7,7 @@ use crate::framework::EXECUTOR_DATA_BYTES_MAX;
 use crate::health::{BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckResult, cut};
 use crate::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
 use crate::task::TaskStatus;
+use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum length of a status message. The errors of a unit may take several lines.
@@ -42,10 +43,7 @@ pub(super) fn limit_info(info: &mut AgentInfo) {
     keep_first(&mut info.attributes, ATTRIBUTES_MAX);
     limit_set(&mut info.enforces, NAMES_MAX, NAME_BYTES_MAX);
     limit_set(&mut info.abilities, NAMES_MAX, NAME_BYTES_MAX);
-    // Only the masters know dynamic reservations.
-    let is_valid = |pool: &Pool| pool.reservation().is_none() && pool.role().as_str().len() <= PATH_BYTES_MAX;
-    info.resources.scalars.retain(|pool, _| is_valid(pool));
-    info.resources.scalars = std::mem::take(&mut info.resources.scalars).into_iter().take(ITEMS_MAX).collect();
+    limit_pools(&mut info.resources.scalars);
     // First of all, because arithmetic with very many of them is slow.
     limit_custom(&mut info.resources);
     let mut resources_left = RESOURCES_MAX;
@@ -53,8 +51,7 @@ pub(super) fn limit_info(info: &mut AgentInfo) {
         *part = Scalars { custom: part.custom.clone(), ..part.min(&resources_left) };
         resources_left = resources_left.minus(part);
     }
-    info.resources.ports.retain(|pool, _| is_valid(pool));
-    info.resources.ports = std::mem::take(&mut info.resources.ports).into_iter().take(ITEMS_MAX).collect();
+    limit_pools(&mut info.resources.ports);
     let mut ranges_left = PORT_RANGES_MAX;
     for (_, ports) in info.resources.ports.iter_mut() {
         limit_ports(ports, ranges_left);
@@ -142,6 +139,16 @@ fn limit_set(texts: &mut BTreeSet<String>, count: usize, bytes: usize) {
     while texts.len() > count {
         texts.pop_last();
     }
+}
+
+/// Only the masters know dynamic reservations.
+fn limit_pools<V>(pools: &mut LiteMap<Pool, V>) {
+    let mut count = 0;
+    pools.retain(|pool, _| {
+        let is_valid = pool.reservation().is_none() && pool.role().as_str().len() <= PATH_BYTES_MAX;
+        count += usize::from(is_valid);
+        is_valid && count <= ITEMS_MAX
+    });
 }
 
 fn keep_first<K: Ord, V>(map: &mut BTreeMap<K, V>, count: usize) {

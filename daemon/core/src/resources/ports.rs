@@ -10,16 +10,24 @@ pub struct Ports(Vec<(u16, u16)>);
 impl Ports {
     /// Creates it from ranges in any order, which may overlap. An inverted range is empty.
     pub fn from_ranges(ranges: impl IntoIterator<Item = (u16, u16)>) -> Self {
-        let mut ranges: Vec<_> = ranges.into_iter().filter(|(low, high)| low <= high).collect();
-        ranges.sort_unstable();
-        let mut merged: Vec<(u16, u16)> = Vec::with_capacity(ranges.len());
-        for (low, high) in ranges {
-            match merged.last_mut() {
-                Some(last) if u32::from(low) <= u32::from(last.1) + 1 => last.1 = last.1.max(high),
-                _ => merged.push((low, high)),
-            }
+        let mut all = Vec::with_capacity(1);
+        for range in ranges {
+            all.push(range);
         }
-        Self(merged)
+        Self::merge(all)
+    }
+
+    fn merge(mut ranges: Vec<(u16, u16)>) -> Self {
+        ranges.retain(|(low, high)| low <= high);
+        ranges.sort_unstable();
+        ranges.dedup_by(|(low, high), last| {
+            let continues = u32::from(*low) <= u32::from(last.1) + 1;
+            if continues {
+                last.1 = last.1.max(*high);
+            }
+            continues
+        });
+        Self(ranges)
     }
 
     /// The ranges in ascending order.

@@ -5,7 +5,8 @@ use crate::app::{App, PortDefinition};
 use crate::ordered::Collect;
 use crate::state::AppRecord;
 use crate::task::{Task, Workload};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use litemap::LiteMap;
+use std::collections::{BTreeSet, VecDeque};
 
 /// The name of the port of an app that defines no ports. The user has not chosen it, so it identifies nothing.
 const DEFAULT_NAME: &str = "default";
@@ -84,7 +85,7 @@ impl Pairs {
         now: impl Iterator<Item = (usize, K)>,
         may_pair: impl Fn(usize, usize) -> bool,
     ) {
-        let mut remaining: BTreeMap<K, VecDeque<usize>> = BTreeMap::new();
+        let mut remaining: LiteMap<K, VecDeque<usize>> = LiteMap::new();
         for (old, key) in before.filter(|(old, _)| !self.is_taken[*old]) {
             remaining.entry(key).or_default().push_back(old);
         }

@@ -98,7 +98,17 @@ impl ClusterState {
 
     /// The rules that the state would violate after these plain commands.
     pub fn notifier_conflicts(&self, commands: &[Command]) -> Vec<NotifierConflict> {
-        Outcome::of(self, commands).conflicts()
+        // Every command is checked, and most clusters have no notifiers.
+        let notifies = |job: &Job| !crate::is_default(&job.notify);
+        let may_conflict = |command: &Command| match command {
+            Command::ChangeApps { changes, .. } => {
+                changes.iter().any(|change| change.to.as_ref().is_some_and(|app| !app.notify.notifiers.is_empty()))
+            }
+            Command::PutJob { job, .. } => !self.notifiers.is_empty() || notifies(job),
+            Command::RemoveJob { .. } | Command::ChangeNotifier { .. } => true,
+            _ => false,
+        };
+        if commands.iter().any(may_conflict) { Outcome::of(self, commands).conflicts() } else { Vec::new() }
     }
 
     pub(super) fn change_notifier(
@@ -233,7 +243,8 @@ impl<'a> Outcome<'a> {
         first: &'a JobName,
         new_children: &BTreeMap<&'a JobName, Vec<&'a JobName>>,
     ) -> Option<Vec<JobName>> {
-        let mut started_by: BTreeMap<&JobName, Option<&JobName>> = BTreeMap::from([(first, None)]);
+        let mut started_by: BTreeMap<&JobName, Option<&JobName>> = BTreeMap::new();
+        started_by.insert(first, None);
         let mut open = VecDeque::from([first]);
         while let Some(name) = open.pop_front() {
             let Some(job) = self.job(name) else { continue };

@@ -36,7 +36,7 @@ keys!(Boxed: String, Timestamp, u64);
 type Bounds<'a, Q> = (Bound<&'a Q>, Bound<&'a Q>);
 
 /// The form in which keys of the type `K` are stored, and how they are found.
-pub trait KeyForm<K>: Ord + Clone {
+pub trait KeyForm<K>: Ord + Clone + Send + Sync + 'static {
     /// Stores a key.
     fn store(key: K) -> Self;
 
