@@ -73,7 +73,8 @@ const skipText = ({ count: slots, first, last, next }) =>
   `This skips ${slots === 1 ? `the slot of ${moment(first)}` : count(slots, "slot")}${slots > 1 ? `, from ${moment(first)} to ${moment(last)}` : ""}. ${next ? `Next run: ${moment(next)}.` : "No run follows."}`;
 
 /** @param {{ plan: Api["RepairPlan"] }} props */
-const Plan = ({ plan: { slots, runs, estimatedMs } }) => html`
+const Plan = ({ plan: { slots, runs, estimatedMs, incompleteUntil } }) => html`
+  ${incompleteUntil && html`<p class="dim">Runs before ${moment(incompleteUntil)} may be missing in the history: jobs that have succeeded may run again.</p>`}
   <p><b>${runs ? `This starts ${count(runs, "run")}` : "Nothing would run"}${runs && estimatedMs ? `, which may take ${span(estimatedMs)}` : ""}.</b></p>
   <dl class="facts more">${slots.slice(0, SLOTS).map(({ slot, runs, succeeded, deferred, leftOut }) => html`<dt>${moment(slot)}</dt><dd>
     ${Object.entries({ runs, done: succeeded, "waits for other jobs": deferred, "left out": leftOut })

@@ -387,11 +387,13 @@ fn statistics() {
         serde_json::to_value(stat(state, &state.jobs[&JobName::parse(name).unwrap()], &durations)).unwrap()
     };
     assert_eq!(stat_of(&state, "slow"), zeros);
-    entry_mut(&mut state, "slow").record.history = vec![
+    entry_mut(&mut state, "slow").record.history = [
         ended("slow", 0, 2, TaskState::Finished),
         ended("slow", 100, 9000, TaskState::Failed),
         ended("slow", 200, 4, TaskState::Finished),
-    ];
+    ]
+    .into_iter()
+    .collect();
     let live = runs::manual_run(&state, &JobName::parse("slow").unwrap(), vec![], NOW + Millis::from_secs(300)).unwrap();
     assert_eq!(state.apply(&live).result, Ok(()));
     let stat = stat_of(&state, "slow");

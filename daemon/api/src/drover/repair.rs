@@ -75,6 +75,9 @@ pub struct RepairPlan {
     /// The expected duration. Absent if one of the jobs has no recent success.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub estimated_ms: Option<u64>,
+    /// Runs before this time may be missing in the leader's history, so jobs may run again although they have succeeded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incomplete_until: Option<Time>,
     /// The repair that has started. Absent for a dry run, and if there is nothing to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repair: Option<Repair>,
