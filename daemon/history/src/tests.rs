@@ -176,7 +176,7 @@ fn a_gap_is_reported_until_it_is_fetched_in_pieces() {
     (21..=30).for_each(|n| old.finish([n]));
     let mut new = Master::start(&dirs[1], old.index, &[29, 30]);
     new.finish([31]);
-    new.state.jobs.get_mut("etl").unwrap().record.history.clear();
+    new.state.jobs.get_mut("etl").unwrap().record.history.keep_newest(0);
     assert_eq!(new.runs(), (vec![29, 30, 31], false));
 
     let (mut request, mut pieces) = (PieceRequest::new(new.history.gaps()), 0);

@@ -155,7 +155,7 @@ impl Writer {
         if queue.database.replace(Arc::clone(database)).is_none() && self.failed_at.is_some() {
             info!("the history is recorded again");
         }
-        queue.gaps = gaps;
+        queue.set_gaps(gaps);
         Ok(has_more)
     }
 

@@ -22,6 +22,8 @@ drover_telemetry::instruments! {
     LAG: ComputedMetric<1> = ComputedMetric::gauge("drover_master_raft_replication_lag_entries", &["master"], "Log entries that a master does not have yet; on the leader only.");
     SEEN: ComputedMetric<1> = ComputedMetric::gauge("drover_master_raft_peer_silence_seconds", &["master"], "Time since the last response of a master; on the leader only.");
     SNAPSHOT_BYTES: ComputedMetric = ComputedMetric::gauge("drover_master_raft_snapshot_bytes", &[], "Size of the newest snapshot.");
+    HISTORY_FAILED: ComputedMetric = ComputedMetric::gauge("drover_master_history_failed", &[], "1 while this master cannot use the file of its history.");
+    HISTORY_GAPS: ComputedMetric = ComputedMetric::gauge("drover_master_history_gaps", &[], "Ranges of log entries whose records this master lacks.");
 
     // The leader's decisions.
     DECISION: Histogram = Histogram::new("drover_master_leader_decision_seconds", &[], FAST_BUCKETS, "Time of one scheduling decision.");

@@ -6,9 +6,10 @@ use super::{AppRecord, ClusterState, Command, JobEntry};
 use crate::ids::{AppId, JobName, NotifierName};
 use crate::notifier::Notifier;
 use crate::ordered::Order;
+use crate::repair::RepairChange;
 use std::sync::Arc;
 
-/// The existing apps, jobs and notifiers that a command defines or removes, each in the order of their names.
+/// The existing apps, jobs and notifiers that a command changes or removes, each in the order of their names.
 #[derive(Debug, Default)]
 pub struct Replaced {
     apps: Vec<Arc<AppRecord>>,
@@ -29,6 +30,11 @@ impl Replaced {
                     jobs.extend(state.jobs.share(name));
                     jobs.extend(children.iter().filter_map(|child| state.jobs.share(&child.job.name)));
                 }
+                Command::ChangeRepair { change, .. } => match change.as_ref() {
+                    RepairChange::Start(repair) => jobs.extend(state.jobs.share(&repair.tag.job)),
+                    RepairChange::Cancel { tag } => jobs.extend(state.jobs.share(&tag.job)),
+                    RepairChange::StartJob { .. } | RepairChange::FinishSlot { .. } => {}
+                },
                 Command::ChangeNotifier { name, .. } => notifiers.extend(state.notifiers.share(name)),
                 _ => {}
             }

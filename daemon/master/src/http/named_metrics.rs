@@ -140,11 +140,13 @@ mod tests {
             ended_at: Some(Timestamp(7500)),
             ..Run::new(&name, RunId::of(&name, 0), Timestamp(0), Cause::Slot, Timestamp(0))
         };
-        let history = vec![
+        let history = [
             run(TaskState::Finished, Some(Timestamp(0))),
             run(TaskState::Failed, Some(Timestamp(5000))),
             run(TaskState::Dropped, None),
-        ];
+        ]
+        .into_iter()
+        .collect();
         let (last_success, next) = (Some(Timestamp(4000)), Some(Timestamp(2_000_000)));
         let mut state = ClusterState::at_newest_version();
         add_job(

@@ -223,6 +223,7 @@ impl Api {
                 let max = self.config.limits.named_metrics;
                 named_metrics::observe(&mut samples, &state, &mut self.task_index.lock(), max, clock::now());
             }
+            crate::history::observe(&mut samples, &self.history);
             scrape::page(samples, &self.consensus, &self.agents, &self.launch_queue, &self.config, format)
         });
         let mut response = Response::new(client::full(page));

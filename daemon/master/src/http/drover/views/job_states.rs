@@ -86,6 +86,7 @@ pub(super) fn awaited(wait: Option<&runs::Wait>) -> String {
         Some(runs::Wait::Run(_) | runs::Wait::Replaced(_)) => "the run before it to end".to_owned(),
         Some(runs::Wait::Nodes) => "a node that fits its constraints".to_owned(),
         Some(runs::Wait::Callback { .. }) => "its callback".to_owned(),
+        Some(runs::Wait::Unreachable(host)) => format!("its node {host}"),
         None => "a node with free resources".to_owned(),
     }
 }

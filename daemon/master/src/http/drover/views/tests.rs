@@ -623,10 +623,12 @@ fn a_failed_job_has_the_message_of_the_run_that_failed() {
         let run = Run::new(&load, RunId::of(&load, at.0), at, Cause::Slot, at);
         Run { state: RunState::Done { state, at }, attempt, message: message.to_owned(), ..run }
     };
-    state.jobs.get_mut("load").unwrap().record.history = vec![
+    state.jobs.get_mut("load").unwrap().record.history = [
         run(TaskState::Failed, failed_at, 2, "exited with status 1"),
         run(TaskState::Killed, failed_at + Millis(1000), 0, "killed on request"),
-    ];
+    ]
+    .into_iter()
+    .collect();
     let warnings =
         summary(&state, &mut TaskIndex::default(), &LaunchQueue::default(), &[], &Edges::default(), jobs::NOW).warnings;
     let failed = warnings.iter().find(|warning| warning.message == "load failed").unwrap();
