@@ -111,7 +111,7 @@ impl LeaderLoop {
 
     /// Raises the cluster version of a new cluster, which has no masters of an earlier release.
     async fn raise_new_cluster_to_newest_version(&self) {
-        let is_new = self.consensus.read(|state| *state == ClusterState::default());
+        let is_new = self.consensus.read(ClusterState::is_new);
         if is_new && let Err(error) = self.consensus.raise_version(None, None, clock::now()).await {
             warn!(%error, "the cluster stays at version 1 until `drover cluster raise-version`");
         }
