@@ -23,6 +23,7 @@ use crate::state::{AppRecord, ClusterState, Command};
 use crate::task::{Task, Workload};
 use crate::time::Timestamp;
 use crate::volume::Volume;
+use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
@@ -67,7 +68,7 @@ pub(super) struct Drains {
     /// When the tasks are killed that are still on an agent.
     deadlines: Timers<AgentId, Timestamp>,
     /// The apps whose instances must be killed before their replacements are launched.
-    moves: BTreeMap<AppId, PendingMoves>,
+    moves: LiteMap<AppId, PendingMoves>,
 }
 
 #[derive(Debug, Clone)]
@@ -103,7 +104,9 @@ impl Drains {
         if !self.moves.is_empty() {
             changes.apps.iter().for_each(|app| _ = self.moves.remove(app));
         }
-        self.moves.extend(moves.into_iter().map(|(app, moves)| (app, PendingMoves { moves, fit_nowhere: false })));
+        for (app, moves) in moves {
+            self.moves.insert(app, PendingMoves { moves, fit_nowhere: false });
+        }
     }
 
     /// Kills these instances, as far as their replacements will fit on other agents. `agents_to_retry`: agents on which a task may fit

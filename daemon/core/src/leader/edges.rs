@@ -9,7 +9,7 @@
 use crate::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
 use crate::json::json_bytes;
 use crate::services::{APPS_WITH_ERRORS_MAX, EdgeReport};
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 use std::time::Duration;
 
 /// How long to wait for the confirmation of a connected edge.
@@ -43,10 +43,10 @@ pub fn next_revision(last: u64, entry: u64) -> u64 {
 /// The connected edges, and those that may reconnect soon.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Edges {
-    connected: BTreeMap<AgentId, Edge>,
+    connected: LiteMap<AgentId, Edge>,
     /// Edges that have not confirmed anything since they disconnected or since the leader started, with the end of the wait for
     /// each.
-    reconnecting: BTreeMap<AgentId, Duration>,
+    reconnecting: LiteMap<AgentId, Duration>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

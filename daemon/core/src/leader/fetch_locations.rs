@@ -6,7 +6,8 @@ use crate::ids::AgentId;
 use crate::image::ImageName;
 use crate::ordered::Collect;
 use crate::store_paths::StorePath;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use litemap::LiteMap;
+use std::collections::{BTreeSet, VecDeque};
 
 /// Maximum number of images and sets of paths. The one that was recorded longest ago is removed first.
 const ENTRIES_MAX: usize = 1000;
@@ -26,7 +27,7 @@ pub(super) enum Fetched {
 /// The agents for each recent image and set of store paths.
 #[derive(Debug, Clone, Default)]
 pub struct FetchLocations {
-    entries: BTreeMap<Fetched, Locations>,
+    entries: LiteMap<Fetched, Locations>,
     /// Number of calls of `record`.
     records: u64,
 }

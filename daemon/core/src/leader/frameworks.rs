@@ -21,6 +21,7 @@ use crate::resources::Scalars;
 use crate::state::{ClusterState, Command};
 use crate::task::{ExecutorPart, Task, TaskSpec, Workload};
 use crate::time::{Millis, Now, Timestamp};
+use litemap::LiteMap;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -69,7 +70,7 @@ struct Launches<'a> {
     /// The agents whose reservations these commands change, with the changes.
     changed_agents: BTreeMap<AgentId, Arc<Agent>>,
     /// The executors that these commands launch.
-    executors: BTreeMap<(FrameworkId, AgentId, FrameworkTaskId), Launch>,
+    executors: LiteMap<(FrameworkId, AgentId, FrameworkTaskId), Launch>,
     new_id: &'a mut dyn FnMut() -> String,
 }
 
@@ -143,7 +144,7 @@ impl Scheduler {
         self.end_old_offers(now.monotonic);
         self.rescind_excess_offers();
         self.frameworks.operations.clear();
-        let (commands, changed_agents, executors) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
+        let (commands, changed_agents, executors) = (Vec::new(), BTreeMap::new(), LiteMap::new());
         let mut launches = Launches { commands, bytes: 0, bytes_max: 0, at: now.time, changed_agents, executors, new_id };
         while launches.commands.len() < LAUNCHES_MAX && launches.bytes < self.launch_bytes_max {
             let Some(call) = self.frameworks.calls.pop_front() else { break };

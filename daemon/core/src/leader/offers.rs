@@ -65,7 +65,7 @@ pub(super) type Filters = Table<FilterKey, Declined>;
 pub(super) struct OfferBook {
     by_number: BTreeMap<u64, Arc<Offer>>,
     by_agent: BTreeSet<(AgentId, u64)>,
-    by_framework: BTreeMap<FrameworkId, BTreeSet<u64>>,
+    by_framework: LiteMap<FrameworkId, BTreeSet<u64>>,
     by_time: BTreeSet<(Duration, u64)>,
     filters: Filters,
     filter_ends: Timers<FilterKey, Duration>,

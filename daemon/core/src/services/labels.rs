@@ -10,6 +10,7 @@
 use super::{RoutingError, ServiceDefinition, ServicePort};
 use crate::ids::AppId;
 use crate::ordered::Collect;
+use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Bound;
@@ -139,7 +140,7 @@ impl Labels {
     /// Parses the labels of an app.
     pub fn read(service: &ServiceDefinition) -> Self {
         let mut errors = Vec::new();
-        let mut labels_by_port: BTreeMap<usize, PortLabels<'_>> = BTreeMap::new();
+        let mut labels_by_port = vec![PortLabels::new(); service.ports.len()];
         let (mut group, mut deployment, mut started_at) = (None, None, "");
         let mut affects_all_ports = false;
         for (label, value) in haproxy(&service.labels) {
@@ -147,7 +148,7 @@ impl Labels {
             let indexed = rest.split_once('_').and_then(|(index, name)| Some((index.parse::<usize>().ok()?, name)));
             match indexed {
                 Some((index, name)) if index < service.ports.len() => {
-                    labels_by_port.entry(index).or_default().insert(name, (label, value));
+                    labels_by_port[index].insert(name, (label, value));
                 }
                 Some((index, _)) => errors.push(RoutingError::of_label(
                     label,
@@ -169,8 +170,7 @@ impl Labels {
             }
         }
         let mut routes = BTreeMap::new();
-        for (index, port) in service.ports.iter().enumerate() {
-            let labels = labels_by_port.remove(&index).unwrap_or_default();
+        for (index, (port, labels)) in service.ports.iter().zip(labels_by_port).enumerate() {
             // Without a group for the whole app, only ports with a label are served.
             if group.is_none() && labels.is_empty() {
                 continue;
@@ -272,7 +272,7 @@ pub fn is_accepted(error: &RoutingError) -> bool {
 /// Removes routes that claim the same as another port of the app, and those that exceed the limit on host names.
 fn remove_conflicts(routes: &mut BTreeMap<usize, Route>, errors: &mut Vec<RoutingError>) {
     let mut total = 0;
-    let mut wrong = BTreeMap::new();
+    let mut wrong: LiteMap<usize, Vec<RoutingError>> = LiteMap::new();
     let mut holders = BTreeMap::new();
     for (index, route) in routes.iter() {
         let combinations = route.hosts.len() * route.paths.len();
@@ -292,7 +292,7 @@ fn remove_conflicts(routes: &mut BTreeMap<usize, Route>, errors: &mut Vec<Routin
         }
     }
     routes.retain(|index, _| !wrong.contains_key(index));
-    errors.extend(wrong.into_values().flatten());
+    errors.extend(wrong.into_iter().flat_map(|(_, errors)| errors));
 }
 
 fn unknown_label(label: &str) -> RoutingError {

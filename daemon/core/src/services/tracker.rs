@@ -10,6 +10,7 @@ use crate::ids::{AgentId, AppId};
 use crate::ordered::Collect;
 use crate::settling::Settling;
 use crate::state::{AppRecord, ClusterState};
+use crate::table::Table;
 use crate::task::{TaskState, Workload};
 use crate::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +21,7 @@ use std::sync::Arc;
 pub struct Tracker {
     services: Services,
     /// Apps with an instance that becomes ready at this time without any event.
-    ready_at: BTreeMap<AppId, Timestamp>,
+    ready_at: Table<AppId, Timestamp>,
     /// See [`Tracker::set_down_edges`].
     down_edges: BTreeSet<AgentId>,
     /// See [`Tracker::for_edges`].

@@ -10,6 +10,7 @@ use crate::leader::offers::OfferBook;
 use crate::state::{ClusterState, Command};
 use crate::table::Table;
 use crate::time::{Now, Timestamp};
+use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +50,7 @@ pub(in crate::leader) struct Frameworks {
     /// Frameworks whose connection in the state may have to be changed.
     pub(super) to_check: BTreeSet<FrameworkId>,
     /// The disconnected frameworks: since when, and when they are removed, by the monotonic clock.
-    pub(super) removals: BTreeMap<FrameworkId, (Timestamp, Duration)>,
+    pub(super) removals: LiteMap<FrameworkId, (Timestamp, Duration)>,
     /// Tasks that are to be killed because their health checks have failed.
     pub(super) unhealthy_tasks: BTreeSet<TaskId>,
     pub(super) updates: SentUpdates,
@@ -96,7 +97,7 @@ impl Frameworks {
     /// a change of the leader.
     pub(in crate::leader) fn restart_timeouts(&mut self) {
         self.seen.clear();
-        self.to_check.extend(std::mem::take(&mut self.removals).into_keys());
+        self.to_check.extend(std::mem::take(&mut self.removals).into_iter().map(|(id, _)| id));
     }
 
     /// Commands for frameworks that have no subscription: they are disconnected, and removed when their timeout has passed.

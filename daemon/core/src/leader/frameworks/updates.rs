@@ -8,7 +8,7 @@ use crate::leader::timers::Timers;
 use crate::ordered::Collect;
 use crate::state::ClusterState;
 use crate::table::Table;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub(super) struct SentUpdates {
     /// All updates at the last decision.
     last: Table<TaskId, StatusUpdates>,
     /// For each task: the number of the last update that was sent, and how often it was repeated.
-    sent: BTreeMap<TaskId, (u64, u32)>,
+    sent: Table<TaskId, (u64, u32)>,
     repeats: Timers<TaskId, Duration>,
 }
 
