@@ -303,6 +303,7 @@ fn page(node: &Node, style: Style, now: Timestamp) -> String {
             format!("{} of {}", text::size(used.disk_bytes), text::size(total.disk_bytes)),
         ),
     );
+    list.line("GPUs", bar(used.gpus as f64, total.gpus as f64, format!("{} of {}", used.gpus, total.gpus)));
     list.line("Ports", total.ports.join(", "));
     for (name, amount) in &total.custom {
         let used = used.custom.get(name).map(|used| format!(" (allocated: {used})")).unwrap_or_default();

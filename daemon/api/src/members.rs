@@ -196,6 +196,9 @@ const NEAR_BYTES_MAX: usize = 64;
 /// Least Jaro-Winkler similarity of names that are suggested.
 const SIMILARITY_MIN: f64 = 0.85;
 
+/// What other systems call a member, with its name here.
+const SYNONYMS: [(&str, &str); 2] = [("url", "uri"), ("checksum", "sha256")];
+
 /// The most similar name, or an abbreviation or long form, as with `cmd` and `command`.
 pub fn near(text: &str, names: impl Iterator<Item = &'static str>) -> Option<&'static str> {
     let text = text.to_lowercase();
@@ -203,7 +206,7 @@ pub fn near(text: &str, names: impl Iterator<Item = &'static str>) -> Option<&'s
         let lower = name.to_lowercase();
         let similarity = strsim::jaro_winkler(&text, &lower);
         let is_short = is_abbreviation(&text, &lower) || is_abbreviation(&lower, &text);
-        (similarity >= SIMILARITY_MIN || is_short).then_some((similarity, name))
+        (similarity >= SIMILARITY_MIN || is_short || SYNONYMS.contains(&(text.as_str(), name))).then_some((similarity, name))
     };
     names.filter_map(rank).max_by(|(a, _), (b, _)| a.total_cmp(b)).map(|(_, name)| name)
 }

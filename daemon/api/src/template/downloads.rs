@@ -83,6 +83,10 @@ fn read_address(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Dow
 }
 
 fn read_object(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Download> {
+    if at.value.is_string() {
+        at.error(errors, "must be an object with the address in `uri`; or list plain addresses in `uris`");
+        return None;
+    }
     if !at.is_object(errors) {
         return None;
     }

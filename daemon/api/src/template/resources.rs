@@ -59,7 +59,8 @@ pub(crate) fn check(
     errors: &mut ValidationErrors,
 ) {
     for (name, why) in limits.check(reserved) {
-        errors.push(&format!("{path}/resourceLimits/{name}"), format!("{why}; change it or '{name}'"));
+        let unit = if name == "mem" { " MiB" } else { "" };
+        errors.push(&format!("{path}/resourceLimits/{name}"), format!("{why}{unit}; change it or '{name}'"));
     }
     if limits.cpus_milli.is_some() && properties.contains_key("CPUQuota") {
         errors.push(&format!("{path}/resourceLimits/cpus"), "sets the same limit as CPUQuota in 'unit'; remove one of them");

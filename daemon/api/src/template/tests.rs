@@ -91,7 +91,7 @@ fn wrong_limits_and_devices_are_rejected_for_apps_and_jobs() {
     for (members, expect) in [
         (
             json!({"resourceLimits": {"mem": 64}}),
-            "/resourceLimits/mem: must not be below the reservation, which is 128; change it",
+            "/resourceLimits/mem: must not be below the reservation, which is 128 MiB; change it",
         ),
         (json!({"resourceLimits": {"cpus": 0}}), "/resourceLimits/cpus: must not be below the reservation"),
         (json!({"resourceLimits": {"mem": "all"}}), r#"/mem: must be a number of MiB, a size such as "2G", or "unlimited""#),
@@ -259,6 +259,10 @@ fn downloads_are_shown_as_marathon_and_chronos_do_but_not_to_viewers() {
 
 #[test]
 fn all_errors_of_downloads_are_reported_without_their_addresses() {
+    let errors = app(&json!({"fetch": ["http://a/b", {"url": "http://a/b", "checksum": "a"}]})).unwrap_err();
+    for remedy in ["addresses in `uris`", "did you mean 'uri'", "did you mean 'sha256'"] {
+        assert!(format!("{errors:?}").contains(remedy), "{errors:?}");
+    }
     let fetch = json!([{"uri": "ftp://me:s3cret@a/b", "destPath": "../b", "sha256": "a"}, {"uri": "/etc/docker.tar.gz", "sha265": "a"}, {}]);
     let errors = app(&json!({"image": "a", "fetch": fetch, "uris": ["http://a/b"]})).unwrap_err();
     let mut paths: Vec<&str> = errors.iter().filter_map(|error| error.strip_prefix("/apps/0/")?.split(':').next()).collect();
