@@ -2,10 +2,12 @@
 
 use std::fs::File;
 use std::io::{Read, Write};
+use std::pin::pin;
 use std::time::Instant;
 
 use drover_core::download::{Download, Source};
 use reqwest::StatusCode;
+use reqwest::header::ACCEPT_ENCODING;
 use rustix::fs::{Mode, OFlags};
 
 use crate::connection::{Credentials, http_client};
@@ -77,7 +79,7 @@ impl<'a> Receiver<'a> {
     async fn request(&self, download: &Download, is_tls: bool, output: &mut File) -> Result<u64, Error> {
         let server = Registry { insecure: !is_tls, ..Registry::default() };
         let client = http_client(self.settings, &server, self.proxy_login).map_err(Error::Settings)?;
-        let response = client.get(&download.uri).send().await;
+        let response = client.get(&download.uri).header(ACCEPT_ENCODING, "identity").send().await;
         let mut response = response.map_err(|error| self.broken("the request has failed", error))?;
         if response.status() != StatusCode::OK {
             return Err(Error::Registry(format!("the response has the status {}", response.status())));
@@ -88,10 +90,21 @@ impl<'a> Receiver<'a> {
             let of = stated.map(|stated| format!(" of {stated}")).unwrap_or_default();
             self.broken(&format!("the response ends after {received}{of} bytes"), error)
         };
-        while let Some(piece) = response.chunk().await.map_err(|error| broken_off(error, transfer.progress.downloaded_bytes))? {
-            transfer.write(&piece)?;
+        loop {
+            let mut next = pin!(response.chunk());
+            let piece = match tokio::time::timeout(PROGRESS_INTERVAL, &mut next).await {
+                Ok(piece) => piece,
+                // What has arrived before a pause.
+                Err(_) => {
+                    (self.report)(transfer.progress);
+                    next.await
+                }
+            };
+            match piece.map_err(|error| broken_off(error, transfer.progress.downloaded_bytes))? {
+                Some(piece) => transfer.write(&piece)?,
+                None => return transfer.finish(download),
+            }
         }
-        transfer.finish(download)
     }
 
     fn broken(&self, what: &str, error: reqwest::Error) -> Error {
@@ -102,6 +115,7 @@ impl<'a> Receiver<'a> {
                 format!("the server sent nothing for {seconds} s (`idle_timeout_seconds` of [agent.downloads])")
             }
             _ if cause.contains("scheme is not allowed") => "the server redirects to an address without HTTPS".to_owned(),
+            _ if cause.contains("InvalidContentType") => "the server does not use TLS on that port: try http://".to_owned(),
             Some(proxy) if error.is_connect() => format!("{what}: {cause}; the node's proxy is {proxy}"),
             _ => format!("{what}: {cause}"),
         })

@@ -149,6 +149,7 @@ fn a_redirect_to_another_server_gets_no_secret_and_a_proxy_gets_its_login() {
     task.server.behave(move |_, _| response(302, &location, b""));
     assert_eq!(task.get(task.at("a")).unwrap(), ["a"]);
     assert_eq!(task.server.requests(|_| true)[0].header("authorization"), "Basic bWU6czNjcmV0");
+    assert_eq!(task.server.requests(|_| true)[0].header("accept-encoding"), "identity");
     assert_eq!(
         other.requests(|request| request.header("authorization").is_empty() && request.header("referer").is_empty()).len(),
         1
@@ -183,6 +184,9 @@ fn a_bad_server_has_a_clear_reason_and_leaves_nothing() {
         task.server.behave(move |_, stream| stream.write_all(&start).map(|()| hang(stream)).unwrap());
         task.fails(task.at("a"), "the server sent nothing for 1 s");
     }
+    let last = std::cell::Cell::new(0);
+    task.order.execute(&|progress| last.set(progress.downloaded_bytes)).unwrap_err();
+    assert_eq!(last.get(), 3, "what has arrived before a pause is reported");
     task.server.behave(|_, stream| {
         stream.write_all(b"HTTP/1.1 200 -\r\n\r\n").unwrap();
         while stream.write_all(&[0; 1 << 16]).is_ok() {}
