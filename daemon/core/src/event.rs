@@ -7,7 +7,7 @@ use crate::health::Health;
 use crate::ids::{AgentId, AppId, FrameworkId, JobName, NotifierName, OwnerName, SecretName};
 use crate::job::{Run, Skipped};
 use crate::json::json_bytes;
-use crate::task::Task;
+use crate::task::{Program, Task};
 use crate::time::Timestamp;
 use crate::volume::Volume;
 use crate::volume_change::VolumeEvent;
@@ -51,11 +51,15 @@ impl Event {
     }
 }
 
-/// Measures only the fields that can be long.
+/// Measures only the fields that can be long, and a command line without its escapes.
 fn app_bytes(app: &App) -> u64 {
-    let texts = (&app.program, &app.user, &app.env, &app.labels, &app.properties, &app.dependencies, &app.accepted_roles);
+    let program = match &app.program {
+        Program::Shell(line) => line.len() as u64,
+        Program::Argv(words) => json_bytes(words),
+    };
+    let texts = (&app.user, &app.env, &app.labels, &app.properties, &app.dependencies, &app.accepted_roles);
     let others = (&app.container, &app.ports, &app.constraints, &app.checks, &app.options, &app.secret_notation, &app.notify);
-    APP_BYTES + json_bytes(&(texts, others))
+    APP_BYTES + program + json_bytes(&(texts, others))
 }
 
 /// The kinds of event.
@@ -154,7 +158,6 @@ pub enum EventKind {
 mod tests {
     use super::*;
     use crate::ids::DeploymentId;
-    use crate::task::Program;
 
     #[test]
     fn the_estimate_of_a_definition_is_close_to_its_json() {

@@ -12,7 +12,6 @@ use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::notice::{Cause, Notice, Subject};
 use crate::ordered::Collect;
-use crate::table::Table;
 use crate::task::Task;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -73,24 +72,12 @@ impl ClusterState {
                 }
                 Some((app, bytes)) => {
                     self.move_instances_to(app);
-                    let record = self.apps.get_or_insert_with(change.id.clone(), || AppRecord {
-                        app: app.clone(),
-                        versions: Table::default(),
-                        failures: Failures::default(),
-                        last_failure: None,
-                        failures_by_agent: FailuresByAgent::default(),
-                        ownership: None,
-                        data_nodes: Vec::new(),
-                    });
+                    let mut record = AppRecord::redefined(self.apps.get(&change.id), app);
                     if change.ownership.is_some() {
                         record.ownership.clone_from(&change.ownership);
                     }
-                    if record.app.last_config_change_at != app.last_config_change_at {
-                        record.failures = Failures::default();
-                        record.failures_by_agent = FailuresByAgent::default();
-                    }
-                    record.app = app.clone();
                     let replaced = record.versions.insert(app.version, app.clone());
+                    self.apps.insert(change.id.clone(), record);
                     self.index.byte_counts.define_version(&change.id, app, bytes);
                     replaced.iter().for_each(|replaced| self.index.byte_counts.remove_version(&change.id, replaced));
                     self.remove_old_versions(&change.id);
@@ -182,5 +169,21 @@ impl ClusterState {
         record.failures = Failures::default();
         record.failures_by_agent = FailuresByAgent::default();
         Ok(())
+    }
+}
+
+impl AppRecord {
+    /// The record with a new definition. Changing the one that readers share would first copy the old definition.
+    fn redefined(before: Option<&Self>, app: &App) -> Self {
+        let same_config = before.filter(|record| record.app.last_config_change_at == app.last_config_change_at);
+        Self {
+            app: app.clone(),
+            versions: before.map(|record| record.versions.clone()).unwrap_or_default(),
+            failures: same_config.map(|record| record.failures).unwrap_or_default(),
+            last_failure: before.and_then(|record| record.last_failure.clone()),
+            failures_by_agent: same_config.map(|record| record.failures_by_agent.clone()).unwrap_or_default(),
+            ownership: before.and_then(|record| record.ownership.clone()),
+            data_nodes: before.map(|record| record.data_nodes.clone()).unwrap_or_default(),
+        }
     }
 }

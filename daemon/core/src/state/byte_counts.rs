@@ -16,9 +16,10 @@ use crate::json::json_bytes;
 use crate::ordered::Collect;
 use crate::reservation::Reservation;
 use crate::secret::SealedValue;
-use crate::table::{Boxed, Key, Set, Table, keys};
+use crate::table::{Key, Table};
 use crate::task::{Task, Workload};
 use crate::task_options::TaskOptions;
+use imbl::OrdSet;
 use std::collections::BTreeMap;
 
 /// Added for each task and run: its ids, states, times, and the messages of agents, which are limited.
@@ -40,7 +41,7 @@ pub(super) struct ByteCounts {
     apps: Table<AppId, Size>,
     jobs: Table<JobName, Size>,
     /// The apps that have old versions, in the order of the size of these versions.
-    by_old_versions: Set<(u64, AppId)>,
+    by_old_versions: OrdSet<(u64, AppId)>,
     /// The sum of all apps and jobs.
     apps_and_jobs: u64,
     deployments: u64,
@@ -53,8 +54,6 @@ pub(super) struct ByteCounts {
     old_versions: u64,
     contents: ContentCounts,
 }
-
-keys!(Boxed: (u64, AppId));
 
 impl ByteCounts {
     /// Bytes of everything.
@@ -73,7 +72,7 @@ impl ByteCounts {
 
     /// The app whose old versions take most.
     pub(super) fn most_old_versions(&self) -> Option<&AppId> {
-        self.by_old_versions.last().map(|(_, app)| app)
+        self.by_old_versions.get_max().map(|(_, app)| app)
     }
 
     /// The needed bytes of each app.

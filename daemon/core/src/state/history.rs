@@ -44,10 +44,14 @@ impl ClusterState {
 impl AppRecord {
     /// The oldest version with the same configuration as its successor, which only scaled or restarted the app.
     fn oldest_superseded(&self) -> Option<Timestamp> {
-        let is_superseded = |(older, newer): &(&App, &App)| {
-            older.last_config_change_at == newer.last_config_change_at || older.same_config(newer)
-        };
-        let mut pairs = self.versions.values().zip(self.versions.values().skip(1));
-        pairs.find(is_superseded).map(|(older, _)| older.version)
+        let mut versions = self.versions.values();
+        let mut older: &App = versions.next()?;
+        for newer in versions {
+            if older.last_config_change_at == newer.last_config_change_at || older.same_config(newer) {
+                return Some(older.version);
+            }
+            older = newer;
+        }
+        None
     }
 }

@@ -28,16 +28,15 @@ impl ClusterState {
         ownership: Option<&Ownership>,
         events: &mut EventSink,
     ) -> Result<(), Rejection> {
-        let current_version = self.jobs.get(&job.name).map(|entry| entry.job.changed_at);
-        if current_version != based_on {
+        let current = self.jobs.get(&job.name);
+        if current.map(|entry| entry.job.changed_at) != based_on {
             return Err(Rejection::Stale(format!("job {}", job.name)));
         }
         self.check_secrets(&job.options)?;
-        let current = self.jobs.get(&job.name).map(|entry| entry.record.ownership.as_ref());
-        if !may_change(current, ownership.map(|claimed| &claimed.owner)) {
+        if !may_change(current.map(|entry| entry.record.ownership.as_ref()), ownership.map(|claimed| &claimed.owner)) {
             return Err(Rejection::Stale(format!("the owner of job {}", job.name)));
         }
-        let (next, remaining) = match self.jobs.get(&job.name) {
+        let (next, remaining) = match current {
             // The change was planned before its next slot was skipped.
             Some(JobEntry { job: before, record })
                 if next.zip(record.last_skipped.as_ref()).is_some_and(|(next, skipped)| next <= skipped.last)
@@ -59,7 +58,9 @@ impl ClusterState {
         let bytes = JobBytes::of(job);
         self.check_state_size(|byte_counts| byte_counts.bytes_added_by_job(&job.name, bytes))?;
         self.define_job(job, bytes, next, remaining, events);
-        if let Some(entry) = self.jobs.get_mut(&job.name).filter(|_| ownership.is_some()) {
+        if ownership.is_some()
+            && let Some(entry) = self.jobs.get_known_mut(&job.name)
+        {
             entry.record.ownership = ownership.cloned();
         }
         Ok(())
@@ -73,21 +74,23 @@ impl ClusterState {
         remaining: Option<u32>,
         events: &mut EventSink,
     ) {
-        self.index.byte_counts.replace_job_files(self.jobs.get(&job.name).map(|entry| &entry.job), Some(job));
-        let entry = self.jobs.get_or_insert_with(job.name.clone(), || JobEntry {
-            job: job.clone(),
-            record: JobRecord { created_at: job.changed_at, ..JobRecord::default() },
-        });
-        let before = std::mem::replace(&mut entry.job, job.clone());
-        self.index.remove_policies(&before, &self.runs);
+        // A new entry, because changing the one that readers share would first copy the old definition.
+        let (before, mut record) = match self.jobs.get(&job.name) {
+            Some(entry) => (Some(&entry.job), entry.record.clone()),
+            None => (None, JobRecord { created_at: job.changed_at, ..JobRecord::default() }),
+        };
+        self.index.byte_counts.replace_job_files(before, Some(job));
+        let before = before.unwrap_or(job);
+        self.index.remove_policies(before, &self.runs);
         self.index.add_policies(job, &self.runs);
         self.index.byte_counts.define_job(&job.name, bytes);
-        entry.record.failures_by_agent = FailuresByAgent::default();
-        entry.record.next = next;
-        entry.record.remaining = remaining;
-        self.index.remove_child(&job.name, &entry.record.parent_successes);
-        entry.record.redefine(&before, job);
-        self.index.add_child(&job.name, &entry.record.parent_successes);
+        record.failures_by_agent = FailuresByAgent::default();
+        record.next = next;
+        record.remaining = remaining;
+        self.index.remove_child(&job.name, &record.parent_successes);
+        record.redefine(before, job);
+        self.index.add_child(&job.name, &record.parent_successes);
+        self.jobs.insert(job.name.clone(), JobEntry { job: job.clone(), record });
         self.definitions_changed_at = self.definitions_changed_at.max(job.changed_at);
         events.push(EventKind::JobChanged(job.name.clone()));
     }

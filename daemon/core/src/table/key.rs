@@ -1,5 +1,6 @@
 //! How a [`Table`](super::Table) stores its keys. Its tree is compiled once for each stored type, and is large. So only the keys that the
-//! leader looks up for each task or offer are stored as they are. All others are [`Boxed`], and share one tree.
+//! leader looks up for each task or offer, and those of an app's versions, are stored as they are. All others are [`Boxed`], and
+//! share one tree.
 
 use super::{Record, Tree, TreeRange};
 use crate::ids::{
@@ -29,9 +30,9 @@ macro_rules! keys {
 }
 pub(crate) use keys;
 
-keys!(Self: AgentId, AppId, JobName, RunId, TaskId);
+keys!(Self: AgentId, AppId, JobName, RunId, TaskId, Timestamp);
 keys!(Boxed: ContentHash, DeploymentId, FrameworkId, NotifierName, OwnerName, PrincipalName, Role, SecretName, VolumeId);
-keys!(Boxed: String, Timestamp, u64);
+keys!(Boxed: String, u64);
 
 type Bounds<'a, Q> = (Bound<&'a Q>, Bound<&'a Q>);
 

@@ -30,10 +30,6 @@ impl<K: Key> Set<K> {
         self.0.first().map(item)
     }
 
-    pub(crate) fn last(&self) -> Option<&K> {
-        self.0.last().map(item)
-    }
-
     pub(crate) fn iter(&self) -> Items<'_, K> {
         self.0.iter().map(item::<K> as fn(_) -> _)
     }
