@@ -225,8 +225,11 @@ impl Writer {
                     self.in_memory_mut().truncate(upto.index, last);
                 }
                 write_value(&self.dir, self.identity, PURGED, "purge mark", &upto)?;
-                self.in_memory_mut().purge(upto);
-                self.wal.remove_purged(upto.index + 1)
+                let purged = self.in_memory_mut().purge(upto);
+                self.wal.remove_purged(upto.index + 1)?;
+                // To free the entries and close their files takes a tenth of a second, for which every write would wait.
+                std::thread::Builder::new().spawn(move || drop(purged)).ok();
+                Ok(())
             }
             Operation::Vote(vote) => {
                 write_value(&self.dir, self.identity, VOTE, "vote", &vote)?;
@@ -311,10 +314,10 @@ impl InMemoryLog {
         }
     }
 
-    fn evict_oldest(&mut self) {
-        if let Some((_, bytes)) = self.cache.pop_front() {
-            self.cached_bytes -= bytes;
-        }
+    fn evict_oldest(&mut self) -> Option<Entry> {
+        let (entry, bytes) = self.cache.pop_front()?;
+        self.cached_bytes -= bytes;
+        Some(entry)
     }
 
     fn truncate(&mut self, since: u64, last: Option<LogId>) {
@@ -326,17 +329,18 @@ impl InMemoryLog {
         self.last = last;
     }
 
-    fn purge(&mut self, upto: LogId) {
+    /// Returns what it has removed.
+    fn purge(&mut self, upto: LogId) -> Vec<(Option<Entry>, Option<EntryLocation>)> {
+        let mut purged = Vec::new();
         while self.first <= upto.index && !self.locations.is_empty() {
-            if self.cache.len() == self.locations.len() {
-                self.evict_oldest();
-            }
-            self.locations.pop_front();
+            let cached = if self.cache.len() == self.locations.len() { self.evict_oldest() } else { None };
+            purged.push((cached, self.locations.pop_front()));
             self.first += 1;
         }
         self.first = self.first.max(upto.index + 1);
         self.purged = Some(upto);
         self.last = self.last.max(Some(upto));
+        purged
     }
 }
 
