@@ -20,7 +20,7 @@ from writes import Drover
 NEEDS_CLUSTER = False
 RELEASE = releases.COMMITS[-1]
 ROUNDS = 5
-DECIDE_ROUNDS = 3
+DECIDE_ROUNDS = 2
 CLIENTS = [1, 32, 256]
 KINDS = {"drover": "jobs", "drover-apps": "apps"}
 AGENTS = 10_000
