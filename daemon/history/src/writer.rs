@@ -24,8 +24,9 @@ pub(crate) const BATCH_FACTS: usize = 4096;
 /// Interval at which an idle master looks for old records, and at which a store that has failed repeatedly is opened again.
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The store is synced after this number of changed records. The log's syncs wait for the same disk, so each must be short.
-const UNSYNCED_MAX: usize = 2000;
+/// The store is synced after this number of changed records. Until then, redb keeps a list of their pages in memory.
+/// The log waits for the same disk, and a sync of fewer records is hardly shorter: it writes a page for each job.
+const UNSYNCED_MAX: usize = 20_000;
 
 /// The name of the last file that was set aside.
 pub(crate) const ASIDE: &str = "records.redb.bad";
