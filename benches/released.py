@@ -76,9 +76,9 @@ def writes(programs: Path, clients: Path, directory: Path) -> dict[str, float]:
 
 
 def decisions(programs: Path) -> dict[str, float]:
-    """The times that have a goal."""
+    """The times that have a goal, but not that of a snapshot: it takes a microsecond, so its ratio is noise."""
     rows = load(programs, "decide", AGENTS)["rows"]
-    return {row["name"]: row["values"][-1] for row in rows if row["goal"] is not None and row["unit"] == "ms"}
+    return {row["name"]: row["values"][-1] for row in rows if row["goal"] is not None and row["unit"] == "ms" and row["name"] != "snapshot"}
 
 
 def measure(enclosure: Enclosure) -> Report:
