@@ -21,13 +21,7 @@ use drover_api::routes;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use view::{duration, has_failed, is_blocked, outcome, page, run_dot, table};
-
-/// Interval between two reads of a run without events.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Log lines shown of a run that has failed.
-const LOG_LINES: u64 = 10;
+use view::{LOG_LINES, POLL_INTERVAL, duration, has_failed, is_blocked, outcome, page, run_dot, table};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum JobsCommand {

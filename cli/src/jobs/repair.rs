@@ -1,6 +1,6 @@
 //! `drover jobs rerun`, `skip`, `backfill` and `cancel-repair`. The masters read the times, because only they know the zone of a job.
 
-use super::{LOG_LINES, POLL_INTERVAL};
+use super::view::{LOG_LINES, POLL_INTERVAL};
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Color, Screen, StatusDot, Table};

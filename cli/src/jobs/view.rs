@@ -8,6 +8,13 @@ use drover_api::drover::{Cause, Job, JobDetail, JobState, RepairKind, Run, RunSt
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::Value;
+use std::time::Duration;
+
+/// Interval between two reads of a run without events.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Log lines shown of a run that has failed.
+pub(super) const LOG_LINES: u64 = 10;
 
 /// The table of `jobs list`.
 pub(super) fn table(jobs: &[&Job], wide: bool, style: Style, zone: &TimeZone, now: Timestamp) -> Table {

@@ -1,13 +1,12 @@
 //! Connects the history to consensus, and fetches the records that this master lacks from the others.
 
+use crate::clock;
 use crate::http::{empty, json};
-use crate::{clock, metrics};
 use drover_consensus::{Consensus, Member, Observer, Progress, tasks};
 use drover_history::{History, PIECE_BYTES_MAX, Piece, PieceRequest, Retention};
 use drover_pki::Credentials;
 use drover_pki::client::{self, Body, ClusterClient, error_chain};
 use drover_pki::tls::Expect;
-use drover_telemetry::Samples;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
@@ -45,12 +44,6 @@ pub(crate) fn start(data_dir: &Path, credentials: &Credentials, retention: Reten
         }
     });
     (history, observer)
-}
-
-/// Adds the metrics of the history.
-pub(crate) fn observe(samples: &mut Samples, history: &History) {
-    samples.put(&metrics::HISTORY_FAILED, [], f64::from(u8::from(history.has_failed())));
-    samples.put(&metrics::HISTORY_GAPS, [], history.gaps().len() as f64);
 }
 
 /// Handles the request of another master.

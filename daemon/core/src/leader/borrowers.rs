@@ -4,7 +4,6 @@
 use super::changes::{Changes, WorkloadId};
 use crate::state::ClusterState;
 use crate::table::{Boxed, Set, Table, keys};
-use crate::volume::VolumeRequest;
 
 /// Owners and borrowers, in both directions. No list or set is empty.
 #[derive(Debug, Clone, Default)]
@@ -14,11 +13,6 @@ pub(super) struct Borrowers {
 }
 
 keys!(Boxed: WorkloadId);
-
-/// Whether a definition with these volumes is a borrower.
-pub(super) fn borrows(requests: &[VolumeRequest]) -> bool {
-    !requests.iter().all(VolumeRequest::is_own)
-}
 
 impl Borrowers {
     /// Follows the changed definitions, and adds the borrowers of what has changed to `changes`.

@@ -1,6 +1,5 @@
 //! What a decision must check: everything that has changed since the last one.
 
-use super::borrowers::borrows;
 use crate::agent::Agent;
 use crate::deployment::Deployment;
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, Role, RunId, TaskId, VolumeId};
@@ -12,7 +11,7 @@ use crate::runs::is_usable;
 use crate::state::{AppRecord, Bounds, ClusterState, ClusterVersion, Command, JobEntry};
 use crate::table::Table;
 use crate::task::{Task, TaskState, Workload};
-use crate::volume::{VOLUMES_MAX, Volume, VolumeOwner};
+use crate::volume::{VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An app, a job, or a framework with one of its roles. A decision checks all tasks of one together.
@@ -260,4 +259,9 @@ impl Changes {
             _ => {}
         }
     }
+}
+
+/// Whether a definition with these volumes mounts those of others.
+fn borrows(requests: &[VolumeRequest]) -> bool {
+    !requests.iter().all(VolumeRequest::is_own)
 }

@@ -286,6 +286,13 @@ impl EventSink {
 }
 
 impl ClusterState {
+    /// Whether no command has left anything in it. Only the fields of version 1 can have anything at that version.
+    pub fn is_new(&self) -> bool {
+        let lengths =
+            [self.agents.len(), self.roles.len(), self.tokens.len(), self.removed.len(), self.apps.len(), self.jobs.len()];
+        (self.version, self.bounds, self.definitions_changed_at, lengths) == Default::default()
+    }
+
     /// The empty state of a new cluster, at the newest version.
     pub fn at_newest_version() -> Self {
         Self { version: ClusterVersion(STATE_VERSION), ..Self::default() }

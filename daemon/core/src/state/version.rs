@@ -15,7 +15,6 @@
 //! To add a command or a replicated field: add a [`Feature`], name the commands that need it in `state/features.rs`, and omit the field while it
 //! is not set (`skip_serializing_if`, `default`). `apply` may set it only if the cluster has the feature.
 
-use super::ClusterState;
 use crate::feature::Feature;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -46,15 +45,6 @@ impl ClusterVersion {
     /// Whether a cluster of this version has a feature.
     pub fn has(self, feature: Feature) -> bool {
         self.0 >= feature.version()
-    }
-}
-
-impl ClusterState {
-    /// Whether no command has left anything in it. Only the fields of version 1 can have anything at that version.
-    pub fn is_new(&self) -> bool {
-        let lengths =
-            [self.agents.len(), self.roles.len(), self.tokens.len(), self.removed.len(), self.apps.len(), self.jobs.len()];
-        (self.version, self.bounds, self.definitions_changed_at, lengths) == Default::default()
     }
 }
 

@@ -223,7 +223,8 @@ impl Api {
                 let max = self.config.limits.named_metrics;
                 named_metrics::observe(&mut samples, &state, &mut self.task_index.lock(), max, clock::now());
             }
-            crate::history::observe(&mut samples, &self.history);
+            samples.put(&metrics::HISTORY_FAILED, [], f64::from(u8::from(self.history.has_failed())));
+            samples.put(&metrics::HISTORY_GAPS, [], self.history.gaps().len() as f64);
             scrape::page(samples, &self.consensus, &self.agents, &self.launch_queue, &self.config, format)
         });
         let mut response = Response::new(client::full(page));
