@@ -333,6 +333,16 @@ in
 {
   inherit hasBridge hasPublicApi;
 
+  # The agent finds the programs of the cluster network in the system's path.
+  systemPackages = optionals cfg.agent.enable (
+    map (name: pkgs.${name}) [
+      "iproute2"
+      "nftables"
+      "wireguard-tools"
+      "wireguard-go"
+    ]
+  );
+
   services =
     optionalAttrs cfg.master.enable { droverd-master = daemon "master"; }
     // optionalAttrs cfg.agent.enable {

@@ -33,6 +33,8 @@ class Lab:
         self.is_bare = False
         # The names of the masters and of the agents that NixOS-shaped nodes are configured for. Without them they have no drover yet.
         self.roles: tuple[list[str], list[str]] | None = None
+        # Whether such nodes are configured for images.
+        self.has_images = False
         self.in_memory = in_memory
         if not self.nodes_directory.exists():
             self.nodes_directory.mkdir()

@@ -18,6 +18,12 @@ UNITS = "etc/systemd/system"
 # The files of the installed configuration, one on each line.
 INSTALLED = "etc/lab-installed"
 
+# Follows `test_node` for a scenario with `images=true`: the runtime, the tools that make images, and the port of the registry.
+WITH_IMAGES = """{ pkgs, ... }: {
+  environment.systemPackages = with pkgs; [ dig nftables python3 tcpdump crun iptables image-tools ];
+  networking.firewall.allowedTCPPorts = [ 5000 ];
+}"""
+
 
 def evaluate(expression: str) -> Any:
     """The value of a Nix expression, in which `<drover>` is the source tree. It uses neither the store nor the settings of this machine."""

@@ -34,6 +34,8 @@ def furnish(root: Path, node, lab, accounts: bool = True) -> None:
     _write(root / "etc/lab-network", f"ADDRESS={node.address}\n")
     hosts = ["127.0.0.1 localhost", "::1 localhost", *(f"{address} {name}" for name, address in lab.names.items())]
     _write(root / "etc/hosts", "\n".join(hosts) + "\n")
+    # As udev would: nspawn copies the mode that the device has on this machine.
+    _write(root / "etc/tmpfiles.d/tun.conf", "z /dev/net/tun 0666\n")
     for target, units in NOT_AT_BOOT.items():
         for unit in units:
             link(root / f"etc/systemd/system/{target}.wants" / unit, "/dev/null")
@@ -41,7 +43,7 @@ def furnish(root: Path, node, lab, accounts: bool = True) -> None:
         return
     if lab.is_nixos:
         if lab.roles:
-            nixos.install(root, lab.base, node.name, [nixos.test_node(node.name, *lab.roles)])
+            nixos.install(root, lab.base, node.name, [nixos.test_node(node.name, *lab.roles), *[nixos.WITH_IMAGES] * lab.has_images])
             if lab.roles[0] == lab.roles[1]:
                 # `droverd standalone` has no configuration.
                 (root / "etc/drover/drover.toml").unlink()

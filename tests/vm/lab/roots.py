@@ -23,7 +23,7 @@ MIRROR = os.environ.get("DROVER_LAB_MIRROR", "http://deb.debian.org/debian")
 
 PACKAGES = [
     "systemd", "systemd-sysv", "dbus", "iproute2", "python3", "curl", "ca-certificates", "libsystemd0", "procps",
-    "nftables", "kmod", "haproxy", "systemd-resolved", "bind9-dnsutils",
+    "nftables", "kmod", "haproxy", "systemd-resolved", "bind9-dnsutils", "wireguard-tools", "wireguard-go", "tcpdump", "pebble",
 ]  # fmt: skip
 
 # Nix with its daemon, from Debian, for the few scenarios that need it.
@@ -145,7 +145,7 @@ def release_of(systemd: str) -> str:
 def node_root(systemd: str, has_nix: bool = False, has_images: bool = False, has_postgres: bool = False, more: tuple[str, ...] = ()) -> Path:
     """The root file system of nodes with this version of systemd, and with `more` packages. Built if it does not exist."""
     if systemd == NIXOS:
-        return _nixos_root()
+        return _nixos_root(has_postgres)
     packages = [*PACKAGES, *(NIX_PACKAGES if has_nix else []), *(IMAGE_PACKAGES if has_images else []), *DATABASES * has_postgres, *more]
     suite = newest.chosen() if systemd == newest.NAME else newest.Suite(release_of(systemd))
     recipe = [suite.name + suite.versions, *packages, *RECIPE]
@@ -153,14 +153,15 @@ def node_root(systemd: str, has_nix: bool = False, has_images: bool = False, has
     return _cached(f"{kind}-{_digest(recipe)}", lambda target: _build_node_root(suite, packages, target))
 
 
-def _nixos_root() -> Path:
-    packages = [*PACKAGES, *NIX_PACKAGES, *IMAGE_PACKAGES, *nixos_root.MORE_PACKAGES]
+def _nixos_root(has_postgres: bool) -> Path:
+    packages = [*PACKAGES, *NIX_PACKAGES, *IMAGE_PACKAGES, *DATABASES * has_postgres, *nixos_root.MORE_PACKAGES]
 
     def build(target: Path) -> None:
         _build_node_root(newest.Suite(RELEASES["257"]), packages, target)
         nixos_root.reshape(target)
 
-    return _cached(f"{NIXOS}-{_digest([*packages, *RECIPE, Path(nixos_root.__file__).read_text()])}", build)
+    kind = "postgres-" * has_postgres + NIXOS
+    return _cached(f"{kind}-{_digest([*packages, *RECIPE, Path(nixos_root.__file__).read_text()])}", build)
 
 
 def kernel_root() -> Path:

@@ -19,7 +19,7 @@ mail              (optional) `true`: the machines have aiosmtpd, a mail server, 
 systemd           (optional) `252` or `257`: the scenario runs only on this version. `each`: it tests the behaviour of systemd
                   itself, and runs on each version. By default it runs once, on any version. `nixos`: it runs only on NixOS-shaped
                   nodes, which have no drover until their `switch_to()`
-nixos             (optional) `true`: where it would run once, that is on NixOS-shaped nodes
+nixos             (optional) `true`: where it would run once, that is on NixOS-shaped nodes. Without it they run no scenario with `images`
 long              (optional) `true`: it takes minutes of processor time, and runs only with `--each` (`./check full`) or `--only`
 
 Only the lab supports `bare`, `nix`, `images`, `cron`, `mail` and `systemd=nixos`. Such scenarios are not NixOS VM tests.
@@ -64,7 +64,7 @@ class Scenario:
 
     def runs_on(self, version: str) -> bool:
         if version == NIXOS and self.systemd != NIXOS:
-            return self.is_vm_test
+            return self.is_vm_test or self.nixos
         return self.systemd in (None, EACH, version)
 
     @property
@@ -124,8 +124,8 @@ def read(path: Path) -> Scenario:
     if values.get("bare") and values["vm"]:
         raise LabError(f"{path}: bare=true is for containers only: vm=false")
     scenario = Scenario(path, **values)
-    if scenario.nixos and not scenario.is_vm_test:
-        raise LabError(f"{path}: nixos=true is only for scenarios that the flake exports")
+    if scenario.nixos and not (scenario.is_vm_test or scenario.images):
+        raise LabError(f"{path}: nixos=true is only for scenarios that the flake exports, and for those with images=true")
     return scenario
 
 

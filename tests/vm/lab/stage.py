@@ -112,6 +112,7 @@ class Stage:
             kind = Virtual if scenario.vm else Container
             self.lab.base = roots.node_root(self.systemd, *scenario.extras)
             self.lab.roles = None if scenario.systemd == roots.NIXOS else scenario.roles
+            self.lab.has_images = scenario.images
             self.lab.make_nodes(scenario.masters + scenario.agents, kind, is_bare=scenario.bare)
             self._shape = scenario.shape
         signal.signal(signal.SIGALRM, out_of_time)

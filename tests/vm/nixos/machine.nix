@@ -177,5 +177,5 @@ in
     )
   );
 
-  systemPackages = [ cfg.package ] ++ config.environment.systemPackages or [ ];
+  systemPackages = [ cfg.package ] ++ machine.systemPackages ++ config.environment.systemPackages or [ ];
 }

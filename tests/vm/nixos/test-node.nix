@@ -35,5 +35,6 @@ in
     pkgs.dig
     pkgs.nftables
     pkgs.python3
+    pkgs.tcpdump
   ];
 }
