@@ -7,6 +7,7 @@ use crate::ids::{AppId, Role};
 use crate::image::Container;
 use crate::notifier::Notify;
 use crate::resources::Scalars;
+use crate::route::Route;
 use crate::secret::SecretNotation;
 use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
@@ -190,6 +191,9 @@ pub struct App {
     /// Which notifiers get its notices.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub notify: Notify,
+    /// The host names and paths under which edges serve it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<Route>,
     /// The version of the definition.
     pub version: Timestamp,
     /// When `instances` last changed.
@@ -228,6 +232,7 @@ impl App {
             options: TaskOptions::default(),
             secret_notation: SecretNotation::default(),
             notify: Notify::default(),
+            routes: Vec::new(),
             version: Timestamp::default(),
             last_scaling_at: Timestamp::default(),
             last_config_change_at: Timestamp::default(),
@@ -284,6 +289,7 @@ impl App {
         copy.unreachable = self.unreachable;
         copy.dependencies.clone_from(&self.dependencies);
         copy.notify.clone_from(&self.notify);
+        copy.routes.clone_from(&self.routes);
         copy.secret_notation.clone_from(&self.secret_notation);
         for (port, own) in copy.ports.iter_mut().zip(&self.ports) {
             port.labels.clone_from(&own.labels);

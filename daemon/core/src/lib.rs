@@ -42,6 +42,7 @@ pub mod quota;
 pub mod repair;
 pub mod reservation;
 pub mod resource_limits;
+pub mod route;
 pub mod secret;
 pub mod task;
 pub mod task_options;

@@ -17,11 +17,13 @@ use std::sync::Arc;
 
 pub mod labels;
 mod ports;
+mod routes;
 mod routing_error;
 mod tracker;
 
 pub(crate) use ports::kept_service_ports;
 pub use ports::{host_ports, renamed_port};
+pub use routes::{certified_hosts, route_errors};
 pub use routing_error::RoutingError;
 pub use tracker::{ChangedObjects, Tracker};
 

@@ -10,11 +10,12 @@
 use super::{RoutingError, ServiceDefinition, ServicePort};
 use crate::ids::AppId;
 use crate::ordered::Collect;
+use crate::route::is_of_path;
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Bound;
-use values::{ValueError, auth, boolean, host, is_of_path, list, path, port, prefix, seconds};
+use values::{ValueError, auth, boolean, host, list, path, port, prefix, seconds};
 
 pub use values::{Auth, network};
 

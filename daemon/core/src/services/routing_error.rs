@@ -31,6 +31,11 @@ impl RoutingError {
         Self { path: format!("/portDefinitions/{index}"), label: None, reason: reason.into(), remedy: remedy.into() }
     }
 
+    /// An error in a field of the app's nth route.
+    pub fn of_route(index: usize, field: &str, reason: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self { path: format!("/routes/{index}/{field}"), label: None, reason: reason.into(), remedy: remedy.into() }
+    }
+
     /// The error and its fix, without the path.
     pub fn message(&self) -> String {
         format!("{}: {}", self.reason, self.remedy)

@@ -1,5 +1,6 @@
 //! Parses values of labels. No valid value contains a character that is special to HAProxy.
 
+use crate::route::{self, is_of_path};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
@@ -37,25 +38,7 @@ pub(super) fn list<T: Ord>(value: &str, read: impl Fn(&str) -> Result<T, ValueEr
 }
 
 pub(super) fn host(value: &str) -> Result<String, ValueError> {
-    let host = value.to_ascii_lowercase();
-    let is_label = |label: &str| {
-        (1..=63).contains(&label.len()) && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
-    };
-    if host.starts_with("*.") {
-        return Err(ValueError::new(format!("{value:?} stands for many names"), "list each host name"));
-    }
-    if host.len() > 253 || !host.split('.').all(is_label) {
-        return Err(ValueError::new(
-            format!("{value:?} is not a host name"),
-            "use a name such as web.example.org, without port and path",
-        ));
-    }
-    Ok(host)
-}
-
-/// Characters that are allowed in a path. Space, quotes, backslash, `#`, `$` and `%` are special to HAProxy.
-pub(super) fn is_of_path(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || b"/._~:@+=-".contains(&byte)
+    route::host(value).map_err(|(reason, remedy)| ValueError::new(reason, remedy))
 }
 
 pub(super) fn path(value: &str) -> Result<String, ValueError> {

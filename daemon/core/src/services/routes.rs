@@ -1,0 +1,71 @@
+//! What the [routes](crate::route) of an app mean: the ports to which they lead, and the host names that need a certificate.
+
+use super::labels::Labels;
+use super::{RoutingError, ServiceDefinition};
+use crate::app::App;
+use crate::container::Network;
+use crate::ordered::Collect;
+use crate::route::{Route, RoutePort, can_be_certified};
+use std::collections::BTreeSet;
+
+/// The port of an instance to which a route leads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Target {
+    /// The declared port with this index.
+    Declared(usize),
+    /// This port at the instance's address.
+    Number(u16),
+}
+
+/// The errors of an app's routes that their fields alone do not show: a port that the app lacks, a redirect without HTTPS, and
+/// a host name with a path that the app already has.
+pub fn route_errors(app: &App) -> Vec<RoutingError> {
+    let mut errors = Vec::new();
+    for (index, route) in app.routes.iter().enumerate() {
+        if let Err((reason, remedy)) = target(app, route) {
+            errors.push(RoutingError::of_route(index, "port", reason, remedy));
+        }
+        if route.redirect && !route.https {
+            errors.push(RoutingError::of_route(index, "redirect", "needs https", "leave it out, or set https = true"));
+        }
+        if let Some(first) = app.routes[..index].iter().position(|other| other.host == route.host && other.path == route.path) {
+            let reason = format!("{}{} belongs to route {first} of this app", route.host, route.path);
+            errors.push(RoutingError::of_route(index, "host", reason, "choose another host name, or another path"));
+        }
+    }
+    errors
+}
+
+/// The host names of an app that get a certificate if the cluster orders any: those of its routes with `https`, and those of
+/// its labels.
+pub fn certified_hosts(app: &App) -> BTreeSet<String> {
+    let of_labels = Labels::read(&ServiceDefinition::of(app)).routes.into_values().flat_map(|route| route.hosts);
+    let of_routes = app.routes.iter().filter(|route| route.https).map(|route| route.host.clone());
+    of_labels.chain(of_routes).filter(|host| can_be_certified(host)).collect_set()
+}
+
+/// The port of `app` that a route means; otherwise the reason and the remedy.
+fn target(app: &App, route: &Route) -> Result<Target, (String, &'static str)> {
+    let index = match (&route.port, app.network()) {
+        (_, Network::None) => return Err(("the app has no network".to_owned(), "choose another network, or remove the route")),
+        (None, _) if app.ports.is_empty() => {
+            return Err(("is required, because the app declares no port".to_owned(), "name the port on which it listens"));
+        }
+        (None, _) => 0,
+        (Some(RoutePort::Name(name)), _) => app
+            .ports
+            .iter()
+            .position(|port| port.name.as_ref() == Some(name))
+            .ok_or_else(|| (format!("the app declares no port {name:?}"), "use the name of a declared port, or a number"))?,
+        (Some(RoutePort::Number(0)), _) => return Err(("0 is not a port".to_owned(), "use a number from 1 to 65535")),
+        (Some(RoutePort::Number(number)), Network::Bridge(mappings)) => mappings
+            .iter()
+            .position(|mapping| mapping.container_port == *number && mapping.protocols().any(|name| name == "tcp"))
+            .ok_or_else(|| (format!("no TCP port of the node leads to port {number} on the bridge"), "declare that port"))?,
+        (Some(RoutePort::Number(number)), _) => return Ok(Target::Number(*number)),
+    };
+    match app.ports.get(index).is_some_and(|port| port.protocol.contains("tcp")) {
+        true => Ok(Target::Declared(index)),
+        false => Err(("is a port for UDP only".to_owned(), "name a port for TCP")),
+    }
+}
