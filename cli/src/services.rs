@@ -155,7 +155,7 @@ fn line(change: &ServiceChange) -> String {
             format!("{app}  {}  {}  {}\n", short_task(task.as_str()), state_word(instance.state), endpoints.join(" "))
         }
         ServiceChange::RemoveInstance { app, task } => format!("{app}  {}  removed\n", short_task(task.as_str())),
-        ServiceChange::SetNode { .. } | ServiceChange::RemoveNode { .. } | ServiceChange::Unknown => String::new(),
+        _ => String::new(),
     }
 }
 

@@ -1,5 +1,5 @@
 //! Service discovery: the address of each app's instances, and the nodes. This is the only source for edges (HAProxy),
-//! DNS and everything else that routes traffic to tasks.
+//! DNS, the [cluster network](crate::network) and everything else that routes traffic to tasks.
 //!
 //! ```text
 //! ClusterState ──Tracker──▶ Services and each ServiceChange ──the agent's session──▶ Services on an edge ──▶ HAProxy, DNS
@@ -7,12 +7,18 @@
 //!
 //! The leader derives the services from apps, tasks, their health and the addresses that agents report. Edges have a
 //! copy and receive the changes. An edge that has lost the leader continues with its copy.
+//!
+//! Agents and clients of earlier releases ignore what concerns the cluster network. They see each instance at its node's address,
+//! with its published ports.
 
 use crate::ids::{AgentId, AppId, TaskId};
+use crate::network::{NetworkSettings, Scope, Subnet};
 use crate::ordered::Collect;
+use crate::route::Route;
+use crate::table::Table;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 pub mod labels;
@@ -30,7 +36,8 @@ pub use tracker::{ChangedObjects, Tracker};
 /// All services of the cluster. Clones share unchanged parts, so cloning and comparing them is cheap.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Services {
-    /// All apps that have a service port. Edges also get [others](Tracker::for_edges), with an empty list of ports.
+    /// The apps that have a service port or a route; all apps once the cluster network is in use. Edges also get
+    /// [others](Tracker::for_edges), with an empty definition.
     pub apps: BTreeMap<AppId, Arc<Service>>,
     /// All nodes that have reported an address.
     #[serde(default)]
@@ -38,6 +45,35 @@ pub struct Services {
     /// Address of the leading master. Each node determines it itself; masters do not send it.
     #[serde(default)]
     pub leader: Option<IpAddr>,
+    /// The settings of the cluster network, once it is in use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<NetworkSettings>,
+    /// The subnet of the node that has this copy. `None`: it is not on the cluster network, and cannot reach the addresses there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subnet: Option<Subnet>,
+    /// All tasks on the cluster network, of apps, jobs and frameworks, from their launch until they have terminated.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub addresses: Table<TaskId, TaskAddress>,
+    /// The thumbprint of the cluster's ACME account, with which edges respond to challenges. Only edges get it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub thumbprint: Option<String>,
+    /// The host names for which the cluster orders certificates, with the version of the certificate; 0 until there is one. Only
+    /// edges get them.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub certificates: Table<String, u64>,
+}
+
+/// A task on the cluster network.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TaskAddress {
+    /// Its address.
+    pub address: Ipv4Addr,
+    /// What it belongs to.
+    pub scope: Scope,
+    /// Who [may reach](Scope::may_reach) it besides its zone, according to the present definition of its app or job.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reachable_from: Vec<Scope>,
 }
 
 /// A node of the cluster.
@@ -54,6 +90,20 @@ pub struct ServiceNode {
     /// Whether its HAProxy is down.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_down: bool,
+    /// Set once it is on the cluster network: it has a subnet, and a key if the transport needs one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer: Option<NetworkPeer>,
+}
+
+/// What other nodes need to reach the tasks of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NetworkPeer {
+    /// Its subnet.
+    pub subnet: Subnet,
+    /// Its WireGuard key in base64. Always set with that transport.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub public_key: Option<String>,
 }
 
 /// The service of an app.
@@ -75,6 +125,28 @@ pub struct ServiceDefinition {
     pub labels: BTreeMap<String, String>,
     /// Its ports, in the order of the app's definition.
     pub ports: Vec<ServicePort>,
+    /// Its routes, in the order of the app's definition.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<ServiceRoute>,
+}
+
+/// A route of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceRoute {
+    /// The route, as in the app's definition.
+    pub route: Route,
+    /// The port to which it leads.
+    pub target: Target,
+}
+
+/// A port of an instance; see [`ServiceInstance::socket`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Target {
+    /// The declared port with this index.
+    Declared(usize),
+    /// The port with this number in the instance's network.
+    Number(u16),
 }
 
 /// A port of a service.
@@ -109,6 +181,23 @@ pub struct ServiceInstance {
     pub ports: Vec<u16>,
     /// Whether it receives traffic.
     pub state: InstanceState,
+    /// Set if it is not in its node's network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own: Option<OwnNetwork>,
+    /// Its [number](crate::instance::Instance::number).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub number: Option<u32>,
+}
+
+/// The network of an instance that has its own.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnNetwork {
+    /// Its address, if it is on the cluster network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<Ipv4Addr>,
+    /// For each of [`ServiceInstance::ports`], the port to which it leads.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ports: Vec<u16>,
 }
 
 /// Whether an instance receives traffic.
@@ -169,6 +258,35 @@ pub enum ServiceChange {
         /// The node's agent.
         agent: AgentId,
     },
+    /// The settings of the cluster network have changed.
+    SetNetwork {
+        /// See [`Services::network`].
+        settings: Option<NetworkSettings>,
+    },
+    /// The subnet of the receiver has changed. No other node gets this.
+    SetSubnet {
+        /// See [`Services::subnet`].
+        subnet: Option<Subnet>,
+    },
+    /// A task on the cluster network was launched, has changed or has terminated.
+    SetAddress {
+        /// The task.
+        task: TaskId,
+        /// `None`: it has terminated.
+        address: Option<TaskAddress>,
+    },
+    /// The ACME account has changed.
+    SetThumbprint {
+        /// See [`Services::thumbprint`].
+        thumbprint: Option<String>,
+    },
+    /// A host name was added, has another certificate or was removed.
+    SetCertificate {
+        /// The host name.
+        host: String,
+        /// See [`Services::certificates`]. `None`: it was removed.
+        version: Option<u64>,
+    },
     /// A change that a later release has added. It is ignored.
     #[serde(other)]
     Unknown,
@@ -223,7 +341,19 @@ impl Services {
         let apps = apps.into_iter().flat_map(|app| Service::changes(app, self.apps.get(app), next.apps.get(app)));
         let nodes: BTreeSet<&AgentId> = self.nodes.keys().chain(next.nodes.keys()).collect_set();
         let nodes = nodes.into_iter().filter_map(|id| ServiceNode::change(id, self.nodes.get(id), next.nodes.get(id)));
-        apps.chain(nodes).collect()
+        let mut changes: Vec<ServiceChange> = apps.chain(nodes).collect();
+        changes.extend((self.network != next.network).then_some(ServiceChange::SetNetwork { settings: next.network }));
+        changes.extend((self.subnet != next.subnet).then_some(ServiceChange::SetSubnet { subnet: next.subnet }));
+        for (task, _, address) in next.addresses.changes_since(&self.addresses) {
+            changes.push(ServiceChange::SetAddress { task: task.clone(), address: address.cloned() });
+        }
+        if self.thumbprint != next.thumbprint {
+            changes.push(ServiceChange::SetThumbprint { thumbprint: next.thumbprint.clone() });
+        }
+        for (host, _, version) in next.certificates.changes_since(&self.certificates) {
+            changes.push(ServiceChange::SetCertificate { host: host.clone(), version: version.copied() });
+        }
+        changes
     }
 
     /// Applies a change. Has no effect if its app or instance does not exist.
@@ -245,8 +375,55 @@ impl Services {
             }
             ServiceChange::SetNode { agent, node } => drop(Arc::make_mut(&mut self.nodes).insert(agent, node)),
             ServiceChange::RemoveNode { agent } => drop(Arc::make_mut(&mut self.nodes).remove(&agent)),
+            ServiceChange::SetNetwork { settings } => self.network = settings,
+            ServiceChange::SetSubnet { subnet } => self.subnet = subnet,
+            ServiceChange::SetAddress { task, address: Some(address) } => drop(self.addresses.insert(task, address)),
+            ServiceChange::SetAddress { task, address: None } => drop(self.addresses.remove(&task)),
+            ServiceChange::SetThumbprint { thumbprint } => self.thumbprint = thumbprint,
+            ServiceChange::SetCertificate { host, version: Some(version) } => drop(self.certificates.insert(host, version)),
+            ServiceChange::SetCertificate { host, version: None } => drop(self.certificates.remove(&host)),
             ServiceChange::Unknown => {}
         }
+    }
+}
+
+impl ServiceChange {
+    /// The app whose service it changes.
+    pub fn app(&self) -> Option<&AppId> {
+        match self {
+            Self::Define { app, .. }
+            | Self::Remove { app }
+            | Self::SetInstance { app, .. }
+            | Self::RemoveInstance { app, .. } => Some(app),
+            _ => None,
+        }
+    }
+}
+
+impl ServiceInstance {
+    /// An instance in its node's network.
+    pub fn new(address: IpAddr, ports: Vec<u16>, state: InstanceState) -> Self {
+        Self { address, ports, state, own: None, number: None }
+    }
+
+    /// Its address on the cluster network, if it is on that.
+    pub fn cluster_address(&self) -> Option<Ipv4Addr> {
+        self.own.as_ref()?.address
+    }
+
+    /// Where a client reaches one of its ports. A client that `is_on_network` ([`Services::subnet`]) uses the address on the cluster
+    /// network, and others use the published port. `None`: the instance lacks the port, or has not published it.
+    pub fn socket(&self, target: Target, is_on_network: bool) -> Option<SocketAddr> {
+        let direct = self.cluster_address().filter(|_| is_on_network).map(IpAddr::from);
+        let port = match (target, &self.own) {
+            (Target::Declared(index), Some(own)) if direct.is_some() => *own.ports.get(index)?,
+            (Target::Declared(index), _) => *self.ports.get(index)?,
+            (Target::Number(number), Some(own)) if direct.is_none() => {
+                *self.ports.get(own.ports.iter().position(|port| *port == number)?)?
+            }
+            (Target::Number(number), _) => number,
+        };
+        (port != 0).then(|| SocketAddr::new(direct.unwrap_or(self.address), port))
     }
 }
 

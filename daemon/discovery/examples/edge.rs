@@ -28,7 +28,7 @@ fn service(port: u16, instances: impl Iterator<Item = (IpAddr, u16)>) -> Arc<Ser
     let labels = Default::default();
     service.definition.ports.push(ServicePort { port, name: None, tcp: true, udp: false, has_http_check: true, labels });
     let instance = |(at, (address, port)): (usize, (IpAddr, u16))| {
-        (TaskId::new(format!("task.{at}")), ServiceInstance { address, ports: vec![port], state: InstanceState::Ready })
+        (TaskId::new(format!("task.{at}")), ServiceInstance::new(address, vec![port], InstanceState::Ready))
     };
     service.instances = instances.enumerate().map(instance).collect();
     Arc::new(service)

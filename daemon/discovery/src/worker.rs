@@ -242,8 +242,7 @@ mod tests {
                 labels,
             });
             let instance = |port: &u16| {
-                let instance =
-                    ServiceInstance { address: [10, 0, 0, 7].into(), ports: vec![*port], state: InstanceState::Ready };
+                let instance = ServiceInstance::new([10, 0, 0, 7].into(), vec![*port], InstanceState::Ready);
                 (TaskId::new(port.to_string()), instance)
             };
             service.instances = ports.iter().map(instance).collect();

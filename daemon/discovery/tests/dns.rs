@@ -26,7 +26,7 @@ fn current(revision: u64, instances: u8) -> ServicesRevision {
     let app = AppId::parse("/web").unwrap();
     let instance = |number: u8| {
         let (address, state) = ([10, 0, 0, number].into(), InstanceState::Ready);
-        (TaskId::of_app(&app, &format!("i{number}")), ServiceInstance { address, ports: Vec::new(), state })
+        (TaskId::of_app(&app, &format!("i{number}")), ServiceInstance::new(address, Vec::new(), state))
     };
     let port =
         ServicePort { port: 10_000, name: None, tcp: true, udp: false, has_http_check: false, labels: Default::default() };

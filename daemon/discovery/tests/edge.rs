@@ -280,7 +280,7 @@ fn app(port: u16) -> Service {
 }
 
 fn ready(instance: &Instance) -> ServiceInstance {
-    ServiceInstance { address: LOOPBACK, ports: vec![instance.address.port()], state: InstanceState::Ready }
+    ServiceInstance::new(LOOPBACK, vec![instance.address.port()], InstanceState::Ready)
 }
 
 fn instances_of<'a>(services: &'a mut Services, app: &str) -> &'a mut BTreeMap<TaskId, ServiceInstance> {

@@ -26,7 +26,7 @@ fn services(apps: &[App<'_>]) -> Services {
         service.definition.ports = ports.iter().map(|port| port_of(*port)).collect();
         for (nth, state) in instances.iter().enumerate() {
             let ports = (0..ports.len()).map(|index| 31_000 + u16::try_from(at * 100 + nth * 10 + index).unwrap()).collect();
-            let instance = ServiceInstance { address: "10.0.0.7".parse().unwrap(), ports, state: *state };
+            let instance = ServiceInstance::new("10.0.0.7".parse().unwrap(), ports, *state);
             service.instances.insert(TaskId::new(format!("{app}.{nth}")), instance);
         }
         services.apps.insert(AppId::parse(app).unwrap(), Arc::new(service));

@@ -112,8 +112,7 @@ impl Edge {
                 labels: BTreeMap::new(),
             });
             for task in ["one", "two"] {
-                let instance =
-                    ServiceInstance { address: config.listen[0], ports: vec![instance()], state: InstanceState::Ready };
+                let instance = ServiceInstance::new(config.listen[0], vec![instance()], InstanceState::Ready);
                 service.instances.insert(TaskId::new(task), instance);
             }
             services.apps.insert(AppId::parse(app).unwrap(), Arc::new(service));

@@ -1,21 +1,12 @@
 //! What the [routes](crate::route) of an app mean: the ports to which they lead, and the host names that need a certificate.
 
 use super::labels::Labels;
-use super::{RoutingError, ServiceDefinition};
+use super::{RoutingError, ServiceDefinition, Target};
 use crate::app::App;
 use crate::container::Network;
 use crate::ordered::Collect;
 use crate::route::{Route, RoutePort, can_be_certified};
 use std::collections::BTreeSet;
-
-/// The port of an instance to which a route leads.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Target {
-    /// The declared port with this index.
-    Declared(usize),
-    /// This port at the instance's address.
-    Number(u16),
-}
 
 /// The errors of an app's routes that their fields alone do not show: a port that the app lacks, a redirect without HTTPS, and
 /// a host name with a path that the app already has.
@@ -45,7 +36,7 @@ pub fn certified_hosts(app: &App) -> BTreeSet<String> {
 }
 
 /// The port of `app` that a route means; otherwise the reason and the remedy.
-fn target(app: &App, route: &Route) -> Result<Target, (String, &'static str)> {
+pub(super) fn target(app: &App, route: &Route) -> Result<Target, (String, &'static str)> {
     let index = match (&route.port, app.network()) {
         (_, Network::None) => return Err(("the app has no network".to_owned(), "choose another network, or remove the route")),
         (None, _) if app.ports.is_empty() => {

@@ -1,13 +1,17 @@
 //! Derives the services from the cluster's state, and updates them by examining only what has changed.
 
 use super::ports::host_ports;
-use super::{InstanceState, Service, ServiceChange, ServiceDefinition, ServiceInstance, ServiceNode, ServicePort, Services};
+use super::routes::target;
+use super::{
+    InstanceState, Service, ServiceChange, ServiceDefinition, ServiceInstance, ServiceNode, ServicePort, ServiceRoute, Services,
+};
 use crate::agent::Agent;
 use crate::app::{App, PortDefinition};
 use crate::event::{Event, EventKind};
 use crate::health::Probe;
 use crate::ids::{AgentId, AppId};
 use crate::ordered::Collect;
+use crate::route::Route;
 use crate::settling::Settling;
 use crate::state::{AppRecord, ClusterState};
 use crate::table::Table;
@@ -144,7 +148,13 @@ impl ChangedObjects {
 /// as an edge.
 fn node_of(agent: &Agent, is_down: bool) -> Option<ServiceNode> {
     let is_edge = agent.info.is_edge && agent.tasks_count_as_running();
-    Some(ServiceNode { name: agent.info.host.clone(), address: agent.info.address?, is_edge, is_down: is_edge && is_down })
+    Some(ServiceNode {
+        name: agent.info.host.clone(),
+        address: agent.info.address?,
+        is_edge,
+        is_down: is_edge && is_down,
+        peer: None,
+    })
 }
 
 /// Returns the service of an app, and when an instance becomes ready without any event.
@@ -170,7 +180,7 @@ fn service_of(state: &ClusterState, record: &AppRecord, now: Timestamp) -> (Serv
             }
             _ => InstanceState::NotReady,
         };
-        service.instances.insert(instance.id().clone(), ServiceInstance { address, ports: host_ports(record, task), state });
+        service.instances.insert(instance.id().clone(), ServiceInstance::new(address, host_ports(record, task), state));
     }
     // If masters cannot reach any instance, they themselves are more likely to be disconnected. Traffic then goes to
     // the instances that were healthy last.
@@ -187,7 +197,7 @@ fn add_closing_ports(state: &ClusterState, app: &AppId, service: &mut Option<Ser
     let has_service = service.is_some();
     for task in state.tasks_of_app(app).filter(|task| task.started_at.is_some() && !task.allocation.ports.is_empty()) {
         let Some(address) = task.address.filter(|_| !has_service || task.kill.is_some()) else { continue };
-        let draining = || ServiceInstance { address, ports: Vec::new(), state: InstanceState::Draining };
+        let draining = || ServiceInstance::new(address, Vec::new(), InstanceState::Draining);
         let ports = &mut service.get_or_insert_default().instances.entry(task.id.clone()).or_insert_with(draining).ports;
         let known: BTreeSet<u16> = ports.iter().copied().collect_set();
         ports.extend(task.allocation.ports.iter().filter(|port| !known.contains(port)));
@@ -217,6 +227,8 @@ impl ServiceDefinition {
                 labels: port.labels.clone(),
             }
         };
-        Self { labels: app.labels.clone(), ports: app.ports.iter().enumerate().map(port).collect() }
+        let route = |route: &Route| Some(ServiceRoute { route: route.clone(), target: target(app, route).ok()? });
+        let routes = app.routes.iter().filter_map(route).collect();
+        Self { labels: app.labels.clone(), ports: app.ports.iter().enumerate().map(port).collect(), routes }
     }
 }

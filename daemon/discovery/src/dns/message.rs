@@ -113,7 +113,7 @@ mod tests {
         let app = AppId::parse("/web").unwrap();
         let instance = |number| {
             let address = IpAddr::from([10, 0, 0, number]);
-            let instance = ServiceInstance { address, ports: vec![31_000], state: InstanceState::Ready };
+            let instance = ServiceInstance::new(address, vec![31_000], InstanceState::Ready);
             (TaskId::of_app(&app, &format!("i{number}")), instance)
         };
         let port =

@@ -3,7 +3,7 @@ use super::*;
 fn read(labels: &[(&str, &str)]) -> Labels {
     let port = |port| ServicePort { port, name: None, tcp: true, udp: false, has_http_check: false, labels: BTreeMap::new() };
     let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-    Labels::read(&ServiceDefinition { labels, ports: vec![port(10_000), port(10_001)] })
+    Labels::read(&ServiceDefinition { labels, ports: vec![port(10_000), port(10_001)], routes: Vec::new() })
 }
 
 fn check(labels: &[(&str, &str)], expect: &str) {
@@ -55,7 +55,11 @@ fn labels_of_a_udp_port_are_errors_unless_they_disable_it() {
         ("HAPROXY_0_PORT", "53", &[]),
     ] {
         let labels = [("HAPROXY_GROUP", "external"), (name, value)].map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let read = Labels::read(&ServiceDefinition { labels: labels.into(), ports: vec![port(true), port(false)] });
+        let read = Labels::read(&ServiceDefinition {
+            labels: labels.into(),
+            ports: vec![port(true), port(false)],
+            routes: Vec::new(),
+        });
         assert_eq!((read.routes.len(), read.routes.contains_key(&0)), (1, true), "{name}");
         let errors: Vec<String> = read.errors.iter().map(|error| format!("{}: {}", error.path, error.reason)).collect();
         assert_eq!(errors, expect, "{name}");

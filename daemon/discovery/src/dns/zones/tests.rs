@@ -12,20 +12,25 @@ fn service(app: &str, instances: &[(u8, InstanceState)]) -> (AppId, Arc<Service>
     let instance = |(number, state): &(u8, InstanceState)| {
         let ports = vec![31_000 + u16::from(*number), 32_000 + u16::from(*number)];
         let address = IpAddr::from([10, 0, 0, *number]);
-        (TaskId::of_app(&app, &format!("i{number}")), ServiceInstance { address, ports, state: *state })
+        (TaskId::of_app(&app, &format!("i{number}")), ServiceInstance::new(address, ports, *state))
     };
     let instances = instances.iter().map(instance).collect();
     let ports = vec![port(Some("http"), true, false), port(None, true, true)];
-    (app, Arc::new(Service { definition: ServiceDefinition { labels: BTreeMap::new(), ports }, instances }))
+    (app, Arc::new(Service { definition: ServiceDefinition { labels: BTreeMap::new(), ports, routes: Vec::new() }, instances }))
 }
 
 fn services(apps: impl IntoIterator<Item = (AppId, Arc<Service>)>) -> Arc<Services> {
     let node = |(name, number, is_edge): (&str, u8, bool)| {
         let address = IpAddr::from([10, 0, 1, number]);
-        (AgentId::new(name), ServiceNode { name: name.to_owned(), address, is_edge, is_down: false })
+        (AgentId::new(name), ServiceNode { name: name.to_owned(), address, is_edge, is_down: false, peer: None })
     };
     let nodes = [("n1", 1, false), ("N2.example.org", 2, true), ("n3", 3, true)].map(node);
-    Arc::new(Services { apps: apps.into_iter().collect(), nodes: Arc::new(nodes.into()), leader: Some([10, 0, 1, 9].into()) })
+    Arc::new(Services {
+        apps: apps.into_iter().collect(),
+        nodes: Arc::new(nodes.into()),
+        leader: Some([10, 0, 1, 9].into()),
+        ..Services::default()
+    })
 }
 
 fn zones(apps: impl IntoIterator<Item = (AppId, Arc<Service>)>) -> Zones {
