@@ -23,12 +23,14 @@ use std::sync::Arc;
 
 pub mod labels;
 mod ports;
+mod resolv_conf;
 mod routes;
 mod routing_error;
 mod tracker;
 
 pub(crate) use ports::kept_service_ports;
 pub use ports::{host_ports, renamed_port};
+pub use resolv_conf::resolv_conf;
 pub use routes::{certified_hosts, route_errors};
 pub use routing_error::RoutingError;
 pub use tracker::{ChangedObjects, Tracker};
@@ -104,6 +106,9 @@ pub struct NetworkPeer {
     /// Its WireGuard key in base64. Always set with that transport.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public_key: Option<String>,
+    /// Where its WireGuard is reached, if not at the node's address and the network's port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<SocketAddr>,
 }
 
 /// The service of an app.

@@ -3,21 +3,25 @@
 use super::ports::host_ports;
 use super::routes::target;
 use super::{
-    InstanceState, Service, ServiceChange, ServiceDefinition, ServiceInstance, ServiceNode, ServicePort, ServiceRoute, Services,
+    InstanceState, NetworkPeer, OwnNetwork, Service, ServiceChange, ServiceDefinition, ServiceInstance, ServiceNode,
+    ServicePort, ServiceRoute, Services, TaskAddress,
 };
 use crate::agent::Agent;
 use crate::app::{App, PortDefinition};
+use crate::container::Network;
 use crate::event::{Event, EventKind};
 use crate::health::Probe;
-use crate::ids::{AgentId, AppId};
+use crate::ids::{AgentId, AppId, JobName, TaskId};
+use crate::network::{Subnet, Transport};
 use crate::ordered::Collect;
 use crate::route::Route;
 use crate::settling::Settling;
 use crate::state::{AppRecord, ClusterState};
 use crate::table::Table;
-use crate::task::{TaskState, Workload};
+use crate::task::{Task, TaskState, Workload};
 use crate::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// The services as of the last update.
@@ -26,17 +30,23 @@ pub struct Tracker {
     services: Services,
     /// Apps with an instance that becomes ready at this time without any event.
     ready_at: Table<AppId, Timestamp>,
+    /// The subnets of agents at the last update.
+    subnets: Table<AgentId, Subnet>,
     /// See [`Tracker::set_down_edges`].
     down_edges: BTreeSet<AgentId>,
     /// See [`Tracker::for_edges`].
     is_for_edges: bool,
 }
 
-/// The apps and agents that events may have changed.
+/// The objects that events may have changed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ChangedObjects {
     apps: BTreeSet<AppId>,
     agents: BTreeSet<AgentId>,
+    /// Apps and jobs whose definitions have changed, and with them who may reach their tasks.
+    definitions: (BTreeSet<AppId>, BTreeSet<JobName>),
+    /// Tasks on the cluster network.
+    tasks: BTreeSet<TaskId>,
 }
 
 impl Tracker {
@@ -53,8 +63,9 @@ impl Tracker {
     }
 
     fn with_all(mut self, state: &ClusterState, now: Timestamp) -> Self {
-        let apps = state.apps.keys().chain(state.apps_with_tasks()).cloned().collect_set();
-        self.update(state, ChangedObjects { apps, agents: state.agents.keys().cloned().collect_set() }, now);
+        let mut all = ChangedObjects::default();
+        all.add_all(state);
+        self.update(state, all, now);
         self
     }
 
@@ -77,13 +88,22 @@ impl Tracker {
 
     /// Updates the services of the apps and agents in `changed`, and of apps whose instances have become ready since the last
     /// call. Returns the changes.
-    pub fn update(&mut self, state: &ClusterState, changed: ChangedObjects, now: Timestamp) -> Vec<ServiceChange> {
-        let ChangedObjects { mut apps, agents } = changed;
-        apps.extend(self.ready_at.iter().filter(|(_, at)| **at <= now).map(|(app, _)| app.clone()));
+    ///
+    /// A new node is added when it has joined the cluster network, so that it costs the other nodes one change.
+    pub fn update(&mut self, state: &ClusterState, mut changed: ChangedObjects, now: Timestamp) -> Vec<ServiceChange> {
         let mut changes = Vec::new();
+        let settings = state.network_settings().copied();
+        let has_new_settings = self.services.network != settings;
+        if has_new_settings {
+            changed.add_all(state);
+            self.record(ServiceChange::SetNetwork { settings }, &mut changes);
+        }
+        let ChangedObjects { mut apps, mut agents, definitions, mut tasks } = changed;
+        apps.extend(self.ready_at.iter().filter(|(_, at)| **at <= now).map(|(app, _)| app.clone()));
+        let has_service = |app: &App| settings.is_some() || !app.ports.is_empty() || !app.routes.is_empty();
         for app in apps {
             self.ready_at.remove(&app);
-            let mut service = state.apps.get(&app).filter(|record| !record.app.ports.is_empty()).map(|record| {
+            let mut service = state.apps.get(&app).filter(|record| has_service(&record.app)).map(|record| {
                 let (service, ready_at) = service_of(state, record, now);
                 if let Some(at) = ready_at {
                     self.ready_at.insert(app.clone(), at);
@@ -100,27 +120,64 @@ impl Tracker {
                 None => drop(self.services.apps.remove(&app)),
             }
         }
+        agents.extend(state.subnets.changes_since(&self.subnets).map(|(agent, ..)| agent.clone()));
+        self.subnets = state.subnets.clone();
         for id in agents {
-            let node = state.agents.get(&id).and_then(|agent| node_of(agent, self.down_edges.contains(&id)));
-            let change = ServiceNode::change(&id, self.services.nodes.get(&id), node.as_ref());
-            change.iter().cloned().for_each(|change| self.services.apply(change));
-            changes.extend(change);
+            let (agent, before) = (state.agents.get(&id), self.services.nodes.get(&id));
+            if !has_new_settings && before.is_none() && agent.is_some_and(|agent| is_joining(state, agent)) {
+                continue;
+            }
+            let node = agent.and_then(|agent| node_of(state, agent, self.down_edges.contains(&id)));
+            if let Some(change) = ServiceNode::change(&id, before, node.as_ref()) {
+                self.record(change, &mut changes);
+            }
+        }
+        if settings.is_some() {
+            tasks.extend(definitions.0.iter().flat_map(|app| state.tasks_of_app(app)).map(|task| task.id.clone()));
+            tasks.extend(definitions.1.iter().flat_map(|job| state.tasks_of_job(job)).map(|task| task.id.clone()));
+        }
+        for task in tasks {
+            let address = state.tasks.get(&task).and_then(|task| address_of(state, task));
+            if self.services.addresses.get(&task) != address.as_ref() {
+                self.record(ServiceChange::SetAddress { task, address }, &mut changes);
+            }
         }
         changes
+    }
+
+    fn record(&mut self, change: ServiceChange, changes: &mut Vec<ServiceChange>) {
+        self.services.apply(change.clone());
+        changes.push(change);
     }
 }
 
 impl ChangedObjects {
+    fn add_all(&mut self, state: &ClusterState) {
+        self.apps.extend(state.apps.keys().chain(state.apps_with_tasks()).cloned());
+        self.agents.extend(state.agents.keys().cloned());
+        self.tasks
+            .extend(state.tasks.values().filter(|task| task.spec.cluster_address().is_some()).map(|task| task.id.clone()));
+    }
+
+    fn add_definition(&mut self, app: &AppId) {
+        self.apps.insert(app.clone());
+        self.definitions.0.insert(app.clone());
+    }
+
     /// Adds what an event may have changed. When an agent becomes unreachable, stops or gets another address, each of
     /// its tasks has an event too.
     pub fn add(&mut self, event: &Event) {
         match &event.kind {
-            EventKind::AppChanged(app) => drop(self.apps.insert(app.id.clone())),
-            EventKind::AppRemoved(app) => drop(self.apps.insert(app.clone())),
-            EventKind::TaskChanged(task) | EventKind::HealthChanged { task, .. } => match &task.spec.workload {
-                Workload::App { app, .. } => drop(self.apps.insert(app.clone())),
-                Workload::Run { .. } | Workload::Framework { .. } => {}
-            },
+            EventKind::AppChanged(app) => self.add_definition(&app.id),
+            EventKind::AppRemoved(app) => self.add_definition(app),
+            EventKind::JobChanged(job) => drop(self.definitions.1.insert(job.name.clone())),
+            EventKind::JobRemoved(job) => drop(self.definitions.1.insert(job.clone())),
+            EventKind::TaskChanged(task) | EventKind::HealthChanged { task, .. } => {
+                if let Workload::App { app, .. } = &task.spec.workload {
+                    self.apps.insert(app.clone());
+                }
+                self.tasks.extend(task.spec.cluster_address().map(|_| task.id.clone()));
+            }
             EventKind::AgentChanged { agent, .. } => drop(self.agents.insert(agent.clone())),
             EventKind::DeploymentStarted(_)
             | EventKind::DeploymentStepSucceeded(_)
@@ -128,8 +185,6 @@ impl ChangedObjects {
             | EventKind::DeploymentFailed(_)
             | EventKind::AgentCordoned { .. }
             | EventKind::VolumeChanged { .. }
-            | EventKind::JobChanged(_)
-            | EventKind::JobRemoved(_)
             | EventKind::OwnerChanged { .. }
             | EventKind::FrameworkSubscribed(_)
             | EventKind::FrameworkDisconnected(_)
@@ -146,15 +201,49 @@ impl ChangedObjects {
 
 /// Returns a node's entry, if the node has reported an address. An unreachable node keeps its name but does not count
 /// as an edge.
-fn node_of(agent: &Agent, is_down: bool) -> Option<ServiceNode> {
+fn node_of(state: &ClusterState, agent: &Agent, is_down: bool) -> Option<ServiceNode> {
     let is_edge = agent.info.is_edge && agent.tasks_count_as_running();
-    Some(ServiceNode {
-        name: agent.info.host.clone(),
-        address: agent.info.address?,
-        is_edge,
-        is_down: is_edge && is_down,
-        peer: None,
-    })
+    let (name, peer) = (agent.info.host.clone(), peer_of(state, agent));
+    Some(ServiceNode { name, address: agent.info.address?, is_edge, is_down: is_edge && is_down, peer })
+}
+
+fn peer_of(state: &ClusterState, agent: &Agent) -> Option<NetworkPeer> {
+    let reported = agent.info.network.as_ref()?;
+    let is_complete = reported.public_key.is_some() || state.network_settings()?.transport != Transport::Wireguard;
+    let subnet = state.subnet_of(&agent.info.id).filter(|_| is_complete)?;
+    Some(NetworkPeer { subnet, public_key: reported.public_key.clone(), endpoint: reported.endpoint })
+}
+
+/// Whether a node is about to become a peer: nothing prevents it from getting a subnet and reporting its key.
+fn is_joining(state: &ClusterState, agent: &Agent) -> bool {
+    let Some((settings, reported)) = state.network_settings().zip(agent.info.network.as_ref()) else { return false };
+    let gets_subnet = state.subnet_of(&agent.info.id).is_some() || state.subnets.len() < settings.subnet_count() as usize;
+    gets_subnet && reported.problem.is_none() && agent.is_up() && peer_of(state, agent).is_none()
+}
+
+/// Returns the entry of a task that is on the cluster network.
+fn address_of(state: &ClusterState, task: &Task) -> Option<TaskAddress> {
+    let launched = task.spec.options.network.as_ref()?;
+    let options = match &task.spec.workload {
+        Workload::App { app, .. } => state.apps.get(app).map(|record| &record.app.options),
+        Workload::Run { job, .. } => state.jobs.get(job).map(|record| &*record.job.options),
+        Workload::Framework { .. } => None,
+    };
+    let reachable_from = options.and_then(|options| options.network.as_ref()).unwrap_or(launched).reachable_from.clone();
+    Some(TaskAddress { address: launched.address?, scope: task.spec.network_scope(), reachable_from })
+}
+
+/// Returns the entry of an instance that has these host ports.
+fn instance_of(task: &Task, address: IpAddr, ports: Vec<u16>, state: InstanceState) -> ServiceInstance {
+    let of_container =
+        task.spec.image.as_ref().map(|image| &image.options.network).filter(|network| **network != Network::Host);
+    let mappings = task.spec.options.network.as_ref().map(|network| &network.mappings[..]);
+    let own = mappings.or(of_container.map(Network::mappings)).map(|mappings| {
+        let inner = |port: &u16| mappings.iter().find(|mapping| *port != 0 && mapping.host_port == *port);
+        let ports = ports.iter().map(|port| inner(port).map_or(0, |mapping| mapping.container_port)).collect();
+        OwnNetwork { address: task.spec.cluster_address(), ports }
+    });
+    ServiceInstance { address, ports, state, own, number: task.spec.instance_number() }
 }
 
 /// Returns the service of an app, and when an instance becomes ready without any event.
@@ -180,7 +269,7 @@ fn service_of(state: &ClusterState, record: &AppRecord, now: Timestamp) -> (Serv
             }
             _ => InstanceState::NotReady,
         };
-        service.instances.insert(instance.id().clone(), ServiceInstance::new(address, host_ports(record, task), state));
+        service.instances.insert(instance.id().clone(), instance_of(task, address, host_ports(record, task), state));
     }
     // If masters cannot reach any instance, they themselves are more likely to be disconnected. Traffic then goes to
     // the instances that were healthy last.
@@ -195,12 +284,15 @@ fn service_of(state: &ClusterState, record: &AppRecord, now: Timestamp) -> (Serv
 /// Gives each draining instance all its host ports. If the app has no service, all its instances are draining.
 fn add_closing_ports(state: &ClusterState, app: &AppId, service: &mut Option<Service>) {
     let has_service = service.is_some();
-    for task in state.tasks_of_app(app).filter(|task| task.started_at.is_some() && !task.allocation.ports.is_empty()) {
+    // A route of a deleted app may have led to an instance without host ports.
+    let had_traffic = |task: &&Task| !task.allocation.ports.is_empty() || !state.apps.contains_key(app);
+    for task in state.tasks_of_app(app).filter(|task| task.started_at.is_some()).filter(had_traffic) {
         let Some(address) = task.address.filter(|_| !has_service || task.kill.is_some()) else { continue };
-        let draining = || ServiceInstance::new(address, Vec::new(), InstanceState::Draining);
-        let ports = &mut service.get_or_insert_default().instances.entry(task.id.clone()).or_insert_with(draining).ports;
+        let instances = &mut service.get_or_insert_default().instances;
+        let mut ports = instances.remove(&task.id).map_or_else(Vec::new, |instance| instance.ports);
         let known: BTreeSet<u16> = ports.iter().copied().collect_set();
         ports.extend(task.allocation.ports.iter().filter(|port| !known.contains(port)));
+        instances.insert(task.id.clone(), instance_of(task, address, ports, InstanceState::Draining));
     }
 }
 
