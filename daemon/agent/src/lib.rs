@@ -218,6 +218,7 @@ pub fn run(
             supports_container_options: images.is_some(),
             has_bridge: facts.images.as_ref().is_some_and(|images| images.has_bridge),
             abilities: Ability::names_of_this_release(),
+            network: None,
         };
         // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
         let span = info_span!("agent", agent_id = %info.id);

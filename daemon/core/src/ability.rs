@@ -32,6 +32,8 @@ pub enum Ability {
     Secrets,
     /// It gives tasks the files of their definition.
     Files,
+    /// It connects tasks to the [cluster network](crate::network).
+    ClusterNetwork,
 }
 
 /// Lists the abilities that agents announce by name, in [`AgentInfo::abilities`]. Every agent of this release has them.
@@ -49,6 +51,7 @@ macro_rules! named {
                     Self::HealthChecks => "health-checks",
                     Self::Images | Self::ContainerOptions => "images",
                     Self::Bridge => "bridge",
+                    Self::ClusterNetwork => "cluster-network",
                     $(Self::$ability => $name),*
                 }
             }
@@ -59,13 +62,14 @@ macro_rules! named {
 named!(Init "init", JobGroups "job-groups", ResourceLimits "resource-limits", Devices "devices", Volumes "volumes", Downloads "downloads", Secrets "secrets", Files "files");
 
 impl AgentInfo {
-    /// Whether the agent has an ability. The oldest ones have fields of their own.
+    /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
     pub fn can(&self, ability: Ability) -> bool {
         match ability {
             Ability::HealthChecks => self.runs_checks,
             Ability::Images => self.runs_images,
             Ability::ContainerOptions => self.supports_container_options,
             Ability::Bridge => self.has_bridge,
+            Ability::ClusterNetwork => self.network.is_some(),
             named => self.abilities.contains(named.as_str()),
         }
     }
@@ -99,6 +103,12 @@ impl fmt::Display for Ability {
                 return f.write_str(
                     "images: it does not run them; it needs crun, a drover that supports images, and no `enable = false` in \
                      [agent.images]; then restart droverd-agent",
+                );
+            }
+            Self::ClusterNetwork => {
+                return f.write_str(
+                    "cluster network: it needs iproute2, nftables and wireguard-tools, a drover that supports the network, and no \
+                     `enable = false` in [agent.network]; then restart droverd-agent",
                 );
             }
             Self::Bridge => {

@@ -1,6 +1,7 @@
 //! Agents: the machines that run tasks.
 
 use crate::ids::AgentId;
+use crate::network::NodeNetwork;
 use crate::permissions::Permissions;
 use crate::reservation::{self, Reservation};
 use crate::resources::{Allocation, Pool, Pools, Ports, Scalars};
@@ -75,6 +76,9 @@ pub struct AgentInfo {
     /// The names of its newer [abilities](crate::ability). Masters keep those that they do not know.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub abilities: BTreeSet<String>,
+    /// Set if it can connect tasks to the cluster network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<NodeNetwork>,
 }
 
 impl AgentInfo {
@@ -104,6 +108,7 @@ impl AgentInfo {
             supports_container_options: false,
             has_bridge: false,
             abilities: BTreeSet::new(),
+            network: None,
         }
     }
 }

@@ -104,6 +104,13 @@ pub enum EventKind {
         /// `None`: tasks can be launched on it again.
         cordon: Option<Box<Cordon>>,
     },
+    /// The settings of the cluster network have changed, or a node's subnet, key, endpoint or problem.
+    NetworkChanged {
+        /// The agent and its host name. `None`: the settings. Each agent that loses its subnet with them has an event too.
+        node: Option<(AgentId, String)>,
+        /// What has changed, as text.
+        message: String,
+    },
     /// An operator has deleted a volume, or its move or import has made a step.
     VolumeChanged {
         /// The volume afterwards; after its deletion, as it was.

@@ -114,6 +114,12 @@ pub enum Feature {
     JobPolicies,
     /// Reruns and backfills.
     Repairs,
+    /// The cluster's private network.
+    ClusterNetwork,
+    /// The routes of apps.
+    Routes,
+    /// Certificates from an ACME authority.
+    Certificates,
 }
 
 impl Feature {
@@ -133,7 +139,7 @@ impl Feature {
             TaskGroups | ResourceRoles => 9,
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
-            ResourceLimits | Devices | Downloads => 12,
+            ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
             JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,

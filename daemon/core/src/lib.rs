@@ -33,6 +33,7 @@ pub mod job;
 pub mod job_policies;
 mod job_slots;
 pub mod join_token;
+pub mod network;
 pub mod notice;
 pub mod notifier;
 pub mod ownership;

@@ -10,6 +10,7 @@
 use crate::health::{Checks, Health, Verdict};
 use crate::ids::{AgentId, AppId, FrameworkId, FrameworkTaskId, JobName, Role, RunId, TaskId};
 use crate::image::TaskImage;
+use crate::network::Scope;
 use crate::reservation::VolumeKey;
 use crate::resources::{Allocation, Scalars};
 use crate::sparse::Sparse;
@@ -19,7 +20,7 @@ use crate::variables::Variables;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 /// The state of a task (Mesos `TaskState`).
@@ -398,6 +399,25 @@ impl TaskSpec {
             image: None,
             options: Sparse::default(),
         }
+    }
+
+    /// Its address on the cluster network, if it is on that.
+    pub fn cluster_address(&self) -> Option<Ipv4Addr> {
+        self.options.network.as_ref()?.address
+    }
+
+    /// What it belongs to on the cluster network, also if it is in its node's network. Its [group](Scope::group) is its search domain.
+    pub fn network_scope(&self) -> Scope {
+        match &self.workload {
+            Workload::App { app, .. } => Scope::of_app(app),
+            Workload::Run { job, .. } => Scope::of_job(job, self.options.group.as_ref()),
+            Workload::Framework { role, .. } => Scope::of_role(role),
+        }
+    }
+
+    /// Whether its name server is the cluster's resolver.
+    pub fn uses_cluster_resolver(&self) -> bool {
+        self.options.network.is_some() || self.options.has_cluster_names
     }
 
     /// Whether it is an executor.

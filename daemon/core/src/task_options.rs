@@ -6,6 +6,7 @@ use crate::download::Download;
 use crate::feature::Feature;
 use crate::file::{FileContent, TaskFile};
 use crate::ids::{ContentHash, GroupId};
+use crate::network::ClusterNetwork;
 use crate::resource_limits::ResourceLimits;
 use crate::secret::SecretRef;
 use crate::volume::VolumeRequest;
@@ -43,12 +44,30 @@ pub struct TaskOptions {
     /// What is put into its directory before it starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub downloads: Vec<Download>,
+    /// Set if it is on the cluster network. The network of its container, if it has one, is then the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<ClusterNetwork>,
+    /// Whether it is in its node's network and gets the cluster's resolver. The leader sets it at the launch; a definition never has it.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub has_cluster_names: bool,
 }
 
 impl TaskOptions {
     /// For each field that is set, what the cluster and the agent need for it.
     pub fn needs(&self) -> impl Iterator<Item = (Feature, Ability)> {
-        let Self { group, limits, devices, volumes, is_disk_enforced, secret_env: _, pull_secret: _, files, downloads } = self;
+        let Self {
+            group,
+            limits,
+            devices,
+            volumes,
+            is_disk_enforced,
+            secret_env: _,
+            pull_secret: _,
+            files,
+            downloads,
+            network,
+            has_cluster_names,
+        } = self;
         let fields = [
             (group.is_some(), Feature::JobGroups, Ability::JobGroups),
             (!crate::is_default(limits), Feature::ResourceLimits, Ability::ResourceLimits),
@@ -57,6 +76,7 @@ impl TaskOptions {
             (self.secrets().next().is_some(), Feature::Secrets, Ability::Secrets),
             (!files.is_empty(), Feature::Files, Ability::Files),
             (!downloads.is_empty(), Feature::Downloads, Ability::Downloads),
+            (network.is_some() || *has_cluster_names, Feature::ClusterNetwork, Ability::ClusterNetwork),
         ];
         fields.into_iter().filter(|(is_set, ..)| *is_set).map(|(_, feature, ability)| (feature, ability))
     }

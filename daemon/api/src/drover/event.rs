@@ -91,6 +91,7 @@ pub enum EventType {
     SlotsSkipped,
     MasterRemoved,
     VersionRaised,
+    NetworkChanged,
     /// A type that only later versions have.
     #[serde(other)]
     Unknown,
@@ -98,7 +99,7 @@ pub enum EventType {
 
 impl EventType {
     /// All types that this release sends.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 24] = [
         Self::AppChanged,
         Self::AppRemoved,
         Self::DeploymentStarted,
@@ -122,6 +123,7 @@ impl EventType {
         Self::SlotsSkipped,
         Self::MasterRemoved,
         Self::VersionRaised,
+        Self::NetworkChanged,
     ];
 
     /// Text in JSON, in the output of commands, and in the `event:` line of the SSE stream.
@@ -150,6 +152,7 @@ impl EventType {
             Self::SlotsSkipped => "slots-skipped",
             Self::MasterRemoved => "master-removed",
             Self::VersionRaised => "version-raised",
+            Self::NetworkChanged => "network-changed",
             Self::Unknown => "unknown",
         }
     }
@@ -313,6 +316,11 @@ impl Event {
                     1 => format!("the slot {}", skipped.first),
                     count => format!("{count} slots from {} to {}", skipped.first, skipped.last),
                 };
+            }
+            EventKind::NetworkChanged { node, message } => {
+                view.kind = EventType::NetworkChanged;
+                view.node = node.as_ref().map(|(_, host)| host.clone());
+                view.message.clone_from(message);
             }
             EventKind::MasterRemoved(name) => {
                 view.kind = EventType::MasterRemoved;

@@ -81,6 +81,7 @@ pub fn render(event: &Event) -> Vec<(&'static str, Value)> {
         | EventKind::SecretChanged { .. }
         | EventKind::NotifierChanged { .. }
         | EventKind::MasterRemoved(_)
+        | EventKind::NetworkChanged { .. }
         | EventKind::VersionRaised(_) => Vec::new(),
     }
 }

@@ -179,6 +179,7 @@ impl ChangedObjects {
                 self.tasks.extend(task.spec.cluster_address().map(|_| task.id.clone()));
             }
             EventKind::AgentChanged { agent, .. } => drop(self.agents.insert(agent.clone())),
+            EventKind::NetworkChanged { node, .. } => self.agents.extend(node.iter().map(|(agent, _)| agent.clone())),
             EventKind::DeploymentStarted(_)
             | EventKind::DeploymentStepSucceeded(_)
             | EventKind::DeploymentSucceeded(_)

@@ -18,6 +18,7 @@ mod frameworks;
 mod history;
 mod index;
 mod jobs;
+mod network;
 mod notices;
 mod notifiers;
 mod owners;
@@ -95,6 +96,7 @@ use crate::ids::{
 use crate::instance::Instance;
 use crate::job::{Job, JobRecord, Run};
 use crate::join_token::JoinToken;
+use crate::network::{NetworkSettings, Subnet};
 use crate::notice::{Alarm, Outbox};
 use crate::notifier::Notifier;
 use crate::ownership::Ownership;
@@ -230,6 +232,12 @@ pub struct ClusterState {
     /// The generation with which the assignment of a new agent starts. Zero until the masters are recovered from a loss.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub first_generation: u64,
+    /// The settings of the cluster network. `None` until something has used it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<NetworkSettings>,
+    /// The subnets of agents on the cluster network.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub subnets: Table<AgentId, Subnet>,
     #[serde(skip)]
     index: Index,
 }

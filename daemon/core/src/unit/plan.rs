@@ -232,6 +232,8 @@ fn requested_properties(spec: &TaskSpec) -> Vec<(String, PropertyValue)> {
         files: _,
         downloads: _,
         is_disk_enforced: _,
+        network: _,
+        has_cluster_names: _,
     } = &*spec.options;
     let mut asked = limits(spec.resources.clone());
     if let Some(user) = &spec.user {
