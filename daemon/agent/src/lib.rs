@@ -70,6 +70,7 @@ mod queries;
 mod reservations;
 mod run_usage;
 mod services;
+mod services_file;
 mod session;
 mod simulated;
 mod socket_owner;
@@ -94,6 +95,7 @@ pub use ports::listening_tcp_ports;
 #[doc(hidden)]
 pub use prober::check_tasks;
 pub use services::Discovery;
+pub use services_file::ServicesReader;
 #[doc(hidden)]
 pub use simulated::{SimulationTotals, simulate};
 pub use transfers::TransferJob;

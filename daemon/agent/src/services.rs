@@ -1,36 +1,38 @@
 //! The node's copy of the cluster's [services](drover_core::services). The leader keeps it up to date, the disk keeps
-//! it for times without a leader, and the node's edge and DNS server read it.
+//! it for times without a leader, and the node's edge, DNS server and cluster network read it.
 //!
 //! ```text
 //!  leader ─▶ session ─▶ this copy ─▶ Discovery::services ─▶ HAProxy, DNS
-//!     ▲                   │    └──▶ disk                   │
+//!     ▲                   │    └──▶ disk ─▶ resolver       │
 //!     └───── session ◀────┴───────── Discovery::applied ◀───────┘
 //! ```
 
 use crate::background;
-use drover_api::agent::AgentMessage;
+use crate::services_file::ServicesFile;
+use drover_api::agent::{AgentMessage, MasterMessage};
 use drover_core::services::{EdgeReport, ServiceChange, Services, ServicesRevision};
 use drover_telemetry::Instrument;
 use std::fmt;
-use std::fs::File;
-use std::io::{self, BufWriter, Write};
+use std::io;
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
 /// Updates of the leader that wait to be handled. The session waits when the channel is full.
 const UPDATES_MAX: usize = 64;
 
-/// Shortest time between two writes to disk on an edge.
-const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+/// Shortest time between two syncs of the file on an edge.
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The same on a node that only answers DNS queries. Any node may do so, and the copy takes several megabytes in a
-/// large cluster.
-const SAVE_INTERVAL_OF_NAMES: Duration = Duration::from_secs(30);
+/// The same on another node. It only matters after a loss of power, which no task survives.
+const SYNC_INTERVAL_OF_OTHERS: Duration = Duration::from_secs(30);
+
+/// How long an assignment waits for the file at most. The session sends no heartbeat meanwhile.
+const STORE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The edge or DNS server of this node, as [`run`](crate::run) sees it.
 pub struct Discovery {
@@ -58,43 +60,58 @@ pub(crate) struct Update {
     pub(crate) changes: Vec<ServiceChange>,
     /// Whether the next update belongs to this one.
     pub(crate) has_more: bool,
+    /// Dropped when the update is published and written.
+    pub(crate) _stored: Option<oneshot::Sender<()>>,
+}
+
+/// Keeps assignments from overtaking the updates before them, so that a new task finds the names that the leader has sent for it.
+#[derive(Debug, Default)]
+pub(crate) struct Stored(Option<oneshot::Receiver<()>>);
+
+impl Stored {
+    /// Returns [`Update::_stored`] for the next update.
+    pub(crate) fn next(&mut self) -> oneshot::Sender<()> {
+        let (sender, receiver) = oneshot::channel();
+        self.0 = Some(receiver);
+        sender
+    }
+
+    /// Waits for the last update if `message` needs it.
+    pub(crate) async fn wait_before(&mut self, message: &MasterMessage) {
+        if let MasterMessage::Assign { tasks, .. } = message
+            && tasks.iter().any(|task| task.spec.uses_cluster_resolver())
+            && let Some(stored) = self.0.take()
+            && tokio::time::timeout(STORE_TIMEOUT, stored).await.is_err()
+        {
+            debug!("tasks start before the newest services are saved");
+        }
+    }
 }
 
 /// Publishes the copy on disk, if there is one, and returns the channel for updates.
 pub(crate) fn open(discovery: Discovery, directory: &Path) -> (ServiceCopy, mpsc::Sender<Update>) {
-    let path = directory.join("services.json");
-    let services = match std::fs::read(&path) {
-        Ok(text) => serde_json::from_slice(&text).unwrap_or_else(|error| {
-            warn!("cannot read the saved services from {}: {error}", path.display());
-            Services::default()
-        }),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Services::default(),
-        Err(error) => {
-            warn!("cannot read the saved services from {}: {error}", path.display());
-            Services::default()
-        }
-    };
-    let services = Arc::new(services);
+    let (file, services) = ServicesFile::open(directory);
     discovery.services.send_replace(ServicesRevision { number: 0, services: Arc::clone(&services) });
     let (updates, from_session) = mpsc::channel(UPDATES_MAX);
-    (ServiceCopy { discovery, path, services, revision: 0, from_session, is_saved: true, saved_at: Instant::now() }, updates)
+    let file = Arc::new(Mutex::new(file));
+    (ServiceCopy { discovery, file, services, revision: 0, from_session, is_synced: true, synced_at: Instant::now() }, updates)
 }
 
 /// The copy; see the module's diagram.
 pub(crate) struct ServiceCopy {
     discovery: Discovery,
-    path: PathBuf,
+    file: Arc<Mutex<ServicesFile>>,
     services: Arc<Services>,
     revision: u64,
     from_session: mpsc::Receiver<Update>,
-    is_saved: bool,
-    saved_at: Instant,
+    is_synced: bool,
+    synced_at: Instant,
 }
 
 impl ServiceCopy {
     /// Runs until the agent or the edge stops, also without a leader. `leader` is the address of the leading master.
     pub(crate) async fn run(mut self, to_leader: mpsc::Sender<AgentMessage>, mut leader: watch::Receiver<Option<IpAddr>>) {
-        let save_interval = if self.discovery.applied.is_some() { SAVE_INTERVAL } else { SAVE_INTERVAL_OF_NAMES };
+        let sync_interval = if self.discovery.applied.is_some() { SYNC_INTERVAL } else { SYNC_INTERVAL_OF_OTHERS };
         loop {
             tokio::select! {
                 update = self.from_session.recv() => {
@@ -111,7 +128,7 @@ impl ServiceCopy {
                 }
                 Ok(()) = leader.changed() => {
                     let leader = *leader.borrow_and_update();
-                    self.publish(Services { leader, ..Services::clone(&self.services) });
+                    self.publish(Services { leader, ..Services::clone(&self.services) }, None).await;
                 }
                 applied = next_applied(&mut self.discovery.applied) => {
                     let Some(applied) = applied else { break };
@@ -120,23 +137,27 @@ impl ServiceCopy {
                         break;
                     }
                 }
-                () = tokio::time::sleep_until(self.saved_at + save_interval), if !self.is_saved => self.save().await,
+                () = tokio::time::sleep_until(self.synced_at + sync_interval), if !self.is_synced => {
+                    self.with_file(Box::new(ServicesFile::sync)).await;
+                    (self.is_synced, self.synced_at) = (true, Instant::now());
+                }
             }
         }
-        if !self.is_saved {
-            self.save().await;
-        }
+        self.with_file(Box::new(ServicesFile::close)).await;
     }
 
-    /// Applies an update and all that are queued or belong to it, and publishes the result. Returns `None` if the agent stopped in between.
+    /// Applies an update and all that are queued or belong to it, publishes the result and writes it. Returns `None` if the agent
+    /// stopped in between.
     async fn apply_updates(&mut self, mut update: Update) -> Option<()> {
         // Changes a clone, because the edge holds the published copy.
         let mut services = Services::clone(&self.services);
+        let mut difference = Some(Vec::new());
         loop {
             if update.is_full {
-                services = Services { leader: services.leader, ..Services::default() };
+                (services, difference) = (Services { leader: services.leader, ..Services::default() }, None);
             }
-            update.changes.into_iter().for_each(|change| services.apply(change));
+            difference.iter_mut().for_each(|difference| difference.extend_from_slice(&update.changes));
+            std::mem::take(&mut update.changes).into_iter().for_each(|change| services.apply(change));
             self.revision = update.revision;
             update = match self.from_session.try_recv() {
                 Ok(next) => next,
@@ -144,25 +165,28 @@ impl ServiceCopy {
                 Err(_) => break,
             };
         }
-        self.publish(services);
+        self.publish(services, difference).await;
         Some(())
     }
 
-    fn publish(&mut self, services: Services) {
+    /// `difference` leads from the last services to these, if it is known.
+    async fn publish(&mut self, services: Services, difference: Option<Vec<ServiceChange>>) {
         self.services = Arc::new(services);
         self.discovery.services.send_replace(ServicesRevision { number: self.revision, services: Arc::clone(&self.services) });
-        self.is_saved = false;
+        self.is_synced = false;
+        self.with_file(Box::new(|file, services| file.write(services, difference))).await;
     }
 
-    async fn save(&mut self) {
-        let (path, services) = (self.path.clone(), Arc::clone(&self.services));
-        let saved = background::blocking(move || write(&path, &services)).await;
-        if let Ok(Err(error)) = saved {
-            warn!("cannot save the services to {}: {error}", self.path.display());
+    async fn with_file(&mut self, write: Write) {
+        let (file, services) = (Arc::clone(&self.file), Arc::clone(&self.services));
+        let written = background::blocking(move || write(&mut file.lock().expect("writing does not panic"), &services)).await;
+        if let Ok(Err(error)) = written {
+            warn!("cannot save the services, so the names of this node's tasks may be outdated: {error}");
         }
-        (self.is_saved, self.saved_at) = (true, Instant::now());
     }
 }
+
+type Write = Box<dyn FnOnce(&mut ServicesFile, &Services) -> io::Result<()> + Send>;
 
 /// Returns what the edge applies next, or `None` once it has stopped. Pending for ever without an edge. Cancel safe.
 async fn next_applied(applied: &mut Option<watch::Receiver<EdgeReport>>) -> Option<EdgeReport> {
@@ -172,18 +196,10 @@ async fn next_applied(applied: &mut Option<watch::Receiver<EdgeReport>>) -> Opti
     }
 }
 
-fn write(path: &Path, services: &Services) -> io::Result<()> {
-    let new = path.with_extension("new");
-    let mut file = BufWriter::new(File::create(&new)?);
-    serde_json::to_writer(&mut file, services)?;
-    file.flush()?;
-    file.get_ref().sync_all()?;
-    std::fs::rename(&new, path)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::services_file::{ServicesReader, names_directory};
     use drover_core::ids::AppId;
     use drover_core::services::ServiceDefinition;
 
@@ -214,11 +230,36 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn the_resolver_has_an_update_once_it_counts_as_stored() {
+        let directory = tempfile::tempdir().unwrap();
+        let handles = start(directory.path());
+        let mut reader = ServicesReader::new(names_directory(directory.path()).join("services.json"));
+        for (count, name) in (1..).zip(["/a", "/b", "/c"]) {
+            let (sender, stored) = oneshot::channel();
+            let update = Update {
+                revision: 7,
+                is_full: count == 1,
+                changes: vec![define(name)],
+                has_more: false,
+                _stored: Some(sender),
+            };
+            handles.updates.send(update).await.unwrap();
+            stored.await.unwrap_err();
+            assert_eq!(reader.read().unwrap().apps.len(), count);
+        }
+    }
+
+    #[tokio::test]
     async fn the_services_are_kept_across_restarts_and_always_consistent() {
         let directory = tempfile::tempdir().unwrap();
         let mut handles = start(directory.path());
-        let update =
-            |revision, is_full, name: &str, has_more| Update { revision, is_full, changes: vec![define(name)], has_more };
+        let update = |revision, is_full, name: &str, has_more| Update {
+            revision,
+            is_full,
+            changes: vec![define(name)],
+            has_more,
+            _stored: None,
+        };
         handles.updates.send(update(7, true, "/a", true)).await.unwrap();
         handles.updates.send(update(7, false, "/b", false)).await.unwrap();
         drop(handles.services.wait_for(|current| current.number == 7).await.unwrap());

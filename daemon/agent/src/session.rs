@@ -12,7 +12,7 @@ use crate::background;
 use crate::last_contact::since_boot;
 use crate::masters::LearnedMasters;
 use crate::metrics;
-use crate::services::Update;
+use crate::services::{Stored, Update};
 use crate::streams::{StreamConnection, StreamOpener};
 use drover_api::agent::{AgentMessage, MasterMessage, NotLeader, Protocols, SESSION_PATH};
 use drover_api::membership_status::MembershipStatus;
@@ -276,6 +276,7 @@ impl Session {
 
         let mut keepalive = Keepalive::new(since_boot());
         let mut check = tokio::time::interval_at(Instant::now() + CHECK_INTERVAL, CHECK_INTERVAL);
+        let mut services_stored = Stored::default();
         let (mut has_said_goodbye, mut wants_usage) = (false, false);
         loop {
             tokio::select! {
@@ -312,15 +313,19 @@ impl Session {
                         }
                         MasterMessage::Services { revision, full, changes, more, confirm } => {
                             if let Some(services) = &self.services {
+                                let _stored = Some(services_stored.next());
                                 // An error means that nothing on this node uses the services any more.
-                                services.send(Update { revision, is_full: full, changes, has_more: more }).await.ok();
+                                services.send(Update { revision, is_full: full, changes, has_more: more, _stored }).await.ok();
                             }
                             if confirm {
                                 let received = EdgeReport { revision, ..EdgeReport::default() };
                                 send(&to_wire, AgentMessage::ServicesApplied(received)).await?;
                             }
                         }
-                        other => self.notify_driver(FromLeader::Message(other)).await?,
+                        other => {
+                            services_stored.wait_before(&other).await;
+                            self.notify_driver(FromLeader::Message(other)).await?;
+                        }
                     }
                 }
                 message = self.from_driver.recv() => {

@@ -380,13 +380,14 @@ impl Agents {
 
     /// After each log entry, notifies only the sessions whose agent it has changed. Runs until consensus stops.
     pub(crate) async fn notify_sessions(&self, consensus: &Consensus) {
-        let (mut applied, mut before) = (consensus.applied(), Table::default());
+        let (mut applied, mut before) = (consensus.applied(), (Table::default(), Table::default()));
         loop {
-            let agents = consensus.read(|state| state.agents.clone());
-            for (agent, ..) in agents.changes_since(&before) {
+            let (agents, subnets) = consensus.read(|state| (state.agents.clone(), state.subnets.clone()));
+            let with_new_subnet = subnets.changes_since(&before.1).map(|(agent, ..)| agent);
+            for agent in agents.changes_since(&before.0).map(|(agent, ..)| agent).chain(with_new_subnet) {
                 self.open_sessions().range(sessions_of(agent)).for_each(|(_, session)| session.agent_changed.notify_one());
             }
-            before = agents;
+            before = (agents, subnets);
             if applied.changed().await.is_err() {
                 return;
             }

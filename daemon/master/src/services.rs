@@ -1,7 +1,8 @@
 //! Sends changes of the cluster's [services](drover_core::services) to edges and other agents, on the leader, and to API clients, on any master.
 //!
-//! There are few edges, and each gets every change immediately, from a [`ServiceWatcher`] of its own. The agents that only serve DNS may be all
-//! agents of the cluster: they share one watcher ([`ServicePublisher`]), whose changes are collected for [`PUBLISH_INTERVAL`].
+//! There are few edges, and each gets every change immediately, from a [`ServiceWatcher`] of its own. The others may be all
+//! agents of the cluster: they share one watcher ([`ServicePublisher`]), and each gets its changes once in [`PUBLISH_INTERVAL`]. The cluster
+//! network makes two exceptions: an agent gets them before a task that needs them, and all agents get a new peer soon.
 //! Large updates are sent to few of them at a time, so that assignments and heartbeats do not wait behind gigabytes of changes. They also wait
 //! while many agents connect ([`Rush`]): a new leader has little time to admit thousands, and until then each has its previous copy.
 
@@ -13,8 +14,9 @@ use drover_consensus::{Consensus, EventSubscriber};
 use drover_core::ids::AgentId;
 use drover_core::services::{ChangedObjects, ServiceChange, Services, Tracker};
 use drover_core::state::ClusterState;
+use drover_core::table::Table;
 use drover_core::time::Timestamp;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
@@ -25,8 +27,17 @@ use tokio_util::sync::ReusableBoxFuture;
 /// clock, which may be set in the meantime.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Shortest time between two revisions.
+/// Shortest time between two updates of an agent, and between two revisions while the cluster network is not in use.
 const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Shortest time between two updates of an agent if a peer has changed. Packets of an unknown peer are dropped.
+const PEER_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Shortest time between two revisions while the cluster network is in use. Starts of tasks wait for them.
+const REVISION_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The pause after a revision is at least this many times as long as its computation.
+const PAUSE_FACTOR: u32 = 10;
 
 /// Total size of the updates that agents have not confirmed yet. Other messages of the leader wait behind them: for about 70 ms
 /// on a network with 1 Gbit/s.
@@ -54,7 +65,7 @@ const RUSH_MAX: Duration = Duration::from_secs(30);
 
 /// Number of revisions that an agent may miss, and their total size in bytes. If it misses more of either, it gets all services
 /// again. An agent may miss many while others receive large updates.
-const REVISIONS_KEPT: usize = 300;
+const REVISIONS_KEPT: usize = 6000;
 const MISSED_BYTES_MAX: usize = 16 << 20;
 
 /// An agent that misses more bytes than this gets all services again if they are smaller. For less, it is not worth encoding
@@ -121,11 +132,13 @@ pub(crate) struct ServiceWatcher {
     /// `None` before the first update, and after events were missed.
     position: Option<(EventSubscriber, Tracker)>,
     new_tracker: fn(&ClusterState, Timestamp) -> Tracker,
+    /// When it started to compute the last update.
+    woken_at: Instant,
 }
 
 impl ServiceWatcher {
     pub(crate) fn new(consensus: Consensus, down_edges: watch::Receiver<BTreeSet<AgentId>>) -> Self {
-        Self { consensus, down_edges, position: None, new_tracker: Tracker::new }
+        Self { consensus, down_edges, position: None, new_tracker: Tracker::new, woken_at: Instant::now() }
     }
 
     /// Includes what only edges need, see [`Tracker::for_edges`].
@@ -144,6 +157,7 @@ impl ServiceWatcher {
                 Ok(()) = self.down_edges.changed() => Ok(None),
                 () = tokio::time::sleep(until_ready.unwrap_or_default()), if until_ready.is_some() => Ok(None),
             };
+            self.woken_at = Instant::now();
             let complete = first.and_then(|mut entry| {
                 while let Some(events_of_entry) = entry {
                     events_of_entry.events.iter().for_each(|event| changed.add(event));
@@ -183,9 +197,13 @@ impl ServiceWatcher {
     }
 }
 
-/// Publishes the services to all agents that only serve DNS.
+/// Publishes the services to all agents that are no edges.
 pub(crate) struct ServicePublisher {
     latest: watch::Sender<Arc<Revision>>,
+    /// The last log entry whose events `latest` takes into account.
+    entry: watch::Sender<u64>,
+    /// Notified of each revision that changes a peer or the settings of the cluster network.
+    peers: watch::Sender<()>,
     /// Whether the Tokio task that publishes revisions is running.
     is_running: Mutex<bool>,
     /// A permit for each byte of [`UNCONFIRMED_BYTES_MAX`]. Agents get them in the order in which they start to wait.
@@ -198,8 +216,16 @@ pub(crate) struct ServicePublisher {
 impl Default for ServicePublisher {
     fn default() -> Self {
         let unconfirmed_bytes = Arc::new(Semaphore::new(UNCONFIRMED_BYTES_MAX));
-        let (rush, is_deferring) = Default::default();
-        Self { latest: watch::Sender::default(), is_running: Mutex::default(), unconfirmed_bytes, rush, is_deferring }
+        let (rush, is_deferring, entry, peers) = Default::default();
+        Self {
+            latest: watch::Sender::default(),
+            entry,
+            peers,
+            is_running: Mutex::default(),
+            unconfirmed_bytes,
+            rush,
+            is_deferring,
+        }
     }
 }
 
@@ -211,9 +237,11 @@ struct Revision {
     services: Arc<Services>,
     /// All services, encoded when the first agent needs them. One element for each message.
     all: OnceLock<Vec<EncodedChanges>>,
-    /// The changes of the latest revisions, at most [`REVISIONS_KEPT`]. This revision is the last one. Each revision has one
-    /// element for each message.
-    changes: VecDeque<Vec<EncodedChanges>>,
+    /// The changes of the latest revisions, at most [`REVISIONS_KEPT`], by their numbers. This revision is the last one. Each revision
+    /// has one element for each message.
+    changes: Table<u64, Vec<EncodedChanges>>,
+    /// Their size.
+    bytes: usize,
     index: u64,
 }
 
@@ -223,6 +251,11 @@ pub(crate) struct ServiceSubscription {
     latest: watch::Receiver<Arc<Revision>>,
     /// Number of the last revision that was sent. 0 for none.
     sent: u64,
+    /// When it was sent, if the next one has to wait. Without the cluster network, revisions are rare enough.
+    sent_at: Option<tokio::time::Instant>,
+    peers: watch::Receiver<()>,
+    /// Whether a peer has changed since.
+    has_new_peers: bool,
     /// Waits for permission to send a large update. Kept when [`ServiceSubscription::next`] is cancelled, because a new wait
     /// would start at the end of the queue.
     next_permit: Option<ReusableBoxFuture<'static, Result<OwnedSemaphorePermit, AcquireError>>>,
@@ -232,8 +265,8 @@ impl Revision {
     /// The changes since revision `number`. `None` if they are not kept any more.
     fn since(&self, number: u64) -> Option<Vec<EncodedChanges>> {
         let missed = usize::try_from(self.number.checked_sub(number)?).ok()?;
-        let first = self.changes.len().checked_sub(missed)?;
-        Some(self.changes.range(first..).flatten().cloned().collect())
+        let changes = || self.changes.range(number + 1..).flat_map(|(_, changes)| changes).cloned().collect();
+        (missed <= self.changes.len()).then(changes)
     }
 
     fn all(&self) -> &[EncodedChanges] {
@@ -248,7 +281,7 @@ impl Revision {
             bytes <= COMPARED_BYTES_MIN || bytes <= json_bytes(self.all())
         });
         let is_full = difference.is_none();
-        let changes = difference.unwrap_or_else(|| self.all().to_vec());
+        let changes = difference.map_or_else(|| self.all().to_vec(), EncodedChanges::join);
         EncodedUpdate { is_full, changes, index: self.index, unconfirmed: None }
     }
 }
@@ -256,7 +289,7 @@ impl Revision {
 impl ServicePublisher {
     /// Subscribes an agent. The first subscription starts the task that publishes revisions.
     pub(crate) fn subscribe(self: &Arc<Self>, watcher: impl FnOnce() -> ServiceWatcher) -> ServiceSubscription {
-        let latest = self.latest.subscribe();
+        let subscription = ServiceSubscription::new(self);
         let mut is_running = self.is_running.lock().expect("nothing panics while it holds this");
         if !std::mem::replace(&mut *is_running, true) {
             tasks::spawn(Arc::clone(self).run(watcher()));
@@ -265,16 +298,20 @@ impl ServicePublisher {
         if self.is_rush() && !self.is_deferring.swap(true, Ordering::Relaxed) {
             tasks::spawn(Arc::clone(self).defer_large_updates());
         }
-        ServiceSubscription { publisher: Arc::clone(self), latest, sent: 0, next_permit: None }
+        subscription
     }
 
     /// Publishes revisions until there are no more subscriptions.
     async fn run(self: Arc<Self>, mut watcher: ServiceWatcher) {
         while self.has_subscriptions() {
             if let Ok(update) = tokio::time::timeout(PUBLISH_INTERVAL, watcher.next()).await {
+                let entry = update.index;
                 self.publish(update);
+                self.entry.send_replace(entry);
+                let shortest =
+                    if self.latest.borrow().services.network.is_some() { REVISION_INTERVAL } else { PUBLISH_INTERVAL };
                 // The next update contains everything that happens in the meantime.
-                tokio::time::sleep(PUBLISH_INTERVAL).await;
+                tokio::time::sleep((watcher.woken_at.elapsed() * PAUSE_FACTOR).clamp(shortest, PUBLISH_INTERVAL)).await;
             }
         }
     }
@@ -304,6 +341,7 @@ impl ServicePublisher {
         *is_running = self.latest.receiver_count() > 0;
         if !*is_running {
             self.latest.send_replace(Arc::default());
+            self.entry.send_replace(0);
         }
         *is_running
     }
@@ -316,16 +354,23 @@ impl ServicePublisher {
         if new.is_empty() && before.number > 0 {
             return;
         }
-        let mut changes = before.changes.clone();
-        changes.push_back(EncodedChanges::encode(&new));
-        let mut kept = changes.iter().map(|changes| json_bytes(changes)).sum::<usize>();
-        while (changes.len() > REVISIONS_KEPT || kept > MISSED_BYTES_MAX)
-            && let Some(oldest) = changes.pop_front()
+        let (number, encoded) = (before.number + 1, EncodedChanges::encode(&new));
+        let (mut changes, mut bytes) = (before.changes.clone(), before.bytes + json_bytes(&encoded));
+        changes.insert(number, encoded);
+        while (changes.len() > REVISIONS_KEPT || bytes > MISSED_BYTES_MAX)
+            && let Some(oldest) = changes.pop_first()
         {
-            kept -= json_bytes(&oldest);
+            bytes -= json_bytes(&oldest);
         }
-        let (number, services) = (before.number + 1, Arc::new(services));
-        self.latest.send_replace(Arc::new(Revision { number, services, all: OnceLock::new(), changes, index: update.index }));
+        let (services, all) = (Arc::new(services), OnceLock::new());
+        self.latest.send_replace(Arc::new(Revision { number, services, all, changes, bytes, index: update.index }));
+        let is_of_peers = |change: &ServiceChange| match change {
+            ServiceChange::SetNode { node, .. } => node.peer.is_some(),
+            other => matches!(other, ServiceChange::SetNetwork { .. }),
+        };
+        if new.iter().any(is_of_peers) {
+            self.peers.send_replace(());
+        }
     }
 }
 
@@ -333,27 +378,55 @@ fn json_bytes(changes: &[EncodedChanges]) -> usize {
     changes.iter().map(|changes| changes.json().len()).sum()
 }
 
-/// Only edges get the labels, which may contain passwords.
+/// Only edges get the routes, and the labels, which may contain passwords.
 fn without_labels(mut change: ServiceChange) -> ServiceChange {
     if let ServiceChange::Define { definition, .. } = &mut change {
         definition.labels.clear();
+        definition.routes.clear();
         definition.ports.iter_mut().for_each(|port| port.labels.clear());
     }
     change
 }
 
 impl ServiceSubscription {
+    fn new(publisher: &Arc<ServicePublisher>) -> Self {
+        let (publisher, latest, peers) = (Arc::clone(publisher), publisher.latest.subscribe(), publisher.peers.subscribe());
+        Self { publisher, latest, sent: 0, sent_at: None, peers, has_new_peers: false, next_permit: None }
+    }
+
     /// Returns all services at first, and then changes. Large updates wait if too many agents have not confirmed theirs. Cancel
     /// safe.
     pub(crate) async fn next(&mut self) -> EncodedUpdate {
+        while let Some(sent_at) = self.sent_at {
+            let interval = if self.has_new_peers { PEER_INTERVAL } else { PUBLISH_INTERVAL };
+            tokio::select! {
+                () = tokio::time::sleep_until(sent_at + interval) => self.sent_at = None,
+                Ok(()) = self.peers.changed(), if !self.has_new_peers => self.has_new_peers = true,
+            }
+        }
         let sent = self.sent;
         drop(self.latest.wait_for(|revision| revision.number > sent).await.expect("`publisher` holds the sender"));
+        self.update().await
+    }
+
+    /// Like [`ServiceSubscription::next`], but returns as soon as the events of the log entry `entry` are taken into account, even
+    /// without changes.
+    pub(crate) async fn up_to(&mut self, entry: u64) -> EncodedUpdate {
+        let mut published = self.publisher.entry.subscribe();
+        drop(published.wait_for(|published| *published >= entry).await.expect("`publisher` holds the sender"));
+        let update = self.update().await;
+        EncodedUpdate { index: update.index.max(entry), ..update }
+    }
+
+    async fn update(&mut self) -> EncodedUpdate {
+        let sent = self.sent;
         loop {
             let mut permit = None;
             if let Some(next_permit) = &mut self.next_permit {
                 permit = Some(next_permit.await.expect("the semaphore is never closed"));
                 self.next_permit = None;
             }
+            self.peers.mark_unchanged();
             let revision = Arc::clone(&self.latest.borrow());
             let update = revision.update_from(sent);
             let bytes = json_bytes(&update.changes).min(COUNTED_BYTES_MAX);
@@ -361,6 +434,7 @@ impl ServiceSubscription {
             let permitted = permit.as_ref().map_or(SMALL_UPDATE_BYTES, |permit| 2 * permit.num_permits());
             if bytes <= permitted {
                 self.sent = revision.number;
+                (self.sent_at, self.has_new_peers) = (revision.services.network.map(|_| tokio::time::Instant::now()), false);
                 return EncodedUpdate { unconfirmed: permit.map(|permit| Unconfirmed::new(permit, CONFIRM_TIMEOUT)), ..update };
             }
             let bytes = u32::try_from(bytes).expect("it is at most COUNTED_BYTES_MAX");
@@ -375,7 +449,10 @@ mod tests {
     use super::*;
     use crate::rush::RUSH_AGENTS;
     use drover_core::ids::AppId;
+    use drover_core::network::NetworkSettings;
     use drover_core::services::{Service, ServiceDefinition};
+    use futures_util::FutureExt;
+    use serde_json::json;
 
     fn publish(publisher: &ServicePublisher, apps: &[&str]) {
         let service = |app: &&str| (AppId::parse(app).unwrap(), Arc::<Service>::default());
@@ -384,7 +461,36 @@ mod tests {
     }
 
     fn subscription(publisher: &Arc<ServicePublisher>) -> ServiceSubscription {
-        ServiceSubscription { publisher: publisher.clone(), latest: publisher.latest.subscribe(), sent: 0, next_permit: None }
+        ServiceSubscription::new(publisher)
+    }
+
+    #[tokio::test]
+    async fn changes_wait_for_the_interval_unless_a_task_or_a_peer_needs_them() {
+        let publisher = Arc::new(ServicePublisher::default());
+        let publish = |change: serde_json::Value, index| {
+            publisher.publish(Update { is_full: false, changes: vec![serde_json::from_value(change).unwrap()], index });
+            publisher.entry.send_replace(index);
+        };
+        let define = |app: &str| json!({"type": "define", "app": app, "definition": {"ports": []}});
+        publish(json!({"type": "set-network", "settings": NetworkSettings::default()}), 1);
+        let mut subscription = subscription(&publisher);
+        assert!(subscription.next().await.is_full);
+
+        publish(define("/a"), 2);
+        publish(define("/b"), 3);
+        assert!(subscription.next().now_or_never().is_none(), "it has just had an update");
+        assert!(subscription.up_to(4).now_or_never().is_none(), "that entry is not published yet");
+        let update = subscription.up_to(3).now_or_never().unwrap();
+        let [message] = &update.changes[..] else { panic!("small revisions share a message: {update:?}") };
+        assert_eq!((serde_json::from_str::<Vec<ServiceChange>>(message.json()).unwrap().len(), update.index), (2, 3));
+        publish(define("/b"), 4);
+        let update = subscription.up_to(4).now_or_never().unwrap();
+        assert_eq!((update.changes.len(), update.index), (0, 4));
+
+        let node = json!({"name": "n2", "address": "10.0.0.2", "peer": {"subnet": "10.208.2.0/23"}});
+        publish(json!({"type": "set-node", "agent": "n2", "node": node}), 5);
+        subscription.sent_at = Some(tokio::time::Instant::now() - PEER_INTERVAL);
+        assert_eq!(tokio::time::timeout(PUBLISH_INTERVAL / 2, subscription.next()).await.unwrap().index, 5);
     }
 
     #[tokio::test]
@@ -392,7 +498,7 @@ mod tests {
         let publisher = Arc::new(ServicePublisher::default());
         let mut subscription = subscription(&publisher);
         let mut copy = Services::default();
-        let many = [&["/d"][..], &["/e"]].repeat(REVISIONS_KEPT);
+        let many = [&["/d"][..], &["/e"]].repeat(REVISIONS_KEPT / 2 + 1);
         for (revisions, is_full) in [
             (vec![&["/a", "/b"][..]], true),
             (vec![&["/b", "/c"]], false),

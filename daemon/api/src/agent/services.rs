@@ -16,10 +16,22 @@ pub struct EncodedChanges(Arc<RawValue>);
 impl EncodedChanges {
     /// Encodes changes in arrays of about 64 KiB. Without changes there is one empty array.
     pub fn encode(changes: &[ServiceChange]) -> Vec<Self> {
+        Self::pack(&mut changes.iter().map(|change| serde_json::to_string(change).expect("plain data encodes")))
+    }
+
+    /// Returns the same changes in as few arrays as possible.
+    pub fn join(arrays: Vec<Self>) -> Vec<Self> {
+        if arrays.len() < 2 {
+            return arrays;
+        }
+        let elements = |array: &Self| array.json()[1..array.json().len() - 1].to_owned();
+        Self::pack(&mut arrays.iter().map(elements).filter(|elements| !elements.is_empty()))
+    }
+
+    fn pack(changes: &mut dyn Iterator<Item = String>) -> Vec<Self> {
         let mut arrays = Vec::new();
         let mut array = String::from("[");
         for change in changes {
-            let change = serde_json::to_string(change).expect("plain data encodes");
             if array.len() > 1 {
                 if array.len() + change.len() > MESSAGE_BYTES {
                     arrays.push(Self::close(std::mem::replace(&mut array, String::from("["))));

@@ -170,8 +170,7 @@ impl ChangedObjects {
         match &event.kind {
             EventKind::AppChanged(app) => self.add_definition(&app.id),
             EventKind::AppRemoved(app) => self.add_definition(app),
-            EventKind::JobChanged(job) => drop(self.definitions.1.insert(job.name.clone())),
-            EventKind::JobRemoved(job) => drop(self.definitions.1.insert(job.clone())),
+            EventKind::JobChanged(job) | EventKind::JobRemoved(job) => drop(self.definitions.1.insert(job.clone())),
             EventKind::TaskChanged(task) | EventKind::HealthChanged { task, .. } => {
                 if let Workload::App { app, .. } = &task.spec.workload {
                     self.apps.insert(app.clone());

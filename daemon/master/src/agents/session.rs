@@ -5,12 +5,14 @@ use super::{Agents, Contact, SESSIONS_MAX, SessionHandle, ToAgent, status, usage
 use crate::frameworks::Frameworks;
 use crate::services::{EncodedUpdate, ServiceSubscription, ServiceWatcher, Unconfirmed};
 use crate::{clock, metrics};
-use drover_api::agent::{AgentMessage, EncodedServices, MasterMessage, NoSharedProtocol, NotLeader, Protocols};
+use drover_api::agent::{AgentMessage, EncodedChanges, EncodedServices, MasterMessage, NoSharedProtocol, NotLeader, Protocols};
 use drover_api::drover as api;
 use drover_consensus::{Consensus, tasks};
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::leader::edges::next_revision;
 use drover_core::leader::session::{self, SessionEffect, SessionInput, SessionOutput};
+use drover_core::network::Subnet;
+use drover_core::services::ServiceChange;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::TaskState;
 use drover_core::time::Millis;
@@ -22,7 +24,9 @@ use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
+use tokio::time::Instant;
 use tracing::{Instrument, debug, info, info_span, warn};
 
 impl Agents {
@@ -68,6 +72,10 @@ impl Agents {
             confirms_services: false,
             unconfirmed: None,
             revision: 0,
+            services_entry: None,
+            subnet: None,
+            sent_subnet: None,
+            held: None,
             sent_membership: None,
         };
         let span = info_span!("session", agent_id = %agent, number);
@@ -94,6 +102,19 @@ const CHECKS_PER_HEARTBEAT: u32 = 10;
 /// How often agents report the resource usage of their tasks. Ten thousand agents send a thousand reports per second.
 const USAGE_EVERY: Millis = Millis::from_secs(10);
 
+/// How long an assignment waits for the services at most.
+const HOLD_MAX: Duration = Duration::from_secs(5);
+
+/// Messages that wait until the agent has been sent the services. So a new task knows all names and addresses that existed at its
+/// launch, such as those of its dependencies.
+struct Held {
+    /// The last log entry whose events the services must take into account.
+    entry: u64,
+    until: Instant,
+    /// An assignment, and all that follows it.
+    messages: Vec<MasterMessage>,
+}
+
 struct Session {
     agents: Arc<Agents>,
     consensus: Consensus,
@@ -117,6 +138,13 @@ struct Session {
     unconfirmed: Option<Unconfirmed>,
     /// The revision of the last services that were sent.
     revision: u64,
+    /// The last log entry whose events they take into account. `None` before the first.
+    services_entry: Option<u64>,
+    /// The agent's subnet, if it is on the cluster network.
+    subnet: Option<Subnet>,
+    /// The subnet that was sent with the services.
+    sent_subnet: Option<Subnet>,
+    held: Option<Held>,
     /// The [`Consensus::membership_index`] at the last `Welcome`, which names the masters.
     sent_membership: Option<u64>,
 }
@@ -126,7 +154,7 @@ enum ServiceFeed {
     None,
     /// An edge: it forwards requests to the services. Kill requests and the reuse of ports wait for it.
     Edge(Box<ServiceWatcher>),
-    /// Another agent: it only needs them for its DNS server.
+    /// Another agent: it needs them for its DNS server or for the cluster network.
     Subscription(ServiceSubscription),
 }
 
@@ -213,7 +241,13 @@ impl Session {
         let mut deposed =
             pin!(async move { while leadership.changed().await.is_ok() && leadership.borrow_and_update().is_me {} });
         loop {
+            if let Err(reason) = self.send_what_is_due() {
+                return reason;
+            }
+            let needed = self.held.as_ref().map(|held| held.entry);
+            let held_until = self.held.as_ref().map(|held| held.until);
             let result = tokio::select! {
+                () = async { tokio::time::sleep_until(held_until.expect("the guard has checked it")).await }, if held_until.is_some() => Ok(()),
                 arrived = lines.next() => match arrived {
                     Ok(Some(LineProgress::Line(line))) => self.handle_message(&line).await,
                     Ok(Some(LineProgress::Part)) => {
@@ -235,7 +269,7 @@ impl Session {
                     changed.expect("the sender exists as long as the session");
                     self.assign()
                 }
-                update = self.services.next(), if self.unsent_services.is_empty() && self.unconfirmed.is_none() => {
+                update = self.services.next(needed), if self.unsent_services.is_empty() && self.unconfirmed.is_none() => {
                     self.queue_services(update);
                     Ok(())
                 }
@@ -255,6 +289,20 @@ impl Session {
         }
     }
 
+    /// Queues a new subnet, and sends the held messages if the services have left.
+    fn send_what_is_due(&mut self) -> Result<(), CloseReason> {
+        if let Some(index) = self.services_entry
+            && self.subnet != self.sent_subnet
+            && self.unsent_services.is_empty()
+        {
+            let unconfirmed = self.unconfirmed.take();
+            self.queue_services(EncodedUpdate { is_full: false, changes: Vec::new(), index, unconfirmed });
+        }
+        let sent = self.services_entry.filter(|_| self.unsent_services.is_empty());
+        let due = self.held.take_if(|held| sent >= Some(held.entry) || Instant::now() >= held.until);
+        due.into_iter().flat_map(|held| held.messages).try_for_each(|message| self.send(message.into()))
+    }
+
     /// Sends the changes of the agent's assignment, if there are any.
     fn assign(&mut self) -> Result<(), CloseReason> {
         let message = self.with_state(|logic, state| logic.applied(state));
@@ -267,21 +315,28 @@ impl Session {
         let events = self.consensus.events();
         self.consensus.read(|state| {
             self.logic.set_edges(edges, events.last_index(), clock::time_and_monotonic());
+            let agent = state.agents.get(self.logic.agent()).filter(|agent| agent.info.network.is_some());
+            self.subnet = agent.and_then(|agent| state.subnet_of(&agent.info.id));
             call(&mut self.logic, state)
         })
     }
 
     /// Queues changes of the services for the agent.
-    fn queue_services(&mut self, EncodedUpdate { is_full, changes, index, unconfirmed }: EncodedUpdate) {
+    fn queue_services(&mut self, EncodedUpdate { is_full, mut changes, index, unconfirmed }: EncodedUpdate) {
         // A removed node may still be connected. The services are none of its business, and their labels may contain passwords.
         if !self.consensus.read(|state| state.agents.contains_key(self.logic.agent())) {
             if let ServiceFeed::Edge(_) = self.services {
                 self.agents.update_edges(|edges| _ = edges.remove(self.logic.agent(), self.number));
             }
             // If the node is admitted again, it gets all services again.
-            self.services = ServiceFeed::None;
+            (self.services, self.services_entry) = (ServiceFeed::None, None);
             return;
         }
+        self.services_entry = Some(index);
+        if self.subnet != self.sent_subnet.filter(|_| !is_full) {
+            changes.extend(EncodedChanges::encode(&[ServiceChange::SetSubnet { subnet: self.subnet }]));
+        }
+        self.sent_subnet = self.subnet;
         if !changes.is_empty() {
             self.revision = next_revision(self.revision, index);
             let confirm = self.confirms_services && unconfirmed.is_some();
@@ -296,12 +351,18 @@ impl Session {
 
     fn send_message(&mut self, message: SessionOutput) -> Result<(), CloseReason> {
         let message = match message {
-            SessionOutput::Ping => MasterMessage::Ping,
+            SessionOutput::Ping => return self.send(MasterMessage::Ping.into()),
             SessionOutput::Assign(assignment) => {
                 metrics::ASSIGNMENTS.inc([]);
                 for task in &assignment.tasks {
                     let (agent, generation, kill_reason) = (self.logic.agent(), assignment.generation, task.kill.as_deref());
                     debug!(task_id = %task.id, generation, ends = kill_reason, "{} is assigned to {agent}", task.id);
+                }
+                let is_staging =
+                    |id| self.consensus.read(|state| state.tasks.get(id).is_some_and(|task| task.state == TaskState::Staging));
+                if assignment.tasks.iter().any(|task| task.spec.uses_cluster_resolver() && is_staging(&task.id)) {
+                    let (entry, until) = (self.consensus.events().last_index(), Instant::now() + HOLD_MAX);
+                    self.held.get_or_insert(Held { entry, until, messages: Vec::new() }).entry = entry;
                 }
                 assignment.into()
             }
@@ -312,7 +373,11 @@ impl Session {
                 self.welcome()
             }
         };
-        self.send(message.into())
+        match &mut self.held {
+            Some(held) => held.messages.push(message),
+            None => self.send(message.into())?,
+        }
+        Ok(())
     }
 
     fn welcome(&mut self) -> MasterMessage {
@@ -467,12 +532,14 @@ impl Session {
 }
 
 impl ServiceFeed {
-    /// The next change. Never returns if the agent does not follow the services. Cancel safe.
-    async fn next(&mut self) -> EncodedUpdate {
-        match self {
-            Self::None => std::future::pending().await,
-            Self::Edge(watcher) => watcher.next().await.into(),
-            Self::Subscription(subscription) => subscription.next().await,
+    /// The next change. Never returns if the agent does not follow the services. `needed`: a log entry whose events are needed
+    /// immediately. Cancel safe.
+    async fn next(&mut self, needed: Option<u64>) -> EncodedUpdate {
+        match (self, needed) {
+            (Self::None, _) => std::future::pending().await,
+            (Self::Edge(watcher), _) => watcher.next().await.into(),
+            (Self::Subscription(subscription), Some(entry)) => subscription.up_to(entry).await,
+            (Self::Subscription(subscription), None) => subscription.next().await,
         }
     }
 }

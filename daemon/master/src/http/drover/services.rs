@@ -11,7 +11,7 @@ use drover_api::drover::{
 };
 use drover_consensus::tasks;
 use drover_core::ids::AgentId;
-use drover_core::services::{EdgeReport, ServiceChange, Tracker};
+use drover_core::services::{EdgeReport, Tracker};
 use drover_pki::batch::{batched, write_line};
 use drover_pki::client::Body;
 use hyper::header::{CONTENT_TYPE, HeaderValue};
@@ -56,9 +56,8 @@ async fn send_updates(mut watcher: ServiceWatcher, client: &mpsc::Sender<Update>
     loop {
         let update = match tokio::time::timeout_at(heartbeat_at, watcher.next()).await {
             Ok(mut update) => {
-                // `GET /nodes` has the nodes.
-                let is_node = |change: &_| matches!(change, ServiceChange::SetNode { .. } | ServiceChange::RemoveNode { .. });
-                update.changes.retain(|change| !is_node(change));
+                // Nodes and the cluster network have routes of their own.
+                update.changes.retain(|change| change.app().is_some());
                 if update.changes.is_empty() && !update.is_full {
                     continue;
                 }
