@@ -1,30 +1,33 @@
 //! DNS server for the names of apps and nodes. The module `zones` defines the names.
 //!
-//! The server is authoritative for its own zones and refuses all other names, so it cannot be used as an open resolver. There
-//! is one task for each socket; all of them stop with [`run`].
+//! The agent's server ([`run`]) is authoritative for its own zones and refuses all other names, so it cannot be used as an open
+//! resolver. The resolver of tasks ([`resolve`]) forwards those to the node's name servers, and only responds to the node's own subnet
+//! of the cluster network. There is one task for each socket; all of them stop with the function that has started them.
 
-use drover_core::services::ServicesRevision;
+use drover_core::services::{Services, ServicesRevision};
 use drover_systemd::kept_sockets;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hickory_proto::rr::Name;
 use listenfd::ListenFd;
-use message::Transport;
+use message::{Recursion, Transport};
 use std::collections::VecDeque;
-use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::panic::AssertUnwindSafe;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use std::{fmt, io};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
+use upstream::Upstream;
 use zones::Zones;
 
 mod message;
+mod upstream;
 mod zones;
 
 /// The name under which systemd keeps the sockets while the agent restarts, so that queries wait for the next one.
@@ -48,7 +51,7 @@ const LOCAL_PACKET_MAX: u16 = 8192;
 /// Most connections of a socket. A further one closes the oldest, so that no client can block others for long.
 const CONNECTIONS_MAX: usize = 64;
 
-/// Longest time for receiving a query on a connection and sending the response.
+/// Longest time for receiving a query on a connection, and for sending the response.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Configuration of the DNS server.
@@ -75,6 +78,27 @@ impl Default for DnsConfig {
             api_port: 7070,
         }
     }
+}
+
+impl DnsConfig {
+    /// The arguments with which `droverd resolver` has the same zones.
+    pub fn resolver_arguments(&self) -> Vec<String> {
+        let mut arguments = vec![format!("--domain={}", self.domain), format!("--api-port={}", self.api_port)];
+        arguments.extend(self.mesos_domain.iter().map(|domain| format!("--mesos-domain={domain}")));
+        arguments
+    }
+}
+
+/// Returns the present services; `None` while there are none.
+pub type ReadServices = Box<dyn FnMut() -> Option<Arc<Services>> + Send>;
+
+/// The name servers of the node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NameServers {
+    /// The resolv.conf(5) that lists them. It may change at any time.
+    pub file: PathBuf,
+    /// Their port.
+    pub port: u16,
 }
 
 /// The domain of a zone.
@@ -104,6 +128,12 @@ impl Domain {
     }
 }
 
+impl fmt::Display for Domain {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0.to_ascii().trim_end_matches('.'))
+    }
+}
+
 /// Sockets that systemd has opened for this process, because it lacks the privilege to use port 53, or has kept for it. With their names.
 #[derive(Debug, Default)]
 pub struct InheritedSockets {
@@ -127,6 +157,11 @@ impl InheritedSockets {
             }
         }
         sockets
+    }
+
+    /// As if systemd had opened these.
+    pub fn of(packets: std::net::UdpSocket, streams: std::net::TcpListener) -> Self {
+        Self { packets: vec![(String::new(), packets)], streams: vec![(String::new(), streams)] }
     }
 
     /// Removes the TCP socket with this name, which is not for the DNS server.
@@ -171,26 +206,44 @@ pub fn run(
     shutdown: CancellationToken,
 ) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let zones = Zones::new(config.domain.0, config.mesos_domain.map(|domain| domain.0), config.api_port);
-        let source = Source { zones: Arc::new(Mutex::new(zones)), services };
+        let source = Source::new(&config, Role::Server(services));
         // Dropping it stops the tasks.
         let mut tasks = JoinSet::new();
-        let mut serve = |packets: Vec<UdpSocket>, streams: Vec<TcpListener>| {
-            packets.into_iter().for_each(|socket| drop(tasks.spawn(serve_packets(socket, source.clone()).boxed())));
-            streams.into_iter().for_each(|listener| drop(tasks.spawn(serve_streams(listener, source.clone()).boxed())));
-        };
         let is_kept = sockets.keep_only_at(Some(config.listen));
         match sockets.open() {
-            Ok((packets, streams)) => serve(packets, streams),
+            Ok((packets, streams)) => source.serve(&mut tasks, packets, streams),
             Err(error) => warn!("cannot use the DNS sockets that systemd has opened: {error}"),
         }
         if !is_kept && let Some((packets, streams)) = shutdown.run_until_cancelled(listen(config.listen)).await {
             if let Err(error) = kept_sockets::keep(KEPT, &packets).and_then(|()| kept_sockets::keep(KEPT, &streams)) {
                 warn!("while the agent restarts, names will not resolve: {error}");
             }
-            serve(vec![packets], vec![streams]);
+            source.serve(&mut tasks, vec![packets], vec![streams]);
         }
         shutdown.cancelled().await;
+    })
+}
+
+/// Resolves all names for the node's tasks on `sockets`, until the future is dropped. It calls `services` for each query, so a
+/// response is never older than they are. `config.listen` is not used.
+///
+/// # Errors
+/// The sockets cannot be used, or there is none for UDP.
+pub fn resolve(
+    config: DnsConfig,
+    sockets: InheritedSockets,
+    services: ReadServices,
+    servers: NameServers,
+) -> BoxFuture<'static, io::Result<()>> {
+    Box::pin(async move {
+        let (packets, streams) = sockets.open()?;
+        let own = packets.first().ok_or_else(|| io::Error::other("systemd has passed no socket for UDP"))?.local_addr()?;
+        let upstream = Upstream::new(servers.file, servers.port, own);
+        let source = Source::new(&config, Role::Resolver(Arc::new(Mutex::new(services)), Arc::new(upstream)));
+        let mut tasks = JoinSet::new();
+        source.serve(&mut tasks, packets, streams);
+        info!("the resolver listens on {own}");
+        tasks.join_next().await.transpose().map(drop).map_err(io::Error::other)
     })
 }
 
@@ -214,6 +267,7 @@ async fn listen(address: SocketAddr) -> (UdpSocket, TcpListener) {
 }
 
 async fn serve_packets(socket: UdpSocket, source: Source) {
+    let (socket, mut forwarded) = (Arc::new(socket), JoinSet::new());
     let mut query = vec![0; QUERY_BYTES_MAX];
     loop {
         let Ok((length, client)) = socket.recv_from(&mut query).await else {
@@ -221,9 +275,15 @@ async fn serve_packets(socket: UdpSocket, source: Source) {
             continue;
         };
         let most = if client.ip().to_canonical().is_loopback() { LOCAL_PACKET_MAX } else { REMOTE_PACKET_MAX };
-        if let Some(answer) = source.answer(&query[..length], Transport::Packet(most)) {
-            // If it is lost, the client repeats its query.
-            socket.send_to(&answer, client).await.ok();
+        while forwarded.try_join_next().is_some() {}
+        // If a response is lost, the client repeats its query.
+        match source.answer(&query[..length], Transport::Packet(most), client.ip().to_canonical()) {
+            Some(Reply::Own(answer)) => drop(socket.send_to(&answer, client).await),
+            Some(Reply::Forwarded(answer)) => {
+                let socket = Arc::clone(&socket);
+                forwarded.spawn(async move { drop(socket.send_to(&answer.await, client).await) }.boxed());
+            }
+            None => {}
         }
     }
 }
@@ -232,7 +292,7 @@ async fn serve_streams(listener: TcpListener, source: Source) {
     let mut connections = JoinSet::new();
     let mut oldest_first: VecDeque<AbortHandle> = VecDeque::new();
     loop {
-        let Ok((stream, _)) = listener.accept().await else {
+        let Ok((stream, client)) = listener.accept().await else {
             tokio::time::sleep(ERROR_PAUSE).await;
             continue;
         };
@@ -243,40 +303,89 @@ async fn serve_streams(listener: TcpListener, source: Source) {
         {
             oldest.abort();
         }
-        oldest_first.push_back(connections.spawn(serve_connection(stream, source.clone()).boxed()));
+        oldest_first.push_back(connections.spawn(serve_connection(stream, client.ip().to_canonical(), source.clone()).boxed()));
     }
 }
 
 /// Serves one query after the other, until the client closes the connection or is too slow.
-async fn serve_connection(mut stream: TcpStream, source: Source) {
-    let mut answer_next = async || -> io::Result<()> {
-        let mut query = vec![0; usize::from(stream.read_u16().await?)];
-        stream.read_exact(&mut query).await?;
-        let answer = source.answer(&query, Transport::Stream).ok_or(io::ErrorKind::InvalidData)?;
-        let length = u16::try_from(answer.len()).map_err(io::Error::other)?;
-        stream.write_all(&[&length.to_be_bytes(), &answer[..]].concat()).await
-    };
-    while let Ok(Ok(())) = tokio::time::timeout(QUERY_TIMEOUT, answer_next()).await {}
+async fn serve_connection(mut stream: TcpStream, client: IpAddr, source: Source) {
+    while let Ok(Ok(query)) = tokio::time::timeout(QUERY_TIMEOUT, message::read(&mut stream)).await {
+        let answer = match source.answer(&query, Transport::Stream, client) {
+            Some(Reply::Own(answer)) => answer,
+            Some(Reply::Forwarded(answer)) => answer.await,
+            None => return,
+        };
+        if !matches!(tokio::time::timeout(QUERY_TIMEOUT, message::write(&mut stream, &answer)).await, Ok(Ok(()))) {
+            return;
+        }
+    }
 }
 
 /// The data that all sockets use.
 #[derive(Clone)]
 struct Source {
     zones: Arc<Mutex<Zones>>,
-    services: watch::Receiver<ServicesRevision>,
+    role: Role,
+}
+
+#[derive(Clone)]
+enum Role {
+    /// The agent's server.
+    Server(watch::Receiver<ServicesRevision>),
+    /// The resolver of tasks.
+    Resolver(Arc<Mutex<ReadServices>>, Arc<Upstream>),
+}
+
+enum Reply {
+    Own(Vec<u8>),
+    Forwarded(BoxFuture<'static, Vec<u8>>),
 }
 
 impl Source {
-    fn answer(&self, query: &[u8], transport: Transport) -> Option<Vec<u8>> {
-        let current = self.services.borrow().clone();
-        // An agent that has never been connected to a leader does not know which names exist.
-        let has_services = current.is_confirmed() || !current.services.apps.is_empty() || !current.services.nodes.is_empty();
-        let answer = || {
-            let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
-            zones.set_services(&current.services);
-            message::answer(has_services.then_some(&*zones), query, transport)
-        };
+    fn new(config: &DnsConfig, role: Role) -> Self {
+        let zones = Zones::new(config.domain.0.clone(), config.mesos_domain.clone().map(|domain| domain.0), config.api_port);
+        Self { zones: Arc::new(Mutex::new(zones)), role }
+    }
+
+    fn serve(&self, tasks: &mut JoinSet<()>, packets: Vec<UdpSocket>, streams: Vec<TcpListener>) {
+        packets.into_iter().for_each(|socket| drop(tasks.spawn(serve_packets(socket, self.clone()).boxed())));
+        streams.into_iter().for_each(|listener| drop(tasks.spawn(serve_streams(listener, self.clone()).boxed())));
+    }
+
+    /// `None`: the client gets no response.
+    fn answer(&self, query: &[u8], transport: Transport, client: IpAddr) -> Option<Reply> {
         // A panic caused by one query must not stop the server.
-        std::panic::catch_unwind(AssertUnwindSafe(answer)).unwrap_or_default()
+        std::panic::catch_unwind(AssertUnwindSafe(|| self.try_answer(query, transport, client))).unwrap_or_default()
+    }
+
+    fn try_answer(&self, query: &[u8], transport: Transport, client: IpAddr) -> Option<Reply> {
+        let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
+        match &self.role {
+            Role::Server(current) => {
+                let current = current.borrow().clone();
+                let services = &current.services;
+                // An agent that has never been connected to a leader does not know which names exist.
+                let has_services = current.is_confirmed() || !services.apps.is_empty() || !services.nodes.is_empty();
+                zones.set_services(services);
+                zones.set_client_on_network(services.subnet.is_some() && client.is_loopback());
+                message::answer(has_services.then_some(&*zones), query, transport).map(Reply::Own)
+            }
+            Role::Resolver(read, upstream) => {
+                let services = (read.lock().unwrap_or_else(PoisonError::into_inner))()?;
+                if !matches!(client, IpAddr::V4(client) if services.subnet?.contains(client)) {
+                    return None;
+                }
+                zones.set_services(&services);
+                zones.set_client_on_network(true);
+                let mut answer = message::answer(Some(&zones), query, transport)?;
+                Some(match message::offer_recursion(&mut answer) {
+                    Recursion::Needless => Reply::Own(answer),
+                    Recursion::Needed => match upstream.forward(query, transport == Transport::Stream, client) {
+                        Some(response) => Reply::Forwarded(response.map(|response| response.unwrap_or(answer)).boxed()),
+                        None => Reply::Own(answer),
+                    },
+                })
+            }
+        }
     }
 }

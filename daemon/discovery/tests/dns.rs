@@ -8,7 +8,7 @@ use drover_core::services::{
 };
 use drover_discovery::dns::{self, DnsConfig, InheritedSockets};
 use hickory_proto::op::{Message, Query, ResponseCode};
-use hickory_proto::rr::{Name, RecordType};
+use hickory_proto::rr::{Name, Record, RecordType};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::OwnedFd;
@@ -161,4 +161,156 @@ fn sockets_that_systemd_has_opened_are_taken() {
     child.kill().unwrap();
     child.wait().unwrap();
     assert_eq!(answers.unwrap(), (1, 1));
+}
+
+/// A resolver for the subnet 127.0.0.0/24, which knows `/web`. Its name servers all have its own port, on other loopback addresses.
+struct Resolver {
+    address: SocketAddr,
+    resolv_conf: tempfile::NamedTempFile,
+    services: watch::Sender<Services>,
+}
+
+impl Resolver {
+    fn start() -> Self {
+        let (address, resolv_conf) = (free_address(), tempfile::NamedTempFile::new().unwrap());
+        let sockets = InheritedSockets::of(UdpSocket::bind(address).unwrap(), TcpListener::bind(address).unwrap());
+        let subnet = Some("127.0.0.0/24".parse().unwrap());
+        let (services, read) = watch::channel(Services { subnet, ..Services::clone(&current(1, 1).services) });
+        let servers = dns::NameServers { file: resolv_conf.path().to_owned(), port: address.port() };
+        tokio::spawn(dns::resolve(
+            DnsConfig::default(),
+            sockets,
+            Box::new(move || Some(Arc::new(read.borrow().clone()))),
+            servers,
+        ));
+        Self { address, resolv_conf, services }
+    }
+
+    fn use_servers(&self, hosts: &[u8]) {
+        let lines: Vec<String> = hosts.iter().map(|host| format!("nameserver 127.0.0.{host}\n")).collect();
+        std::fs::write(self.resolv_conf.path(), lines.concat()).unwrap();
+    }
+
+    fn server_address(&self, host: u8) -> SocketAddr {
+        ([127, 0, 0, host], self.address.port()).into()
+    }
+
+    /// Starts a name server that responds with `code` and the address 192.0.2.`host`, or 192.0.2.0 on a connection.
+    fn start_server(&self, host: u8, code: ResponseCode) {
+        let respond = move |query: &[u8], host: u8| {
+            let query = Message::from_vec(query).unwrap();
+            let mut response = Message::error_msg(query.metadata.id, query.metadata.op_code, code);
+            let address = std::net::IpAddr::from([192, 0, 2, host]);
+            response.answers.push(Record::from_rdata(query.queries[0].name().clone(), 60, address.into()));
+            response.to_vec().unwrap()
+        };
+        let packets = UdpSocket::bind(self.server_address(host)).unwrap();
+        let streams = TcpListener::bind(self.server_address(host)).unwrap();
+        std::thread::spawn(move || {
+            let mut query = [0; 512];
+            while let Ok((length, client)) = packets.recv_from(&mut query) {
+                packets.send_to(b"not a response to this query", client).unwrap();
+                packets.send_to(&respond(&query[..length], host), client).unwrap();
+            }
+        });
+        std::thread::spawn(move || {
+            for mut stream in streams.incoming().flatten() {
+                let response = respond(&read_framed(&mut stream).unwrap(), 0);
+                write_framed(&mut stream, &response);
+            }
+        });
+    }
+
+    /// A socket on `from` that sends to the resolver.
+    fn client(&self, from: [u8; 4]) -> UdpSocket {
+        let socket = UdpSocket::bind((Ipv4Addr::from(from), 0)).unwrap();
+        socket.connect(self.address).unwrap();
+        socket.set_read_timeout(Some(SOON)).unwrap();
+        socket
+    }
+}
+
+fn write_framed(stream: &mut TcpStream, message: &[u8]) {
+    stream.write_all(&[&u16::try_from(message.len()).unwrap().to_be_bytes(), message].concat()).unwrap();
+}
+
+fn read_framed(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
+    let mut length = [0; 2];
+    stream.read_exact(&mut length)?;
+    let mut message = vec![0; u16::from_be_bytes(length).into()];
+    stream.read_exact(&mut message).map(|()| message)
+}
+
+/// The addresses in a response, or else its code.
+fn summary(response: &[u8]) -> String {
+    let response = Message::from_vec(response).unwrap();
+    let addresses: Vec<String> = response.answers.iter().map(|record| record.data.to_string()).collect();
+    if addresses.is_empty() { format!("{:?}", response.metadata.response_code) } else { addresses.join(" ") }
+}
+
+/// Asks once, and returns the next response.
+fn lookup(client: &UdpSocket, name: &str) -> String {
+    client.send(&question(name).to_vec().unwrap()).unwrap();
+    let mut response = [0; 4096];
+    let length = client.recv(&mut response).unwrap();
+    summary(&response[..length])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_resolver_forwards_other_names_to_the_present_servers_of_the_node() {
+    let resolver = Resolver::start();
+    let client = resolver.client([127, 0, 0, 1]);
+    resolver.start_server(2, ResponseCode::NoError);
+    resolver.start_server(3, ResponseCode::NoError);
+    resolver.start_server(4, ResponseCode::Refused);
+    // Host 1 is the resolver itself.
+    for (servers, expect) in [(&[2, 3][..], "192.0.2.2"), (&[3], "192.0.2.3"), (&[1, 4, 2], "192.0.2.2"), (&[1, 4], "ServFail")]
+    {
+        resolver.use_servers(servers);
+        assert_eq!(lookup(&client, "example.org."), expect, "{servers:?}");
+    }
+    resolver.use_servers(&[2]);
+    assert_eq!(lookup(&client, "web.drover.internal."), "10.0.0.0");
+    assert_eq!(lookup(&client, "example.org.drover.internal."), "NXDomain");
+    let mut stream = connect(resolver.address);
+    for (name, expect) in [("example.org.", "192.0.2.0"), ("web.drover.internal.", "10.0.0.0")] {
+        write_framed(&mut stream, &question(name).to_vec().unwrap());
+        assert_eq!(summary(&read_framed(&mut stream).unwrap()), expect);
+    }
+    resolver.services.send_modify(|services| services.apps.clear());
+    assert_eq!(lookup(&client, "web.drover.internal."), "NXDomain");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_that_does_not_respond_delays_neither_the_cluster_s_names_nor_other_clients() {
+    let resolver = Resolver::start();
+    let unresponsive = UdpSocket::bind(resolver.server_address(2)).unwrap();
+    unresponsive.set_read_timeout(Some(SOON)).unwrap();
+    resolver.start_server(3, ResponseCode::NoError);
+    resolver.use_servers(&[2]);
+    let (busy, other) = (resolver.client([127, 0, 0, 8]), resolver.client([127, 0, 0, 9]));
+    for _ in 0..150 {
+        busy.send(&question("example.org.").to_vec().unwrap()).unwrap();
+        unresponsive.recv(&mut [0; 512]).unwrap();
+    }
+    assert_eq!(lookup(&busy, "web.drover.internal."), "10.0.0.0");
+    resolver.use_servers(&[3]);
+    assert_eq!(lookup(&busy, "example.org."), "ServFail", "it has reached its limit");
+    resolver.use_servers(&[2, 3, 3]);
+    assert_eq!(lookup(&other, "example.org."), "192.0.2.3");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_resolver_only_responds_to_the_subnet_of_its_node() {
+    let resolver = Resolver::start();
+    let (outside, inside) = (resolver.client([127, 0, 1, 1]), resolver.client([127, 0, 0, 1]));
+    outside.send(&question("web.drover.internal.").to_vec().unwrap()).unwrap();
+    // Queries are handled in their order.
+    assert_eq!(lookup(&inside, "web.drover.internal."), "10.0.0.0");
+    outside.set_nonblocking(true).unwrap();
+    assert_eq!(outside.recv(&mut [0; 512]).unwrap_err().kind(), std::io::ErrorKind::WouldBlock);
+    resolver.services.send_modify(|services| services.subnet = Some("127.0.1.0/24".parse().unwrap()));
+    let mut stream = connect(resolver.address);
+    write_framed(&mut stream, &question("web.drover.internal.").to_vec().unwrap());
+    assert_eq!(read_framed(&mut stream).unwrap_err().kind(), std::io::ErrorKind::UnexpectedEof);
 }

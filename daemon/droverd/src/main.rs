@@ -4,6 +4,7 @@ mod device;
 mod download;
 mod image;
 mod logging;
+mod resolver;
 mod standalone;
 mod supervise;
 mod transfer;
@@ -69,6 +70,9 @@ enum RoleCommand {
     /// Copy, export or import a volume, in a unit that the agent has started.
     #[command(hide = true)]
     Transfer(transfer::Options),
+    /// Resolve names for the node's tasks, in a unit that the agent has started.
+    #[command(hide = true)]
+    Resolver(resolver::Options),
 }
 
 fn main() -> ExitCode {
@@ -88,6 +92,7 @@ fn main() -> ExitCode {
         Some(RoleCommand::Image(options)) => return image::main(options),
         Some(RoleCommand::Download(options)) => return download::main(options),
         Some(RoleCommand::Transfer(options)) => return transfer::main(options),
+        Some(RoleCommand::Resolver(options)) => return resolver::main(options),
         Some(RoleCommand::Device(options)) => return device::main(options),
         Some(RoleCommand::Volume(options)) => return volume::main(options),
         Some(RoleCommand::Master | RoleCommand::Agent | RoleCommand::Standalone(_)) | None => {}
@@ -148,6 +153,7 @@ fn resolve(arguments: &Arguments) -> anyhow::Result<Config> {
             | RoleCommand::Image(_)
             | RoleCommand::Device(_)
             | RoleCommand::Download(_)
+            | RoleCommand::Resolver(_)
             | RoleCommand::Volume(_)
             | RoleCommand::Transfer(_),
         )

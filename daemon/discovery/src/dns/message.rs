@@ -4,6 +4,9 @@ use super::zones::{Answer, Zones};
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, ResponseCode};
 use hickory_proto::rr::DNSClass;
 use hickory_proto::serialize::binary::{BinEncodable, BinEncoder};
+use std::io;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
 /// Length of a message header, in bytes.
 const HEADER_BYTES: usize = 12;
@@ -17,6 +20,42 @@ pub(super) enum Transport {
     Stream,
     /// UDP, with the longest allowed packet in bytes, whatever the client accepts.
     Packet(u16),
+}
+
+/// Whether other servers must be asked.
+pub(super) enum Recursion {
+    Needless,
+    Needed,
+}
+
+/// Reads a message from a connection.
+pub(super) async fn read(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
+    let mut message = vec![0; usize::from(stream.read_u16().await?)];
+    stream.read_exact(&mut message).await?;
+    Ok(message)
+}
+
+/// Writes a message to a connection.
+pub(super) async fn write(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
+    let length = u16::try_from(message.len()).map_err(io::Error::other)?;
+    stream.write_all(&[&length.to_be_bytes(), message].concat()).await
+}
+
+/// The code of `response`, if it is a response to `query`.
+pub(super) fn code_of(response: &[u8], query: &[u8]) -> Option<ResponseCode> {
+    let header = response.get(..HEADER_BYTES)?;
+    (query.starts_with(&header[..2]) && header[2] & 0x80 != 0).then(|| ResponseCode::from_low(header[3] & 0x0f))
+}
+
+/// Turns a result of [`answer`] into that of a recursive server. If other servers must be asked, it becomes the response for the
+/// case that none of them responds.
+pub(super) fn offer_recursion(response: &mut [u8]) -> Recursion {
+    response[3] |= 0x80;
+    if response[3] & 0x0f != ResponseCode::Refused.low() {
+        return Recursion::Needless;
+    }
+    response[3] = response[3] & 0xf0 | ResponseCode::ServFail.low();
+    Recursion::Needed
 }
 
 /// Responds to a message; `None` if there must be no response. `zones` is `None` while the services are unknown.

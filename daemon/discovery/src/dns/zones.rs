@@ -6,26 +6,30 @@
 //! | `_http._tcp.web.shop.drover.internal` | the same, with the host ports for the port named `http`; `_0` is the app's first port |
 //! | `_all.web.shop.drover.internal` | all its instances; `_http._tcp._all.web.shop.drover.internal` with ports |
 //! | `1b4e28ba-….web.shop.drover.internal` | one instance, whatever its state; SRV records contain such names |
+//! | `web-0.shop.drover.internal` | the instance with this number, whatever its state |
 //! | `edge.drover.internal` | the edges |
 //! | `leader.drover.internal` | the leader |
 //! | `n1.node.drover.internal` | a node, by its host name; there is a PTR record for its address |
 //! | `web-shop.marathon.mesos` | the ready instances, as in mesos-dns |
 //! | `_web-shop._tcp.marathon.mesos` | the same, with all their host ports; `_http._web-shop._tcp.marathon.mesos` has one port |
 //! | `web.shop.marathon.mesos` | the same |
-//! | `web-shop.marathon.slave.mesos` | the same; the other names of apps also exist below `slave` |
+//! | `web-shop.marathon.slave.mesos` | their nodes; the other names of apps also exist below `slave`, with published ports |
 //! | `leader.mesos`, `master.mesos`, `master0.mesos`, `marathon.mesos`, `chronos.mesos` | the leader |
 //! | `_leader._tcp.mesos`, `_master._tcp.mesos`, `_framework._tcp.marathon.mesos` | the leader, with the port of the API |
 //! | `slave.mesos` | all nodes |
 //!
 //! `edge`, `leader` and `node` are reserved: they take precedence over apps with these names.
+//!
+//! An instance on the cluster network has its own address and ports for clients on that network. Other clients get its node's address
+//! and its published ports, and nothing if it has none.
 
 use drover_core::ids::{AppId, TaskId};
 use drover_core::ordered::Collect;
-use drover_core::services::{InstanceState, Service, ServiceDefinition, ServiceInstance, ServiceNode, Services};
+use drover_core::services::{InstanceState, Service, ServiceDefinition, ServiceInstance, ServiceNode, Services, Target};
 use hickory_proto::rr::rdata::{PTR, SOA, SRV};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 /// How long a response may be cached, in seconds. Short, because most clients are on the same machine, where queries are cheap,
@@ -54,6 +58,10 @@ pub(super) struct Zones {
     nodes: BTreeMap<String, BTreeSet<IpAddr>>,
     /// Host names of nodes, by address.
     hosts: BTreeMap<IpAddr, BTreeSet<String>>,
+    /// The tasks on the cluster network, by address.
+    tasks_at: BTreeMap<Ipv4Addr, TaskId>,
+    /// Whether the client reaches the cluster network.
+    is_on_network: bool,
 }
 
 /// The response to a query.
@@ -92,6 +100,8 @@ struct HostPort<'a> {
     task: &'a TaskId,
     address: IpAddr,
     port: u16,
+    /// Whether the name of the instance resolves to another address.
+    needs_node_name: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -102,8 +112,13 @@ enum Protocol {
 
 impl Zones {
     pub(super) fn new(domain: Name, mesos: Option<Name>, api_port: u16) -> Self {
-        let (apps, tasks, nodes, hosts) = Default::default();
-        Self { domain, mesos, api_port, services: Arc::default(), apps, tasks, nodes, hosts }
+        let (apps, tasks, nodes, hosts, tasks_at) = Default::default();
+        Self { domain, mesos, api_port, services: Arc::default(), apps, tasks, nodes, hosts, tasks_at, is_on_network: false }
+    }
+
+    /// Sets whether the client of the next queries reaches the cluster network.
+    pub(super) fn set_client_on_network(&mut self, is_on_network: bool) {
+        self.is_on_network = is_on_network;
     }
 
     /// Replaces the services. Only updates the indexes if the set of apps or the nodes have changed.
@@ -112,6 +127,12 @@ impl Zones {
             return;
         }
         let before = std::mem::replace(&mut self.services, Arc::clone(services));
+        for (task, old, new) in services.addresses.changes_since(&before.addresses) {
+            if let Some(old) = old.filter(|old| self.tasks_at.get(&old.address) == Some(task)) {
+                self.tasks_at.remove(&old.address);
+            }
+            self.tasks_at.extend(new.map(|new| (new.address, task.clone())));
+        }
         if before.nodes != services.nodes {
             (self.nodes, self.hosts) = Default::default();
             for node in services.nodes.values() {
@@ -187,11 +208,16 @@ impl Zones {
             [port, protocol @ ("_tcp" | "_udp"), app @ ..] => {
                 let (apps, is_all) = self.find_apps(app)?;
                 let port = port.strip_prefix('_')?;
-                self.ports(apps, is_all, |service| find_port(service, port, Protocol::of(protocol)).into_iter().collect())
+                self.ports(apps, is_all, self.is_on_network, |service| {
+                    find_port(service, port, Protocol::of(protocol)).into_iter().collect()
+                })
             }
             _ => {
-                let apps = self.find_apps(labels).map(|(apps, is_all)| self.addresses(apps, is_all));
-                apps.or_else(|| self.is_suffix(labels).then_some(Resolution::Suffix)).or_else(|| self.instance(labels))
+                let apps = self.find_apps(labels).map(|(apps, is_all)| self.addresses(apps, is_all, self.is_on_network));
+                let instance = || self.instance(labels).or_else(|| self.numbered_instance(labels));
+                let address =
+                    |instance| Resolution::Addresses(address_of(instance, self.is_on_network).into_iter().collect_set());
+                apps.or_else(|| instance().map(address)).or_else(|| self.is_suffix(labels).then_some(Resolution::Suffix))
             }
         }
     }
@@ -206,18 +232,18 @@ impl Zones {
             ["_framework", "_tcp", "marathon"] if !self.tasks.contains_key("framework") => Some(Resolution::Api),
             ["_framework", "_tcp", "chronos"] => Some(Resolution::Api),
             ["slave"] => Some(self.nodes(|_| true)),
-            // The address of an instance is always that of its node, so both forms mean the same.
-            [app @ .., "marathon"] | [app @ .., "marathon", "slave"] => self.in_marathon(app),
+            [app @ .., "marathon"] => self.in_marathon(app, self.is_on_network),
+            [app @ .., "marathon", "slave"] => self.in_marathon(app, false),
             _ => None,
         }
     }
 
     /// Resolves the name of an app in the domain of mesos-dns. `labels` are those before `marathon`.
-    fn in_marathon(&self, labels: &[&str]) -> Option<Resolution<'_>> {
+    fn in_marathon(&self, labels: &[&str], is_direct: bool) -> Option<Resolution<'_>> {
         let apps = |task: &[&str]| self.tasks.get(&task.join("-")).map(Vec::as_slice);
         let [service @ .., protocol @ ("_tcp" | "_udp")] = labels else {
             // `web.shop` means the same as `web-shop`.
-            return Some(self.addresses(apps(labels)?, false));
+            return Some(self.addresses(apps(labels)?, false, is_direct));
         };
         let (port, task) = match service {
             [] => return Some(Resolution::Suffix),
@@ -229,7 +255,7 @@ impl Zones {
             task => (None, task),
         };
         let apps = self.tasks.get(task.join("-").strip_prefix('_')?)?;
-        self.ports(apps, false, |service| match port {
+        self.ports(apps, false, is_direct, |service| match port {
             Some(port) => find_port(service, port, Protocol::of(protocol)).into_iter().collect(),
             None => ports_for(service, Protocol::of(protocol)).collect(),
         })
@@ -254,13 +280,35 @@ impl Zones {
     /// The PTR records of a name below `arpa`.
     fn host_at(&self, name: &Name) -> Option<Answer> {
         let address = name.parse_arpa_name().ok().filter(|found| found.prefix_len() == found.max_prefix_len())?.addr();
-        let suffix = Name::from_ascii("node").ok()?.append_domain(&self.domain).ok()?;
-        let record = |host: &String| {
-            let host = Name::from_ascii(host).ok()?.append_domain(&suffix).ok()?;
-            Some(Record::from_rdata(name.clone(), TTL, RData::PTR(PTR(host))))
+        let authority = authority(&self.domain);
+        let names = match address {
+            _ if self.hosts.contains_key(&address) => self.node_names(address).collect(),
+            // Other servers do not know these addresses, and servers that look up their clients would wait for them.
+            IpAddr::V4(address) if self.services.network?.range.contains(address) => match self.instance_name_at(address) {
+                Some(name) => vec![name],
+                None => return Some(Answer::NoSuchName { authority }),
+            },
+            _ => return None,
         };
-        let records = self.hosts.get(&address)?.iter().filter_map(record).collect();
-        Some(Answer::Found { records, additional: Vec::new(), authority: authority(&self.domain) })
+        let records = names.into_iter().map(|host| Record::from_rdata(name.clone(), TTL, RData::PTR(PTR(host)))).collect();
+        Some(Answer::Found { records, additional: Vec::new(), authority })
+    }
+
+    fn node_names(&self, address: IpAddr) -> impl Iterator<Item = Name> {
+        let name = |host: &String| Name::from_ascii(format!("{host}.node")).ok()?.append_domain(&self.domain).ok();
+        self.hosts.get(&address).into_iter().flatten().filter_map(name)
+    }
+
+    fn instance_name_at(&self, address: Ipv4Addr) -> Option<Name> {
+        let task = self.tasks_at.get(&address)?;
+        let (app, service) = self.services.apps.get_key_value(self.services.addresses.get(task)?.scope.as_str())?;
+        self.instance_name(app, task).filter(|_| service.instances.contains_key(task))
+    }
+
+    /// `None` if the app's id has a label that is too long for the DNS.
+    fn instance_name(&self, app: &AppId, task: &TaskId) -> Option<Name> {
+        let labels = std::iter::once(task.as_str().rsplit('.').next()?).chain(dns_labels(app).into_iter().rev());
+        Name::from_labels(labels.map(str::as_bytes)).ok()?.append_domain(&self.domain).ok()
     }
 
     /// The apps with this name, and whether the name includes instances that are not ready.
@@ -278,16 +326,26 @@ impl Zones {
         has_nodes || has_names_below(&self.apps, labels)
     }
 
-    fn instance(&self, labels: &[&str]) -> Option<Resolution<'_>> {
+    fn instance(&self, labels: &[&str]) -> Option<&ServiceInstance> {
         let (instance_id, app) = labels.split_first()?;
         let task = |app: &AppId| TaskId::of_app(app, instance_id);
-        let address = |app: &AppId| Some(self.services.apps.get(app)?.instances.get(&task(app))?.address);
-        self.apps.get(&join_from_root(app))?.iter().find_map(address).map(|address| Resolution::Addresses([address].into()))
+        self.services_of(self.apps.get(&join_from_root(app))?).find_map(|(app, service)| service.instances.get(&task(app)))
     }
 
-    fn addresses(&self, apps: &[AppId], is_all: bool) -> Resolution<'_> {
+    /// The number is a part of the first label, because musl only searches for names without a dot.
+    fn numbered_instance(&self, labels: &[&str]) -> Option<&ServiceInstance> {
+        let (first, group) = labels.split_first()?;
+        let (name, digits) = first.rsplit_once('-')?;
+        let number = digits.parse::<u32>().ok().filter(|number| number.to_string() == digits)?;
+        let apps = self.apps.get(&join_from_root(&[&[name], group].concat()))?;
+        let numbered = self.services_of(apps).flat_map(|(_, service)| service.instances.values());
+        numbered.filter(|instance| instance.number == Some(number)).min_by_key(|instance| instance.state)
+    }
+
+    /// `is_direct`: whether instances on the cluster network have their own addresses.
+    fn addresses(&self, apps: &[AppId], is_all: bool, is_direct: bool) -> Resolution<'_> {
         let instances = self.services_of(apps).flat_map(|(_, service)| instances(service, is_all));
-        Resolution::Addresses(instances.map(|(_, instance)| instance.address).collect_set())
+        Resolution::Addresses(instances.filter_map(|(_, instance)| address_of(instance, is_direct)).collect_set())
     }
 
     /// The host ports of the ports whose indexes `choose` returns. `None` if no app has such a port.
@@ -295,6 +353,7 @@ impl Zones {
         &'a self,
         apps: &'a [AppId],
         is_all: bool,
+        is_direct: bool,
         choose: impl Fn(&ServiceDefinition) -> Vec<usize>,
     ) -> Option<Resolution<'a>> {
         let (mut has_port, mut ports) = (false, Vec::new());
@@ -302,9 +361,9 @@ impl Zones {
             let indexes = choose(&service.definition);
             has_port |= !indexes.is_empty();
             for (task, instance) in instances(service, is_all) {
-                // 0 means that the instance is of a version without this port.
-                let chosen = indexes.iter().filter_map(|index| instance.ports.get(*index)).filter(|port| **port != 0);
-                ports.extend(chosen.map(|port| HostPort { app, task, address: instance.address, port: *port }));
+                let needs_node_name = is_direct != self.is_on_network && instance.cluster_address().is_some();
+                let chosen = indexes.iter().filter_map(|index| instance.socket(Target::Declared(*index), is_direct));
+                ports.extend(chosen.map(|at| HostPort { app, task, address: at.ip(), port: at.port(), needs_node_name }));
             }
         }
         has_port.then_some(Resolution::Ports(ports))
@@ -316,11 +375,9 @@ impl Zones {
 
     /// The SRV record of a port, and the address record of its instance.
     fn port_records(&self, name: &Name, port: &HostPort<'_>) -> Option<(Record, Record)> {
-        let instance_id = port.task.as_str().rsplit('.').next()?;
-        let labels = std::iter::once(instance_id).chain(dns_labels(port.app).into_iter().rev());
-        // An app whose id has a label that is too long for the DNS has no name.
-        let target = Name::from_labels(labels.map(str::as_bytes)).ok()?.append_domain(&self.domain).ok()?;
-        Some(srv_records(name, target, port.address, port.port))
+        let target =
+            if port.needs_node_name { self.node_names(port.address).next() } else { self.instance_name(port.app, port.task) };
+        Some(srv_records(name, target?, port.address, port.port))
     }
 }
 
@@ -341,9 +398,22 @@ fn labels_below(zone: &Name, name: &Name) -> Option<Vec<String>> {
     zone.zone_of(name).then(|| name.iter().take(name.iter().count() - zone.iter().count()).map(text).collect())
 }
 
-/// The apps that have a name. An edge also has those without ports, until their last instance has stopped.
+/// The address at which a client reaches an instance, if it does.
+fn address_of(instance: &ServiceInstance, is_direct: bool) -> Option<IpAddr> {
+    match instance.cluster_address() {
+        Some(own) if is_direct => Some(own.into()),
+        Some(_) if instance.ports.iter().all(|port| *port == 0) => None,
+        _ => Some(instance.address),
+    }
+}
+
+/// The apps that have a name: those with a port, and all once the cluster network is in use.
 fn named_apps(services: &Services) -> impl Iterator<Item = &AppId> {
-    services.apps.iter().filter(|(_, service)| !service.definition.ports.is_empty()).map(|(app, _)| app)
+    services
+        .apps
+        .iter()
+        .filter(|(_, service)| services.network.is_some() || !service.definition.ports.is_empty())
+        .map(|(app, _)| app)
 }
 
 /// The DNS labels of an app's name, starting from the root. A segment of its id may contain several.

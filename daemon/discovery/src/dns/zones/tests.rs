@@ -189,3 +189,56 @@ fn responses_are_rotated_and_limited() {
     assert_eq!(select(many, 65_535).len(), RECORDS_MAX);
     assert!(select(Vec::<u16>::new(), 7).is_empty());
 }
+
+#[test]
+fn a_client_gets_the_addresses_that_it_can_reach() {
+    let instance = |own: &str, ports: (Vec<u16>, Vec<u16>), number: u32, state: &str| {
+        let own = serde_json::json!({"address": own, "ports": ports.1});
+        serde_json::json!({"address": "10.0.1.1", "ports": ports.0, "state": state, "own": own, "number": number})
+    };
+    let task = |app: &str, id: &str| TaskId::of_app(&AppId::parse(app).unwrap(), id).to_string();
+    let services = serde_json::json!({
+        "network": drover_core::network::NetworkSettings::default(),
+        "nodes": {"a": {"name": "n1", "address": "10.0.1.1"}},
+        "addresses": {task("/shop/db", "i1"): {"address": "10.208.0.3", "scope": "/shop/db"}},
+        "apps": {
+            "/shop/db": {"definition": {"ports": []}, "instances": {
+                task("/shop/db", "i1"): instance("10.208.0.3", Default::default(), 0, "ready"),
+                task("/shop/db", "i2"): instance("10.208.0.4", Default::default(), 1, "notReady"),
+            }},
+            "/shop/web": {"definition": {"ports": [port(None, true, false)]}, "instances": {
+                task("/shop/web", "i1"): instance("10.208.0.5", (vec![31_000], vec![80]), 0, "ready"),
+            }},
+            "/cache": {"definition": {"ports": []}, "instances": {
+                task("/cache", "i1"): {"address": "10.0.1.1", "ports": [], "state": "ready"},
+            }},
+        },
+    });
+    let mut zones = zones([]);
+    zones.set_services(&Arc::new(serde_json::from_value(services).unwrap()));
+    let published = "0 1 31000 i1.web.shop.drover.internal.";
+    for (question, inside, outside) in [
+        ("db.shop.drover.internal A", "10.208.0.3", "-"),
+        ("db.shop.drover.internal AAAA", "-", "-"),
+        ("db-0.shop.drover.internal A", "10.208.0.3", "-"),
+        ("db-1.shop.drover.internal A", "10.208.0.4", "-"),
+        ("db-01.shop.drover.internal A", "no such name", "no such name"),
+        ("db-2.shop.drover.internal A", "no such name", "no such name"),
+        ("cache.drover.internal A", "10.0.1.1", "10.0.1.1"),
+        ("cache.shop.drover.internal AAAA", "no such name", "no such name"),
+        ("web.shop.drover.internal A", "10.208.0.5", "10.0.1.1"),
+        ("i1.web.shop.drover.internal A", "10.208.0.5", "10.0.1.1"),
+        ("_0._tcp.web.shop.drover.internal SRV", "0 1 80 i1.web.shop.drover.internal.", published),
+        ("web-shop.marathon.mesos A", "10.208.0.5", "10.0.1.1"),
+        ("web-shop.marathon.slave.mesos A", "10.0.1.1", "10.0.1.1"),
+        ("_web-shop._tcp.marathon.slave.mesos SRV", "0 1 31000 n1.node.drover.internal.", published),
+        ("3.0.208.10.in-addr.arpa PTR", "i1.db.shop.drover.internal.", "i1.db.shop.drover.internal."),
+        ("9.0.208.10.in-addr.arpa PTR", "no such name", "no such name"),
+        ("9.0.0.10.in-addr.arpa PTR", "refused", "refused"),
+    ] {
+        for (is_on_network, answer) in [(true, inside), (false, outside)] {
+            zones.set_client_on_network(is_on_network);
+            assert_eq!(ask(&zones, question), answer, "{question}, on the network: {is_on_network}");
+        }
+    }
+}
