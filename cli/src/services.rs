@@ -6,10 +6,10 @@ use crate::exit::{Exit, Failure};
 use crate::names::short_task;
 use crate::screen::{Format, Listing, Table};
 use drover_api::drover::{
-    InstanceState, ServiceChange, ServiceInstance, ServiceItem, ServiceLine, ServiceMark, Services, state_word,
+    InstanceState, ServiceChange, ServiceInstance, ServiceItem, ServiceLine, ServiceMark, Services, Target, state_word,
 };
 use drover_api::routes;
-use std::net::SocketAddr;
+use std::net::IpAddr;
 use std::time::Duration;
 
 /// Delay before a lost stream is opened again.
@@ -64,26 +64,30 @@ fn table(services: &[ServiceItem]) -> Table {
     let mut table = Table::new(&["APP", "PORT", "NAME", "READY", "ENDPOINTS"]);
     for ServiceItem { app, service } in services {
         let ready = service.instances.values().filter(|instance| instance.state == InstanceState::Ready);
+        let mut row = |port: String, name: Option<&str>, endpoints: Vec<String>| {
+            let count = format!("{}/{}", endpoints.len(), service.instances.len());
+            table.row(None, vec![app.to_string(), port, name.unwrap_or_default().to_owned(), count, endpoints.join(" ")]);
+        };
         for (index, port) in service.definition.ports.iter().enumerate() {
-            let endpoints: Vec<String> = ready.clone().filter_map(|instance| endpoint(instance, index)).collect();
-            table.row(
-                None,
-                vec![
-                    app.to_string(),
-                    port.port.to_string(),
-                    port.name.clone().unwrap_or_default(),
-                    format!("{}/{}", endpoints.len(), service.instances.len()),
-                    endpoints.join(" "),
-                ],
+            row(
+                port.port.to_string(),
+                port.name.as_deref(),
+                ready.clone().filter_map(|instance| endpoint(instance, index)).collect(),
             );
+        }
+        if service.definition.ports.is_empty() {
+            row(String::new(), None, ready.map(address).collect());
         }
     }
     table
 }
 
 fn endpoint(instance: &ServiceInstance, index: usize) -> Option<String> {
-    let port = instance.ports.get(index).filter(|port| **port != 0)?;
-    Some(SocketAddr::new(instance.address, *port).to_string())
+    instance.socket(Target::Declared(index), true).map(|socket| socket.to_string())
+}
+
+fn address(instance: &ServiceInstance) -> String {
+    instance.cluster_address().map_or(instance.address, IpAddr::from).to_string()
 }
 
 /// Prints changes. After a lost connection, only the changes since then.
@@ -144,6 +148,7 @@ fn print(context: &CommandContext, changes: &[ServiceChange]) -> Result<(), Fail
 /// `/shop/web  web.0b1c2d3e  ready  10.0.0.7:31000`.
 fn line(change: &ServiceChange) -> String {
     match change {
+        ServiceChange::Define { app, definition } if definition.ports.is_empty() => format!("{app}  defined\n"),
         ServiceChange::Define { app, definition } => {
             let ports: Vec<String> = definition.ports.iter().map(|port| port.port.to_string()).collect();
             format!("{app}  defined  port {}\n", ports.join(", "))
@@ -151,7 +156,7 @@ fn line(change: &ServiceChange) -> String {
         ServiceChange::Remove { app } => format!("{app}  removed\n"),
         ServiceChange::SetInstance { app, task, instance } => {
             let endpoints = (0..instance.ports.len()).filter_map(|index| endpoint(instance, index));
-            let endpoints: Vec<String> = endpoints.collect();
+            let endpoints: Vec<String> = endpoints.chain(instance.ports.is_empty().then(|| address(instance))).collect();
             format!("{app}  {}  {}  {}\n", short_task(task.as_str()), state_word(instance.state), endpoints.join(" "))
         }
         ServiceChange::RemoveInstance { app, task } => format!("{app}  {}  removed\n", short_task(task.as_str())),
@@ -176,6 +181,10 @@ mod tests {
                 "web.2": {"address": "10.0.0.8", "ports": [31005, 0], "state": "ready"},
                 "web.3": {"address": "10.0.0.9", "ports": [31000, 31001], "state": "leaving"},
             },
+        }, {
+            "app": "/shop/db",
+            "definition": {"ports": []},
+            "instances": {"db.1": {"address": "10.0.0.7", "ports": [], "state": "ready", "own": {"address": "10.208.0.3"}}},
         }]}))
         .unwrap();
         assert_eq!(
@@ -183,6 +192,7 @@ mod tests {
             "APP        PORT   NAME  READY  ENDPOINTS
 /shop/web  10000  http  2/3    10.0.0.7:31000 10.0.0.8:31005
 /shop/web  10001  –     1/3    10.0.0.7:31001
+/shop/db   –      –     1/1    10.208.0.3
 "
         );
         let change = ServiceChange::SetInstance {

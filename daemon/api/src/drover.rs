@@ -101,7 +101,7 @@ pub use warning::{Severity, Warning};
 pub use why::{NodeReason, NodeReasons, NotServed, Subject, SubjectKind, Waiting, Why};
 
 // Clients keep a copy of the services, as edges do.
-pub use drover_core::services::{InstanceState, ServiceChange, ServiceInstance, Services};
+pub use drover_core::services::{InstanceState, ServiceChange, ServiceInstance, Services, Target};
 
 use drover_core::time::Timestamp;
 use serde::de::Error as _;

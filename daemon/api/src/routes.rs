@@ -368,7 +368,7 @@ table! {
         /// The instances as targets for Prometheus' `http_sd_configs`.
         ListTargets GET "/drover/v1/discovery/prometheus" Read, () () => Vec<d::TargetGroup> { query: &[
             many("label", "Only apps with this label, as `NAME` or `NAME=VALUE`."),
-            many("port", "Only ports with this name."),
+            many("port", "Only ports with this name. A number also means that port of instances on the cluster network."),
             one("health", OneOf(&["ready", "any"]), "Which instances."),
         ] };
         /// The masters.

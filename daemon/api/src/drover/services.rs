@@ -2,13 +2,15 @@
 
 use super::ApiVersion;
 use drover_core::ids::{AgentId, AppId, TaskId};
-use drover_core::services::{InstanceState, RoutingError, Service, ServiceChange, ServiceInstance, ServicePort, Services};
+use drover_core::services::{
+    InstanceState, RoutingError, Service, ServiceChange, ServiceInstance, ServicePort, Services, Target,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
-/// Response of `GET /services`: all apps with a port.
+/// Response of `GET /services`: the apps with a port or a route; all apps once the cluster network is in use.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
@@ -115,29 +117,34 @@ pub struct TargetGroup {
 pub struct TargetFilter {
     /// Required labels of the app or port, with a value or with any value.
     pub labels: Vec<(String, Option<String>)>,
-    /// Port names; empty means all ports.
+    /// Port names, or numbers of ports on the cluster network; empty means all ports.
     pub ports: Vec<String>,
     /// Only instances that are healthy and ready.
     pub is_ready: bool,
 }
 
-/// Returns a target for each TCP port of each selected instance.
+/// Returns a target for each TCP port of each selected instance. An instance on the cluster network has its own address.
 pub fn targets(services: &Services, filter: &TargetFilter) -> Vec<TargetGroup> {
     let mut groups = Vec::new();
     for (app, service) in &services.apps {
-        let app_labels = &service.definition.labels;
-        for (index, port) in service.definition.ports.iter().enumerate().filter(|(_, port)| port.tcp) {
+        let (app_labels, ports) = (&service.definition.labels, &service.definition.ports);
+        let is_named = |name: &String, port: &ServicePort| port.name.as_ref() == Some(name);
+        let is_wanted = |port: &ServicePort| filter.ports.is_empty() || filter.ports.iter().any(|name| is_named(name, port));
+        let declared = ports.iter().enumerate().filter(|(_, port)| port.tcp && is_wanted(port));
+        let numbers = filter.ports.iter().filter(|name| !ports.iter().any(|port| is_named(name, port)));
+        let numbers = numbers.filter_map(|number| Some((Target::Number(number.parse().ok()?), None)));
+        for (at, port) in declared.map(|(index, port)| (Target::Declared(index), Some(port))).chain(numbers) {
             let has = |(key, value): &(String, Option<String>)| {
-                let found = port.labels.get(key).or_else(|| app_labels.get(key));
+                let found = port.and_then(|port| port.labels.get(key)).or_else(|| app_labels.get(key));
                 found.is_some_and(|found| value.as_ref().is_none_or(|value| value == found))
             };
-            let is_wanted = |wanted: &String| port.name.as_ref() == Some(wanted);
-            if !filter.labels.iter().all(has) || !(filter.ports.is_empty() || filter.ports.iter().any(is_wanted)) {
+            if !filter.labels.iter().all(has) {
                 continue;
             }
-            let instances = service.instances.iter();
+            let instances =
+                service.instances.iter().filter(|(_, instance)| port.is_some() || instance.cluster_address().is_some());
             let instances = instances.filter(|(_, instance)| !filter.is_ready || instance.state == InstanceState::Ready);
-            groups.extend(instances.filter_map(|instance| target(app, app_labels, index, port, instance)));
+            groups.extend(instances.filter_map(|instance| target(app, app_labels, at, port, instance)));
         }
     }
     groups
@@ -146,22 +153,27 @@ pub fn targets(services: &Services, filter: &TargetFilter) -> Vec<TargetGroup> {
 fn target(
     app: &AppId,
     app_labels: &BTreeMap<String, String>,
-    index: usize,
-    port: &ServicePort,
+    at: Target,
+    port: Option<&ServicePort>,
     (task, instance): (&TaskId, &ServiceInstance),
 ) -> Option<TargetGroup> {
-    let host_port = instance.ports.get(index).copied().filter(|port| *port != 0)?;
+    let address = instance.socket(at, true)?;
     let mut labels = BTreeMap::new();
     let mut add = |name: &str, value: &str| drop(labels.insert(format!("__meta_drover_{name}"), value.to_owned()));
     add("app", app.as_str());
     add("task", task.as_str());
     add("state", state_word(instance.state));
-    add("port_index", &index.to_string());
-    add("port_name", port.name.as_deref().unwrap_or_default());
-    add("service_port", &port.port.to_string());
     app_labels.iter().for_each(|(name, value)| add(&format!("app_label_{}", sanitised(name)), value));
-    port.labels.iter().for_each(|(name, value)| add(&format!("port_label_{}", sanitised(name)), value));
-    Some(TargetGroup { targets: vec![SocketAddr::new(instance.address, host_port).to_string()], labels })
+    if let (Target::Declared(index), Some(port)) = (at, port) {
+        add("port_index", &index.to_string());
+        add("port_name", port.name.as_deref().unwrap_or_default());
+        add("service_port", &port.port.to_string());
+        port.labels.iter().for_each(|(name, value)| add(&format!("port_label_{}", sanitised(name)), value));
+    }
+    if let Some(published) = instance.socket(at, false).filter(|published| *published != address) {
+        add("published_address", &published.to_string());
+    }
+    Some(TargetGroup { targets: vec![address.to_string()], labels })
 }
 
 /// Text of the state: `ready`, `not-ready` or `leaving`.
@@ -226,6 +238,23 @@ mod tests {
             "__meta_drover_app_label_team": "shop", "__meta_drover_port_label_scrape_path": "/m",
         }}]);
         assert_eq!(shown, expect);
+    }
+
+    #[test]
+    fn an_instance_on_the_cluster_network_is_a_target_at_its_own_address() {
+        let mut services = services();
+        let web = json!({
+            "definition": {"ports": [{"port": 10003, "name": "api", "tcp": true, "udp": false}]},
+            "instances": {"api.1": {"address": "10.0.0.7", "ports": [31009], "state": "ready", "own": {"address": "10.208.0.3", "ports": [80]}}},
+        });
+        services.apps.insert(AppId::parse("/api").unwrap(), serde_json::from_value(web).unwrap());
+        for (port, address, published) in [("api", "10.208.0.3:80", Some("10.0.0.7:31009")), ("9187", "10.208.0.3:9187", None)]
+        {
+            let found = targets(&services, &TargetFilter { ports: vec![port.into()], ..TargetFilter::default() });
+            let [found] = &found[..] else { panic!("{found:?}") };
+            assert_eq!(found.targets, [address]);
+            assert_eq!(found.labels.get("__meta_drover_published_address").map(String::as_str), published);
+        }
     }
 
     #[test]

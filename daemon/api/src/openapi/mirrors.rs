@@ -125,6 +125,42 @@ pub(crate) struct ServiceDefinition {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     labels: BTreeMap<String, String>,
     ports: Vec<ServicePort>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    routes: Vec<ServiceRoute>,
+}
+
+/// A route of a service, and the port of the instances to which it leads.
+#[derive(JsonSchema)]
+struct ServiceRoute {
+    route: DefinedRoute,
+    target: RouteTarget,
+}
+
+#[derive(JsonSchema)]
+struct DefinedRoute {
+    host: String,
+    path: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    port: Option<DefinedRoutePort>,
+    https: bool,
+    redirect: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    shared: bool,
+}
+
+#[derive(JsonSchema)]
+#[serde(rename_all = "camelCase")]
+enum DefinedRoutePort {
+    Number(u16),
+    Name(String),
+}
+
+/// The index of a declared port, or a number in the instance's network.
+#[derive(JsonSchema)]
+#[serde(rename_all = "camelCase")]
+enum RouteTarget {
+    Declared(u32),
+    Number(u16),
 }
 
 /// A port of a service.
@@ -152,6 +188,23 @@ pub(crate) struct ServiceInstance {
     /// Its host ports, in the order of the definition's ports. 0: it does not have the port, because it runs another version.
     ports: Vec<u16>,
     state: InstanceState,
+    /// Set if it is not in its node's network.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    own: Option<OwnNetwork>,
+    /// Its number, if it has volumes of its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    number: Option<u32>,
+}
+
+/// The network of an instance that has its own.
+#[derive(JsonSchema)]
+struct OwnNetwork {
+    /// Its address on the cluster network.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    address: Option<String>,
+    /// For each host port, the port to which it leads.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ports: Vec<u16>,
 }
 
 /// Whether an instance receives traffic.

@@ -1,8 +1,9 @@
 //! What clients see of the cluster, whatever happens in it.
 
 use super::*;
-use crate::services::EdgeReport;
+use crate::network::{ClusterNetwork, NetworkSettings, NodeNetwork, Scope};
 use crate::services::{ChangedObjects, InstanceState, ServiceChange, Services, Tracker};
+use crate::services::{EdgeReport, Target};
 use proptest::prelude::*;
 use std::sync::Arc;
 
@@ -299,8 +300,107 @@ fn an_instance_of_a_deleted_app_waits_for_its_requests() {
     assert!(tracker.services().apps.is_empty(), "the app is gone with its last instance");
 }
 
+/// Admits an agent that can be on the cluster network, with its key or before it has one.
+fn admit_with_network(sim: &mut Sim, mut info: AgentInfo, has_key: bool) {
+    let public_key = has_key.then(|| format!("{:A>42}A=", info.host));
+    info.network = Some(NodeNetwork { public_key, ..NodeNetwork::default() });
+    assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
+}
+
+fn sim_with_network(hosts: &[&str]) -> Sim {
+    let mut sim = Sim::new(hosts);
+    for host in hosts {
+        let info = sim.state.agents[&AgentId::new(*host)].info.as_ref().clone();
+        admit_with_network(&mut sim, info, true);
+    }
+    sim
+}
+
+#[test]
+fn a_node_that_joins_a_thousand_costs_the_others_one_change() {
+    let (mut sim, settings) = (Sim::new(&[]), NetworkSettings::default());
+    sim.state.network = Some(settings);
+    let info = |number: u32| AgentInfo {
+        address: Some(std::net::Ipv4Addr::from_bits(0x0a00_0000 + number).into()),
+        ..test_agent(&format!("n{number}"))
+    };
+    for number in 0..1000 {
+        admit_with_network(&mut sim, info(number), true);
+        sim.state.subnets.insert(info(number).id, settings.subnet(number));
+    }
+    sim.events.clear();
+    let mut other = Edge::new(&sim);
+    assert_eq!(other.copy.nodes.values().filter(|node| node.peer.is_some()).count(), 1000);
+
+    admit_with_network(&mut sim, info(1000), false);
+    let mut changes = other.update(&mut sim);
+    sim.state.subnets.insert(info(1000).id, settings.subnet(1000));
+    changes.extend(other.update(&mut sim));
+    admit_with_network(&mut sim, info(1000), true);
+    changes.extend(other.update(&mut sim));
+    let [ServiceChange::SetNode { node, .. }] = &changes[..] else { panic!("{changes:?}") };
+    assert_eq!(node.peer.as_ref().map(|peer| peer.subnet), Some(settings.subnet(1000)));
+    assert_eq!(other.tracker, Tracker::new(&sim.state, sim.now));
+}
+
+#[test]
+fn an_instance_on_the_cluster_network_has_its_own_ports_and_its_published_ones() {
+    let mut sim = sim_with_network(&["a1"]);
+    let mapping = crate::container::PortMapping { host_port: 0, container_port: 80, protocol: "tcp".into() };
+    let network = ClusterNetwork { mappings: vec![mapping], ..ClusterNetwork::default() };
+    sim.put(|app| (app.instances, app.ports, app.options.network) = (1, named_ports("http"), Some(network)));
+    sim.settle();
+    let task = sim.state.tasks.values().next().unwrap();
+    let (own, node) = (task.spec.cluster_address().unwrap(), task.address.unwrap());
+    let (direct, published) = (Some((own, 80).into()), Some((node, task.allocation.ports[0]).into()));
+    let tracker = Tracker::new(&sim.state, sim.now);
+    let instance = &tracker.services().apps["/web"].instances[&task.id];
+    for (target, inside, outside) in [
+        (Target::Declared(0), direct, published),
+        (Target::Number(80), direct, published),
+        (Target::Number(81), Some((own, 81).into()), None),
+        (Target::Declared(1), None, None),
+    ] {
+        assert_eq!((instance.socket(target, true), instance.socket(target, false)), (inside, outside), "{target:?}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
+    #[test]
+    fn every_address_on_the_cluster_network_is_there_and_no_other(steps in proptest::collection::vec((0usize..6, 0u32..4), 1..30)) {
+        let mut sim = sim_with_network(&["a1", "b1"]);
+        sim.put_app("/plain", |app| app.ports.clear(), false);
+        let mut edge = Edge::new(&sim);
+        for (what, number) in steps {
+            match what {
+                0 | 1 => {
+                    let reachable_from = vec![Scope::of_app(&AppId::parse(&format!("/client{number}")).unwrap())];
+                    let network = Some(ClusterNetwork { reachable_from, ..ClusterNetwork::default() });
+                    sim.put_by_force(|app| (app.ports, app.options.network) = (Vec::new(), network));
+                }
+                2 => sim.put_by_force(|app| app.instances = number),
+                3 => sim.put_by_force(|app| app.options.network = None),
+                _ => sim.pass(u64::from(number) * 2000),
+            }
+            sim.step();
+            edge.update(&mut sim);
+            let all = Tracker::new(&sim.state, sim.now);
+            prop_assert_eq!(&edge.tracker, &all);
+            prop_assert_eq!(&edge.copy, all.services());
+            let mut copy = Services::default();
+            copy.changes_to(&edge.copy).into_iter().for_each(|change| copy.apply(change));
+            prop_assert_eq!(&copy, &edge.copy);
+
+            prop_assert_eq!(copy.apps.contains_key("/plain"), sim.state.is_network_in_use());
+            let launched = sim.state.tasks.values().filter_map(|task| Some((&task.id, task.spec.cluster_address()?)));
+            prop_assert!(launched.eq(copy.addresses.iter().map(|(task, entry)| (task, entry.address))));
+            if let Some(network) = sim.state.apps.get("/web").and_then(|record| record.app.options.network.as_ref()) {
+                prop_assert!(copy.addresses.values().all(|entry| entry.reachable_from == network.reachable_from));
+            }
+        }
+    }
+
     /// Every end point that should be there is, and no other; and looking at what changed finds the same as looking at
     /// everything.
     #[test]
