@@ -1,7 +1,7 @@
 //! Agents: the machines that run tasks.
 
 use crate::ids::AgentId;
-use crate::network::NodeNetwork;
+use crate::network::{Addresses, NoAddress, NodeNetwork};
 use crate::permissions::Permissions;
 use crate::reservation::{self, Reservation};
 use crate::resources::{Allocation, Pool, Pools, Ports, Scalars};
@@ -195,6 +195,9 @@ pub struct Agent {
     /// Its dynamic reservations by their number.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub reservations: BTreeMap<u32, Reservation>,
+    /// Its subnet of the cluster network, once it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addresses: Option<Arc<Addresses>>,
 }
 
 /// An operator has requested that nothing is launched on an agent (Mesos: deactivated).
@@ -252,6 +255,20 @@ impl Agent {
     /// How many more tasks it accepts if it has `tasks` already.
     pub fn free_task_count(&self, tasks: usize) -> u32 {
         self.info.tasks_max.saturating_sub(u32::try_from(tasks).unwrap_or(u32::MAX))
+    }
+
+    /// Why one more task cannot get an address of the cluster network on it. `None` too if it lacks the ability.
+    pub fn no_address(&self) -> Option<NoAddress> {
+        match (&self.info.network.as_ref()?.problem, &self.addresses) {
+            (Some(problem), _) => Some(NoAddress::Problem(problem.clone())),
+            (None, None) => Some(NoAddress::NoSubnet),
+            (None, Some(addresses)) => (addresses.free_count() == 0).then_some(NoAddress::SubnetFull(addresses.subnet)),
+        }
+    }
+
+    /// How many more tasks get an address of the cluster network on it.
+    pub fn free_address_count(&self) -> u32 {
+        self.addresses.as_ref().map_or(0, |addresses| addresses.free_count())
     }
 
     /// Its resources by pool: those that it reports, with its dynamic reservations.

@@ -16,6 +16,7 @@ use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, Role, TaskId};
 use crate::job::StopReason;
 use crate::json::json_bytes;
 use crate::liveness::{self, Expunge, contact_deadline};
+use crate::network::NetworkSettings;
 use crate::outbox;
 use crate::released_ports::{PortRelease, ReleasedPorts};
 use crate::repairs;
@@ -40,6 +41,7 @@ use frameworks::{FrameworkEvent, Frameworks};
 use launch::has_ports;
 use queue::{QueuePosition, QueueState};
 use quotas::Quotas;
+use subnets::Subnets;
 use timers::Timers;
 
 pub use launch::{LaunchKey, recent_failures, role_of_app, role_of_jobs};
@@ -65,6 +67,7 @@ mod quotas;
 mod replacements;
 mod reported;
 pub mod session;
+mod subnets;
 mod timers;
 
 #[cfg(test)]
@@ -134,6 +137,7 @@ pub struct Scheduler {
     queue_state: QueueState,
     quotas: Quotas,
     frameworks: Frameworks,
+    subnets: Subnets,
 }
 
 /// A decision: the commands to propose, and when to decide again.
@@ -212,6 +216,7 @@ impl Scheduler {
             queue_state: QueueState::default(),
             quotas: Quotas::default(),
             frameworks: Frameworks::default(),
+            subnets: Subnets::default(),
         }
     }
 
@@ -227,6 +232,16 @@ impl Scheduler {
     /// Without this call there are no edges.
     pub fn set_edges(&mut self, edges: Arc<Edges>, entry: u64) {
         self.edges = (edges, entry);
+    }
+
+    /// Sets what the cluster network is to have once something uses it. Without this call it gets the defaults.
+    pub fn set_network(&mut self, configured: NetworkSettings) {
+        self.subnets.configured = configured;
+    }
+
+    /// What an operator has to do about the cluster network, as of the last decision.
+    pub fn network_warnings(&self) -> &[String] {
+        &self.subnets.warnings
     }
 
     /// Records that an agent pulls an image on request. Tasks with this image then prefer the agent.
@@ -262,6 +277,7 @@ impl Scheduler {
         // First of all, because the decision may be cut, and frameworks do not repeat their calls.
         let mut commands = self.handle_frameworks(state, &changes, now, new_id);
         agents_to_retry.extend(self.frameworks.take_returned());
+        commands.extend(self.subnets.decide(state, &changes, now.time));
         commands.extend(self.mark_unreachable(state, &last_contact, now));
         let (expunged, expunge_at) = self.expunge(state, &changes, &last_contact, now);
         commands.extend(expunged);

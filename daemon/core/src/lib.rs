@@ -56,6 +56,7 @@ pub mod graph_layout;
 pub mod kernel_limits;
 pub mod sandbox;
 pub mod secret_variables;
+mod task_address;
 pub mod template;
 pub mod unit;
 mod volume_use;

@@ -8,6 +8,7 @@ use crate::data_nodes::DataNodes;
 use crate::device;
 use crate::ids::{AgentId, AppId, Role};
 use crate::job::Job;
+use crate::network::NoAddress;
 use crate::permissions::Privilege;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::{Allocation, Pools, Ports, Scalars};
@@ -138,7 +139,7 @@ impl Requirements {
 
 /// The host ports that each instance of an app requests.
 pub fn port_requests(app: &App) -> Vec<PortRequest> {
-    let mappings = app.network().mappings();
+    let mappings = app.options.network.as_ref().map_or(app.network().mappings(), |network| &network.mappings);
     let request = |(index, port): (usize, &PortDefinition)| {
         let fixed = match mappings.get(index) {
             Some(mapping) => Some(mapping.host_port).filter(|port| *port != 0),
@@ -267,6 +268,8 @@ pub enum NoMatchReason {
     },
     /// Its agent does not support something that the task needs.
     Lacks(Ability),
+    /// It cannot get an address of the cluster network there.
+    Network(NoAddress),
     /// The node has no Nix, so it cannot fetch store paths.
     Nix,
     /// The agent has its maximum number of tasks.
@@ -388,6 +391,9 @@ fn missing_resources(requirements: &Requirements, agent: &Agent, free: &Pools) -
         reasons.extend(refused.map(|needed| NoMatchReason::Privilege { needed: needed.clone() }));
     }
     reasons.extend(agent.info.lacks(&requirements.abilities).map(NoMatchReason::Lacks));
+    if requirements.abilities.contains(&Ability::ClusterNetwork) {
+        reasons.extend(agent.no_address().map(NoMatchReason::Network));
+    }
     if !requirements.store_paths.is_empty() && agent.info.has_nix == Some(false) {
         reasons.push(NoMatchReason::Nix);
     }
@@ -600,6 +606,7 @@ impl std::fmt::Display for NoMatchReason {
             Self::Systemd { wanted, is } => write!(f, "systemd: {wanted} needed, {is} there"),
             Self::Privilege { needed } => write!(f, "{needed}"),
             Self::Lacks(ability) => write!(f, "{ability}"),
+            Self::Network(why) => write!(f, "{why}"),
             Self::Nix => {
                 write!(f, "store paths: there is no nix with a daemon; install it there, and restart droverd-agent")
             }

@@ -6,16 +6,22 @@
 //!
 //! Until then no node's network is touched.
 
+mod addresses;
+mod numbers;
 mod scope;
 mod settings;
 mod subnet;
 
+pub use addresses::Addresses;
+pub(crate) use addresses::{Holder, Lost};
+pub use numbers::Numbers;
 pub use scope::Scope;
-pub use settings::{NetworkSettings, Transport};
+pub use settings::{NODE_PREFIXES, NetworkSettings, Transport};
 pub use subnet::{BadSubnet, Subnet};
 
 use crate::container::PortMapping;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// Maximum number of scopes in [`ClusterNetwork::reachable_from`]. Every node gets them.
@@ -48,4 +54,32 @@ pub struct NodeNetwork {
     /// Why the network does not work on the node, with the remedy. No task on the network is launched there meanwhile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
+}
+
+/// Why a task cannot get an address on a node that supports the cluster network.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NoAddress {
+    /// The leader has not given the node a subnet yet.
+    NoSubnet,
+    /// Other nodes have all subnets of this range.
+    RangeFull(Subnet),
+    /// The node reports this [problem](NodeNetwork::problem).
+    Problem(String),
+    /// Tasks have all addresses of the node's subnet.
+    SubnetFull(Subnet),
+}
+
+impl fmt::Display for NoAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("cluster network: ")?;
+        match self {
+            Self::NoSubnet => f.write_str("the node has no subnet yet"),
+            Self::RangeFull(range) => write!(
+                f,
+                "other nodes have all subnets of {range}; remove nodes that are gone, or set a larger range in [master.network]"
+            ),
+            Self::Problem(problem) => f.write_str(problem),
+            Self::SubnetFull(subnet) => write!(f, "all {} addresses of its subnet {subnet} are taken", subnet.task_count()),
+        }
+    }
 }

@@ -48,6 +48,7 @@ impl CommandLog {
             Command::MarkAgentUnreachable { agent, .. }
             | Command::MarkAgentAbsent { agent, .. }
             | Command::CordonAgent { agent, .. }
+            | Command::AssignSubnet { agent, .. }
             | Command::RemoveAgent { agent, .. } => {
                 log.agent_id = Some(agent.to_string());
             }
@@ -101,6 +102,7 @@ impl CommandLog {
             | Command::AdmitAgent { .. }
             | Command::SetRoleWeight { .. }
             | Command::SetQuotas { .. }
+            | Command::SetNetwork { .. }
             | Command::SetBounds { .. }
             | Command::RaiseVersion { .. }
             | Command::RevokeNode { .. }
@@ -253,6 +255,8 @@ fn describe(command: &Command) -> String {
             format!("the alarm of {subject} is {}", if to.is_some() { "set" } else { "removed" })
         }
         Command::AcknowledgeNotices { receipt, .. } => format!("{} notices leave the outbox", receipt.numbers.len()),
+        Command::SetNetwork { settings, .. } => format!("the cluster network has {settings}"),
+        Command::AssignSubnet { subnet, .. } => format!("the node gets the subnet {subnet}"),
         Command::SetBounds { bounds, .. } => format!("{bounds:?}"),
         Command::RaiseVersion { to, .. } => format!("the cluster is at version {}", to.0),
         Command::Atomic(commands) => format!("{} commands, all or none", commands.len()),

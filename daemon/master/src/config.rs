@@ -2,6 +2,7 @@
 
 use drover_core::ids::Role;
 use drover_core::leader::frameworks::OFFER_TIMEOUT;
+use drover_core::network::NetworkSettings;
 use drover_core::state::Bounds;
 use drover_core::time::Millis;
 use drover_history::Retention;
@@ -46,6 +47,8 @@ pub struct MasterConfig {
     pub offer_timeout: Duration,
     /// Weights of the roles, in thousandths.
     pub weights_milli: BTreeMap<Role, u64>,
+    /// The settings of the cluster network. Those of the leader apply.
+    pub network: NetworkSettings,
     /// Which runs and changes are kept outside the replicated state.
     pub history: Retention,
     /// Limits for clients and other nodes.
@@ -228,6 +231,7 @@ impl MasterConfig {
             agent_heartbeat: Millis::from_secs(3),
             offer_timeout: OFFER_TIMEOUT,
             weights_milli: BTreeMap::new(),
+            network: NetworkSettings::default(),
             history: Retention::default(),
             limits: Limits::default(),
         }

@@ -67,6 +67,8 @@ impl LeaderLoop {
             Scheduler::new(self.config.agent_timeout, self.config.limits.restart_pause, clock::time_and_monotonic());
         scheduler.limit_proposals(self.config.limits.proposal_bytes as u64);
         scheduler.set_offer_timeout(self.config.offer_timeout);
+        scheduler.set_network(self.config.network);
+        let mut network_warnings: Vec<String> = Vec::new();
         let mut framework_calls = self.frameworks.lead();
         let mut applied = self.consensus.applied();
         let mut agent_connected = self.agents.agent_connected();
@@ -84,6 +86,10 @@ impl LeaderLoop {
             let current_edges = Arc::clone(&edges.borrow_and_update());
             framework_calls.pass_to(&mut scheduler);
             let mut decision = self.decide(&mut scheduler, current_edges);
+            if network_warnings != scheduler.network_warnings() {
+                network_warnings = scheduler.network_warnings().to_vec();
+                network_warnings.iter().for_each(|warning| warn!("{warning}"));
+            }
             self.launch_queue.send_replace(std::mem::take(&mut decision.queue));
             framework_calls.publish_offers(&scheduler);
             framework_calls.deliver(std::mem::take(&mut decision.framework_events));

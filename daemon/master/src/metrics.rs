@@ -132,6 +132,8 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::SetQuotas { .. } => "set-quotas",
         Command::CordonAgent { .. } => "cordon-agent",
         Command::ChangeReservation { .. } => "change-reservation",
+        Command::SetNetwork { .. } => "set-network",
+        Command::AssignSubnet { .. } => "assign-subnet",
         Command::SetBounds { .. } => "set-bounds",
         Command::RaiseVersion { .. } => "raise-version",
         Command::ChangeApps { .. } => "change-apps",

@@ -182,6 +182,7 @@ fn reasons(why: &[NoMatchReason]) -> Vec<&'static str> {
         | NoMatchReason::Privilege { .. }
         | NoMatchReason::Device { .. }
         | NoMatchReason::Lacks(_)
+        | NoMatchReason::Network(_)
         | NoMatchReason::Nix => "UnfulfilledConstraint",
         NoMatchReason::Cpus { .. } => "InsufficientCpus",
         NoMatchReason::Memory { .. } => "InsufficientMemory",

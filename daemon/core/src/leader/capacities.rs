@@ -13,6 +13,7 @@ use crate::resource_sum::ResourceSum;
 use crate::resources::{Allocation, Pool, Pools, Ports, Scalars};
 use crate::state::ClusterState;
 use crate::table::Table;
+use crate::task::TaskSpec;
 use imbl::OrdSet;
 use litemap::LiteMap;
 use std::borrow::Cow;
@@ -174,6 +175,7 @@ impl AgentCapacity {
             || self.free_task_count > before.free_task_count
             || self.free.port_count() > before.free.port_count()
             || self.held != before.held
+            || self.agent.free_address_count() > before.agent.free_address_count()
     }
 }
 
@@ -315,6 +317,16 @@ impl AgentCapacities {
             Arc::make_mut(&mut capacity.free).subtract(allocation);
             capacity.free_task_count = capacity.free_task_count.saturating_sub(1);
         });
+    }
+
+    /// Marks the address of a task as used that is about to be launched on the agent, if it has one.
+    pub(super) fn record_address(&mut self, id: &AgentId, spec: &TaskSpec) {
+        if let Some(address) = spec.cluster_address()
+            && let Some(capacity) = self.by_id.get_known_mut(id)
+            && let Some(addresses) = &mut Arc::make_mut(&mut capacity.agent).addresses
+        {
+            Arc::make_mut(addresses).take(address);
+        }
     }
 
     fn change(&mut self, id: &AgentId, change: impl FnOnce(&mut AgentCapacity)) {

@@ -4,6 +4,7 @@ use crate::agent::Agent;
 use crate::deployment::Deployment;
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, Role, RunId, TaskId, VolumeId};
 use crate::job::{Run, RunState};
+use crate::network::NetworkSettings;
 use crate::notice::{Alarm, Subject};
 use crate::notifier::Notifier;
 use crate::resources::Scalars;
@@ -44,7 +45,7 @@ impl WorkloadId {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Baseline {
     /// If one of these values changes, all jobs must be checked again.
-    pub(super) limits: (ClusterVersion, Bounds, bool, bool),
+    pub(super) limits: (ClusterVersion, Bounds, bool, bool, Option<NetworkSettings>),
     /// The same for these, because they decide whether the owner of a job gets notices.
     pub(super) notifiers: Table<NotifierName, Notifier>,
     alarms: Table<String, Alarm>,
@@ -60,7 +61,7 @@ pub(super) struct Baseline {
 impl Baseline {
     pub(super) fn of(state: &ClusterState) -> Self {
         Self {
-            limits: (state.version, state.bounds, state.is_full(), state.volumes.len() >= VOLUMES_MAX),
+            limits: (state.version, state.bounds, state.is_full(), state.volumes.len() >= VOLUMES_MAX, state.network),
             notifiers: state.notifiers.clone(),
             alarms: state.alarms.clone(),
             agents: state.agents.clone(),
@@ -101,6 +102,8 @@ pub(super) struct Changes {
     pub(super) borrowers: Vec<VolumeOwner>,
     /// Whether an agent was removed or renamed, so that apps may no longer have to wait for their data on it.
     pub(super) has_lost_host: bool,
+    /// Whether a new definition is on the cluster network.
+    pub(super) has_network_user: bool,
 }
 
 impl Changes {
@@ -176,12 +179,14 @@ impl Changes {
         }
         for (id, old, new) in now.apps.changes_since(&before.apps) {
             self.apps.insert(id.clone());
+            self.has_network_user |= new.is_some_and(|record| record.app.options.network.is_some());
             if old.into_iter().chain(new).any(|record| borrows(&record.app.options.volumes)) {
                 self.borrowers.push(VolumeOwner::App(id.clone()));
             }
         }
         for (name, old, new) in now.jobs.changes_since(&before.jobs) {
             self.jobs.insert(name.clone());
+            self.has_network_user |= new.is_some_and(|entry| entry.job.options.network.is_some());
             if old.into_iter().chain(new).any(|entry| borrows(&entry.job.options.volumes)) {
                 self.borrowers.extend(new.or(old).map(|entry| VolumeOwner::of_job(&entry.job)));
             }

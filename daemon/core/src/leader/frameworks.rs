@@ -9,6 +9,7 @@ use super::changes::{Changes, ProposedLaunch, WorkloadId};
 use super::offers::Offer;
 use super::{COMMANDS_MAX, LAUNCHES_MAX, Scheduler};
 use crate::agent::Agent;
+use crate::feature::Feature;
 use crate::framework::{ExecutorInfo, Launch, Operation, ReservationRequest, TaskInfo};
 use crate::framework_spec;
 use crate::health::Verdict;
@@ -148,8 +149,9 @@ impl Scheduler {
         let mut launches = Launches { commands, bytes: 0, bytes_max: 0, at: now.time, changed_agents, executors, new_id };
         while launches.commands.len() < LAUNCHES_MAX && launches.bytes < self.launch_bytes_max {
             let Some(call) = self.frameworks.calls.pop_front() else { break };
-            if names_launched_task(&call, &launches.commands) {
-                // The next decision knows whether the task was launched.
+            self.subnets.is_wanted_by_framework = self.starts_network(state, &call);
+            if self.subnets.is_wanted_by_framework || names_launched_task(&call, &launches.commands) {
+                // The next decision has the subnets, or knows whether the task was launched.
                 self.frameworks.calls.push_front(call);
                 break;
             }
@@ -172,6 +174,17 @@ impl Scheduler {
             at: now.time,
         }));
         commands
+    }
+
+    /// Whether a call accepts an offer for the first task on the cluster network.
+    fn starts_network(&self, state: &ClusterState, call: &FrameworkCall) -> bool {
+        let FrameworkCall::Accept { offers, operations, .. } = call else { return false };
+        let uses_network =
+            |operation: &Operation| matches!(operation, Operation::Launch(info) if info.options.network.is_some());
+        state.network.is_none()
+            && state.has(Feature::ClusterNetwork)
+            && operations.iter().any(uses_network)
+            && offers.iter().any(|id| self.frameworks.book.get(id).is_some())
     }
 
     fn note_changed_frameworks(&mut self, state: &ClusterState) {
@@ -398,6 +411,12 @@ impl Scheduler {
         info: &TaskInfo,
         launches: &mut Launches<'_>,
     ) -> Result<(), LaunchError> {
+        if info.options.network.is_some()
+            && let Some(capacity) = self.capacities.get(&accepted.offer.agent)
+        {
+            // Without the addresses of the earlier launches of this decision.
+            Arc::make_mut(&mut accepted.agent).addresses.clone_from(&capacity.agent.addresses);
+        }
         let new = plan_launches(state, accepted, info, info.executor.as_deref(), launches)?;
         let bytes: u64 = new.iter().map(|launch| json_bytes(launch) + COMMAND_BYTES).sum();
         let at = launches.at;
@@ -446,6 +465,7 @@ impl Scheduler {
     fn record_framework_launch(&mut self, offer: &Offer, launch: &Launch) {
         let (workload, resources) = (workload_of(offer), launch.allocation.total());
         self.capacities.record_launch(&launch.agent, &launch.allocation, None);
+        self.capacities.record_address(&launch.agent, &launch.spec);
         self.change_usage(workload.clone(), &offer.role, &resources, &Scalars::ZERO);
         self.quotas.record_launch(&offer.role, &launch.allocation);
         let proposed = ProposedLaunch { workload, agent: launch.agent.clone(), resources };
@@ -510,6 +530,10 @@ fn plan_launches(
     }
     for info in std::iter::once(info).chain(executor.map(|executor| &executor.process)) {
         let template = info.template();
+        if executor.is_some() && info.options.network.is_some() {
+            let why = "an executor and its tasks cannot be on the cluster network: remove network_infos, or the executor";
+            return invalid(why.to_owned());
+        }
         if !state.has(template.feature()) {
             let (subject, version) = (if info.image.is_some() { "an image" } else { "the task" }, template.feature().version());
             return invalid(format!("{subject} needs cluster version {version}: drover cluster raise-version"));
@@ -567,7 +591,11 @@ fn launch(
     new_id: &mut dyn FnMut() -> String,
 ) -> Result<Launch, LaunchError> {
     let (allocation, volumes) = accepted.allocate(info).map_err(LaunchError::Invalid)?;
-    let spec = TaskSpec { volumes, ..spec };
+    let mut spec = TaskSpec { volumes, ..spec };
+    if let Some(why) = spec.options.network.as_ref().and_then(|_| accepted.agent.no_address()) {
+        return Err(LaunchError::Rejected(format!("node {} cannot run it now: {why}", accepted.agent.info.host)));
+    }
+    spec.connect(&accepted.agent);
     if !kernel_limits::check(&spec).is_empty() {
         let why = "its arguments and its environment are larger than the kernel accepts";
         return Err(LaunchError::Invalid(why.to_owned()));

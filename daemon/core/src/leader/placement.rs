@@ -13,6 +13,7 @@ use crate::framework::Launch;
 use crate::ids::{AgentId, Role, TaskId};
 use crate::job::{Job, Run};
 use crate::matcher::{NoMatchReason, Offered, Rank, Requirements, allocate, count_tasks, fits, no_match_reasons};
+use crate::network::NoAddress;
 use crate::quota::unreserved_part;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::{Pools, Scalars};
@@ -77,6 +78,19 @@ impl Search {
 /// Whether `CLUSTER` and `GROUP_BY` count this instance. One on a draining agent is replaced.
 pub(super) fn stays(state: &ClusterState, task: &Task) -> bool {
     task.is_active() && state.drain_of(task).is_none()
+}
+
+/// Corrects what the matcher concludes from one agent alone. An agent without a subnet gets none if the range is full.
+/// `frees_address`: a task with an address terminates there before.
+pub(super) fn name_network_reasons(state: &ClusterState, frees_address: bool, reasons: &mut Vec<NoMatchReason>) {
+    reasons.retain_mut(|reason| match (&*reason, state.network) {
+        (NoMatchReason::Network(NoAddress::NoSubnet), Some(settings)) if state.is_range_full() => {
+            *reason = NoMatchReason::Network(NoAddress::RangeFull(settings.range));
+            true
+        }
+        (NoMatchReason::Network(NoAddress::SubnetFull(_)), _) => !frees_address,
+        _ => true,
+    });
 }
 
 impl<'a> LaunchRequest<'a> {
@@ -213,9 +227,11 @@ impl<'a> LaunchRequest<'a> {
         }
         self.requirements.data_nodes.iter_mut().for_each(|nodes| nodes.add(&id));
         self.requirements.volumes.iter_mut().for_each(|places| places.bind(&id, &mut spec, new_id));
+        spec.connect(&capacity.agent);
         self.left -= 1;
         *self.launched_on.entry(id.clone()).or_default() += 1;
         capacities.record_launch(&id, &allocation, held_for.as_ref());
+        capacities.record_address(&id, &spec);
         Some(Launch { task, agent: id, allocation, spec: Arc::new(spec) })
     }
 
@@ -311,6 +327,7 @@ pub(super) fn reasons_against(
     free.reduce(taken.clone());
     let free = free.offered_to(&request.role);
     let mut reasons = no_match_reasons(&request.requirements, &request.counts, &capacity.agent, &free, 1);
+    name_network_reasons(state, task.spec.cluster_address().is_some(), &mut reasons);
     let (wanted, released) = (&request.requirements.scalars, unreserved_part(&task.allocation.scalars));
     let unreserved = capacities.unreserved().plus(&released);
     let is_reserved = free.usable_by(&request.role).minus(&unreserved_part(&free.scalars)).contains(wanted);

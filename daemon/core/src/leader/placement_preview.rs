@@ -11,6 +11,7 @@ use crate::data_nodes::DataNodes;
 use crate::ids::{AgentId, Role};
 use crate::job::Job;
 use crate::matcher::{NoMatchReason, Offered, Requirements, count_tasks, no_match_reasons};
+use crate::network::NoAddress;
 use crate::ordered::Collect;
 use crate::quota::{QuotaReason, unreserved_part};
 use crate::resources::{Pools, Scalars};
@@ -154,8 +155,15 @@ fn reasons_by_agent<'a>(
     let offered =
         || agents.iter().map(|(agent, free, capacity)| -> Offered<'_, '_> { (agent, free.offered_to(role), *capacity) });
     let counts = count_tasks(requirements, offered(), placed, |id| state.agents.get(id), BTreeMap::new());
-    let reasons =
-        |(agent, free, capacity): Offered<'a, '_>| (agent, no_match_reasons(requirements, &counts, agent, &free, capacity));
+    let reasons = |(agent, free, capacity): Offered<'a, '_>| {
+        let mut reasons = no_match_reasons(requirements, &counts, agent, &free, capacity);
+        let frees_address = !reasons.is_empty()
+            && state.tasks_of_agent(&agent.info.id).any(|task| task.spec.cluster_address().is_some() && !stays(task));
+        placement::name_network_reasons(state, frees_address, &mut reasons);
+        // The definition itself starts the network.
+        reasons.retain(|reason| *reason != NoMatchReason::Network(NoAddress::NoSubnet));
+        (agent, reasons)
+    };
     offered().map(reasons).collect()
 }
 

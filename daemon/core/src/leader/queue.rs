@@ -3,7 +3,7 @@
 
 use super::capacities::AgentCapacities;
 use super::launch::{LaunchKey, pools_of, role_of, scalars_of};
-use super::placement::{LaunchRequest, reasons_against};
+use super::placement::{LaunchRequest, name_network_reasons, reasons_against};
 use super::placement_preview::name_old_instances;
 use super::quotas::Quotas;
 use crate::ids::{AgentId, AppId, JobName, Role, RunId, TaskId};
@@ -100,7 +100,8 @@ impl LaunchQueue {
         let quota_reason = self.quota_reason(state, key).map(|reason| NoMatchReason::Quota { why: reason.to_string() });
         let reasons = self.capacities.iter().map(|(id, capacity)| {
             let (free, free_task_count) = capacity.offered_to(&request.role, request.requirements.returning_to(id));
-            let reasons = no_match_reasons(&request.requirements, &request.counts, &capacity.agent, &free, free_task_count);
+            let mut reasons = no_match_reasons(&request.requirements, &request.counts, &capacity.agent, &free, free_task_count);
+            name_network_reasons(state, false, &mut reasons);
             let is_reserved = || capacity.reserved_for(&request.role).contains(&request.requirements.scalars);
             let of_quota = quota_reason.iter().filter(|_| !is_reserved()).cloned();
             (id.clone(), of_quota.chain(reasons).collect())

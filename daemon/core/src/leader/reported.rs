@@ -13,6 +13,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Maximum length of a status message. The errors of a unit may take several lines.
 const MESSAGE_BYTES_MAX: usize = 4096;
 
+/// Maximum length of the problem of a node's network.
+const PROBLEM_BYTES_MAX: usize = 1024;
+
 /// Maximum length of a version, of an id from the kernel or systemd, and of the name of a cgroup controller or capability.
 const NAME_BYTES_MAX: usize = 64;
 
@@ -43,6 +46,12 @@ pub(super) fn limit_info(info: &mut AgentInfo) {
     keep_first(&mut info.attributes, ATTRIBUTES_MAX);
     limit_set(&mut info.enforces, NAMES_MAX, NAME_BYTES_MAX);
     limit_set(&mut info.abilities, NAMES_MAX, NAME_BYTES_MAX);
+    if let Some(network) = &mut info.network {
+        // Every node writes the keys of the others into its configuration.
+        let is_base64 = |key: &String| key.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte));
+        network.public_key.take_if(|key| key.len() > NAME_BYTES_MAX || !is_base64(key));
+        network.problem.iter_mut().for_each(|problem| shorten(problem, PROBLEM_BYTES_MAX));
+    }
     limit_pools(&mut info.resources.scalars);
     // First of all, because arithmetic with very many of them is slow.
     limit_custom(&mut info.resources);

@@ -362,7 +362,9 @@ impl Session {
             kill_grace: task.spec.kill_grace.to_duration(),
         };
         let drain = self.drains.get(&task.id).copied().unwrap_or_else(start);
-        (!task.allocation.ports.is_empty() && !drain.is_over(&task.id, edges, now.monotonic)).then_some(drain)
+        let has_routes = state.apps.get(task.spec.workload.name()).is_some_and(|record| !record.app.routes.is_empty());
+        let may_have_clients = !task.allocation.ports.is_empty() || task.spec.cluster_address().is_some() || has_routes;
+        (may_have_clients && !drain.is_over(&task.id, edges, now.monotonic)).then_some(drain)
     }
 
     fn is_removed(&self, state: &ClusterState) -> bool {

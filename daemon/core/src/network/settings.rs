@@ -2,7 +2,20 @@
 
 use super::subnet::Subnet;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 use std::net::Ipv4Addr;
+use std::ops::RangeInclusive;
+
+/// The lengths of the prefix of a node's subnet: for 4,092 to 12 tasks.
+pub const NODE_PREFIXES: RangeInclusive<u8> = 20..=28;
+
+/// The ranges whose addresses no kernel routes like others: this network, loopback, link-local, and multicast with all above it.
+const SPECIAL: [Subnet; 4] = [
+    Subnet::around(Ipv4Addr::UNSPECIFIED, 8),
+    Subnet::around(Ipv4Addr::LOCALHOST, 8),
+    Subnet::around(Ipv4Addr::new(169, 254, 0, 0), 16),
+    Subnet::around(Ipv4Addr::new(224, 0, 0, 0), 3),
+];
 
 /// What all nodes must agree on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +62,31 @@ impl Default for NetworkSettings {
 }
 
 impl NetworkSettings {
+    /// Returns all errors of the range, each with what to do.
+    pub fn check(&self) -> Vec<String> {
+        let special = SPECIAL.iter().filter(|special| special.overlaps(self.range));
+        let mut errors: Vec<String> =
+            special.map(|special| format!("must not overlap {special}: take a private range, such as 10.208.0.0/12")).collect();
+        if self.range.prefix() < 8 {
+            errors.push("must have a prefix of at least 8".to_owned());
+        } else if self.range.prefix() > self.node_prefix {
+            errors.push(format!("is smaller than one subnet with node_prefix {}: take a shorter prefix", self.node_prefix));
+        }
+        errors
+    }
+
+    /// Whether both divide the same range into the same subnets.
+    pub fn has_same_subnets(&self, other: &Self) -> bool {
+        (self.range, self.node_prefix) == (other.range, other.node_prefix)
+    }
+
+    /// Reverses [`NetworkSettings::subnet`]. `None`: no node can have this subnet.
+    pub(crate) fn subnet_index(&self, subnet: Subnet) -> Option<u32> {
+        let offset = subnet.address().to_bits().checked_sub(self.range.address().to_bits())?;
+        let index = offset.checked_shr(32u8.saturating_sub(self.node_prefix).into())?;
+        (subnet.prefix() == self.node_prefix && index < self.subnet_count()).then_some(index)
+    }
+
     /// How many nodes can get a subnet.
     pub fn subnet_count(&self) -> u32 {
         self.node_prefix.checked_sub(self.range.prefix()).and_then(|bits| 1u32.checked_shl(bits.into())).unwrap_or(0)
@@ -58,5 +96,13 @@ impl NetworkSettings {
     pub fn subnet(&self, index: u32) -> Subnet {
         let offset = u64::from(index) << 32u8.saturating_sub(self.node_prefix);
         Subnet::around(self.range.host(offset as u32), self.node_prefix)
+    }
+}
+
+impl fmt::Display for NetworkSettings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { range, node_prefix, transport, port, mtu } = self;
+        write!(f, "range {range}, node_prefix {node_prefix}, transport {}, port {port}", transport.as_str())?;
+        mtu.map_or(Ok(()), |mtu| write!(f, ", mtu {mtu}"))
     }
 }

@@ -35,6 +35,7 @@ impl ClusterState {
     }
 
     pub(super) fn admit_agent(&mut self, info: &AgentInfo, at: Timestamp, events: &mut EventSink) -> Result<(), Rejection> {
+        self.record_network_of(info, at, events);
         if let Some(agent) = self.agents.get_mut(&info.id).filter(|agent| agent.is_up()) {
             // Neither a change of the ports that other programs use is an event, nor that a newer cluster version knows what the
             // agent supports.
@@ -51,10 +52,12 @@ impl ClusterState {
             };
             let has_changed = agent.info.used_ports != info.used_ports
                 || supported(&agent.info) != supported(info)
-                || agent.info.abilities != info.abilities;
+                || agent.info.abilities != info.abilities
+                || agent.info.network != info.network;
             let known = Arc::make_mut(&mut agent.info);
             known.used_ports.clone_from(&info.used_ports);
             known.abilities.clone_from(&info.abilities);
+            known.network.clone_from(&info.network);
             [
                 known.runs_framework_tasks,
                 known.supports_volumes,
@@ -79,6 +82,7 @@ impl ClusterState {
             admitted_at: at,
             cordon: None,
             reservations: BTreeMap::new(),
+            addresses: None,
         });
         agent.info = Arc::new(info.clone());
         agent.reachability = Reachability::Up;
@@ -230,6 +234,7 @@ impl ClusterState {
         }
         self.index.draining.remove(id);
         self.forget_discarded(id);
+        self.release_subnet(id);
         let agent = self.agents.remove(id).expect("checked above");
         self.update_consumption(id);
         self.index.move_host(id, Some(&agent.info.host), None);

@@ -14,6 +14,7 @@ use crate::ids::{
 };
 use crate::job::{AttemptReport, Job, Run, Skipped, StopReason};
 use crate::join_token::{JoinToken, NodeRole};
+use crate::network::{NetworkSettings, Subnet};
 use crate::notice::{Alarm, Notice, Receipt, Subject};
 use crate::notifier::Notifier;
 use crate::ownership::Ownership;
@@ -63,6 +64,11 @@ pub enum Command {
     ChangeReservation { agent: AgentId, changes: Vec<ReservationChange>, by: Option<FrameworkId>, at: Timestamp },
     /// Deletes, moves or imports volumes of apps and jobs, or makes a step of that.
     ChangeVolumes { change: Box<VolumeChange>, at: Timestamp },
+    /// Starts the cluster network, or changes its settings. With another range or `node_prefix` all agents lose their subnets, so that
+    /// is rejected while a task has an address.
+    SetNetwork { settings: NetworkSettings, at: Timestamp },
+    /// Gives an agent a subnet of the cluster network. Rejected if it has one, or if the subnet is not free.
+    AssignSubnet { agent: AgentId, subnet: Subnet, at: Timestamp },
     /// Sets the replicated limits.
     SetBounds { bounds: Bounds, at: Timestamp },
     /// Masters write the log and snapshots in the format of a newer version from now on. Rejected unless it is newer.
@@ -264,6 +270,8 @@ impl Command {
             | Self::CordonAgent { at, .. }
             | Self::ChangeReservation { at, .. }
             | Self::ChangeVolumes { at, .. }
+            | Self::SetNetwork { at, .. }
+            | Self::AssignSubnet { at, .. }
             | Self::SetBounds { at, .. }
             | Self::RaiseVersion { at, .. }
             | Self::ChangeApps { at, .. }

@@ -50,6 +50,7 @@ impl Command {
                 used.add_if(changes.iter().any(|change| change.has_custom_resources()), Feature::CustomResources);
             }
             Self::ChangeVolumes { .. } => used.add(Feature::Volumes),
+            Self::SetNetwork { .. } | Self::AssignSubnet { .. } => used.add(Feature::ClusterNetwork),
             Self::SetBounds { bounds, .. } => used.add_if(bounds.state_bytes.is_some(), Feature::StateSizeLimit),
             Self::ChangeApps { changes, .. } => {
                 used.add_if(changes.iter().any(|change| change.ownership.is_some()), Feature::Owners);

@@ -96,7 +96,7 @@ use crate::ids::{
 use crate::instance::Instance;
 use crate::job::{Job, JobRecord, Run};
 use crate::join_token::JoinToken;
-use crate::network::{NetworkSettings, Subnet};
+use crate::network::{NetworkSettings, Numbers, Subnet};
 use crate::notice::{Alarm, Outbox};
 use crate::notifier::Notifier;
 use crate::ownership::Ownership;
@@ -235,8 +235,11 @@ pub struct ClusterState {
     /// The settings of the cluster network. `None` until something has used it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<NetworkSettings>,
-    /// The subnets of agents on the cluster network.
-    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    /// Which [subnets](NetworkSettings::subnet) of its range are free.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub subnet_numbers: Arc<Numbers>,
+    /// An index of the [subnets of agents](Agent::addresses). Unlike their records, it does not change with each launch.
+    #[serde(skip)]
     pub subnets: Table<AgentId, Subnet>,
     #[serde(skip)]
     index: Index,
@@ -363,6 +366,8 @@ impl ClusterState {
                 self.change_reservations(agent, changes, by.as_ref(), events)
             }
             Command::ChangeVolumes { change, at: _ } => self.change_volumes(change, events),
+            Command::SetNetwork { settings, at: _ } => self.set_network(*settings, events),
+            Command::AssignSubnet { agent, subnet, at: _ } => self.assign_subnet(agent, *subnet, events),
             Command::SetBounds { bounds, at: _ } => {
                 self.set_bounds(*bounds);
                 Ok(())
@@ -437,6 +442,8 @@ impl ClusterState {
     /// Rebuilds the indexes, which are not stored. Must be called once after decoding.
     pub fn rebuild_indexes(&mut self) {
         self.index = Index::default();
+        self.subnets =
+            self.agents.iter().filter_map(|(id, agent)| Some((id.clone(), agent.addresses.as_ref()?.subnet))).collect();
         let draining = self.agents.iter().filter(|(_, agent)| agent.drain().is_some());
         self.index.draining = draining.map(|(id, _)| id.clone()).collect();
         for task in self.tasks.values() {

@@ -90,6 +90,8 @@ impl ClusterState {
             | Command::SetQuotas { .. }
             | Command::CordonAgent { .. }
             | Command::ChangeVolumes { .. }
+            | Command::SetNetwork { .. }
+            | Command::AssignSubnet { .. }
             | Command::SetBounds { .. }
             | Command::RaiseVersion { .. }
             | Command::AdvanceDeployment { .. }

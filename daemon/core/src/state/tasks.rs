@@ -53,6 +53,7 @@ impl ClusterState {
         if !launch.spec.volumes.iter().all(|mount| has_volume(&mount.volume)) {
             return Err(Rejection::Stale(format!("a volume of agent {}", launch.agent)));
         }
+        Self::check_address(agent, launch)?;
         self.check_secrets(&launch.spec.options)?;
         let (host, address) = (agent.info.host.clone(), agent.info.address);
         self.check_needed(launch)?;
@@ -104,6 +105,7 @@ impl ClusterState {
         }
         self.start_status_updates(&task);
         self.record_volumes(&task, at);
+        self.take_address(&task);
         self.insert_task(task);
         self.raise_generation(&launch.agent);
         Ok(())
@@ -227,6 +229,7 @@ impl ClusterState {
         events: &mut EventSink,
     ) -> Result<(), Rejection> {
         let has_task_times = self.has(Feature::TaskTimes);
+        self.release_lost_addresses(agent, status, events.at);
         // A status of an unknown task, with an old number or from the wrong agent has no effect. It still counts as applied, so
         // that the agent gets its acknowledgement and stops sending it.
         let Some(task) = self.tasks.get(&status.task).filter(|task| task.agent == *agent) else { return Ok(()) };
@@ -329,6 +332,7 @@ impl ClusterState {
             self.record_volume_use(id, None);
         }
         let Some(mut task) = self.take_task(id) else { return };
+        self.release_address(&task, status.is_none());
         // The index only has the free resources of reachable agents.
         if self.index.free.contains_key(&task.agent) {
             self.update_free(&task.agent);

@@ -5,6 +5,7 @@ use super::values::{
     absolute, address, fit, host_and_port, meant_as_milliseconds, size_within, span, unless_off, unreachable_address,
 };
 use drover_core::ids::Role;
+use drover_core::network::{NODE_PREFIXES, NetworkSettings, Subnet, Transport};
 use drover_core::state::Bounds;
 use drover_master::{Anonymous, ApiAccess, Limits, MasterConfig, Protection, Retention};
 use std::convert::identity;
@@ -47,6 +48,7 @@ pub(super) fn master(reader: &mut Reader<'_>, name: &str, advertised: Option<&st
         agent_timeout: reader.value("agent_timeout", default.agent_timeout, duration),
         agent_heartbeat: reader.value("agent_heartbeat", default.agent_heartbeat, duration),
         offer_timeout: reader.value("offer_timeout", default.offer_timeout, span),
+        network: reader.table("network", network),
         history: reader.table("history", |reader| retention(reader, default.history)),
         limits: reader.table("limits", |reader| limits(reader, default.limits)),
         weights_milli: reader
@@ -104,6 +106,24 @@ fn api_access(reader: &mut Reader<'_>) -> ApiAccess {
         None => Protection::Default,
     };
     ApiAccess { anonymous, names, protection }
+}
+
+fn network(reader: &mut Reader<'_>) -> NetworkSettings {
+    let default = NetworkSettings::default();
+    let prefixes = u64::from(*NODE_PREFIXES.start())..=u64::from(*NODE_PREFIXES.end());
+    let settings = NetworkSettings {
+        range: reader.value("range", default.range, |value| text(value)?.parse::<Subnet>().map_err(|error| error.0)),
+        node_prefix: reader.value("node_prefix", default.node_prefix.into(), count(prefixes)) as u8,
+        transport: reader.value("transport", default.transport, |value| match value.as_str() {
+            Some("wireguard") => Ok(Transport::Wireguard),
+            Some("routes") => Ok(Transport::Routes),
+            _ => Err("must be \"wireguard\" or \"routes\"".to_owned()),
+        }),
+        port: reader.value("port", default.port.into(), count(1..=65_535)) as u16,
+        mtu: reader.optional("mtu", count(576..=9000)).map(|mtu| mtu as u16),
+    };
+    settings.check().into_iter().for_each(|why| reader.error("range", why));
+    settings
 }
 
 fn retention(reader: &mut Reader<'_>, default: Retention) -> Retention {

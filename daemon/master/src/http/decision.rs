@@ -226,6 +226,8 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::SetQuotas { .. }
         | Command::ChangeReservation { .. }
         | Command::ChangeVolumes { .. }
+        | Command::SetNetwork { .. }
+        | Command::AssignSubnet { .. }
         | Command::SetBounds { .. }
         | Command::RaiseVersion { .. }
         | Command::PutContents { .. }
@@ -281,6 +283,8 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::CordonAgent { .. }
         | Command::ChangeReservation { .. }
         | Command::ChangeVolumes { .. }
+        | Command::SetNetwork { .. }
+        | Command::AssignSubnet { .. }
         | Command::SetBounds { .. }
         | Command::RaiseVersion { .. }
         | Command::ChangeApps { .. }

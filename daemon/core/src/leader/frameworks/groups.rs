@@ -18,6 +18,11 @@ impl Scheduler {
         info: &GroupInfo,
         launches: &mut Launches<'_>,
     ) -> Result<(), LaunchError> {
+        if info.tasks.iter().any(|task| task.options.network.is_some()) {
+            let why = "the tasks of a group cannot share an address of the cluster network: remove network_infos, or launch \
+                       them one by one";
+            return Err(LaunchError::InvalidGroup(why.to_owned()));
+        }
         let executor = info.custom.as_ref().map(|custom| &custom.executor);
         if executor.is_some() && !accepted.agent.info.runs_executor_groups {
             return Err(LaunchError::InvalidGroup(format!(

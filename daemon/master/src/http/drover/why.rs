@@ -423,6 +423,7 @@ fn to_node_reason(reason: &NoMatchReason) -> NodeReason {
         NoMatchReason::Systemd { .. } => "systemd",
         NoMatchReason::Privilege { .. } => "permission",
         NoMatchReason::Lacks(ability) => ability.as_str(),
+        NoMatchReason::Network(_) => "cluster-network",
         NoMatchReason::Nix => "nix",
         NoMatchReason::Tasks { .. } => "tasks",
         NoMatchReason::Quota { .. } => "quota",
