@@ -11,6 +11,7 @@ use drover_core::ability::Ability;
 use drover_core::agent::{AgentInfo, unreserved};
 use drover_core::app::KILL_GRACE_DEFAULT;
 use drover_core::ids::{AgentId, TaskId};
+use drover_core::network::NodeNetwork;
 use drover_core::node::{AgentState, Effect, Keepalive, MasterDetector, ProbeSchedule};
 use drover_core::resources::{Ports, Scalars};
 use drover_core::time::Millis;
@@ -158,6 +159,7 @@ impl Machine {
             runs_framework_tasks: true,
             supports_volumes: true,
             abilities: Ability::names_of_this_release(),
+            network: Some(NodeNetwork::default()),
             ..AgentInfo::new(self.id(), format!("n{}", self.number))
         }
     }

@@ -9,10 +9,12 @@ use crate::plan::{Checker, Program, QUOTA_ROLES, Request};
 use drover_core::agent::{Cordon, Drain};
 use drover_core::app::{App, Constraint, Operator, PortDefinition, UnreachableStrategy, UpgradeStrategy};
 use drover_core::change::{self, Edit};
+use drover_core::container::PortMapping;
 use drover_core::health::{Checks, HealthCheck, Probe};
 use drover_core::ids::{AppId, DeploymentId, JobName, NotifierName, Role};
 use drover_core::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, Trigger};
 use drover_core::job_change::{self, Children};
+use drover_core::network::ClusterNetwork;
 use drover_core::notifier::{Channel, Format, Notifier, Notify, Setting};
 use drover_core::notifier_change;
 use drover_core::quota::{Limit, Quota};
@@ -23,6 +25,7 @@ use drover_core::runs;
 use drover_core::schedule;
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::task;
+use drover_core::task_options::TaskOptions;
 use drover_core::time::{Millis, Timestamp};
 use drover_core::written_paths::SHARED_LABEL;
 use std::collections::{BTreeMap, BTreeSet};
@@ -177,11 +180,14 @@ fn define_app(request: &Request) -> App {
         checker,
         writes,
         mounts,
+        on_network,
     } = request
     else {
         unreachable!("called only for apps")
     };
     let unique = unique.then(|| Constraint { field: "hostname".into(), operator: Operator::Unique, value: None });
+    let mappings = vec![PortMapping { host_port: 0, container_port: 80, protocol: "tcp".into() }];
+    let network = on_network.then(|| ClusterNetwork { mappings, ..ClusterNetwork::default() });
     let backoff = drover_core::app::Backoff { initial: Millis(1000), factor_milli: 2000, max: BACKOFF_MAX };
     App {
         instances: *instances,
@@ -198,7 +204,7 @@ fn define_app(request: &Request) -> App {
         env: store_path_of(*app),
         properties: writes.then(|| ("ReadWritePaths".to_owned(), format!("/srv/app{app}"))).into_iter().collect(),
         checks: Checks { health: checker.map(health_check).into_iter().collect(), readiness: None },
-        options: volumes::options(mounts),
+        options: TaskOptions { network, ..volumes::options(mounts) },
         ..App::new(app_id(*app), task_program(*program))
     }
 }
@@ -243,8 +249,20 @@ pub(crate) fn task_program(program: Program) -> task::Program {
 }
 
 fn define_job(request: &Request, now: Timestamp) -> Job {
-    let Request::PutJob { job, times, every_s, parents, program, retries, epsilon_s, concurrent, disabled, mounts, policies } =
-        request
+    let Request::PutJob {
+        job,
+        times,
+        every_s,
+        parents,
+        program,
+        retries,
+        epsilon_s,
+        concurrent,
+        disabled,
+        mounts,
+        on_network,
+        policies,
+    } = request
     else {
         unreachable!("called only for jobs")
     };
@@ -267,7 +285,7 @@ fn define_job(request: &Request, now: Timestamp) -> Job {
         // No client sends a callback.
         run_time_max: policies.is_async.then_some(Millis::from_secs(20)),
         policies: (**policies).clone().into(),
-        options: volumes::options(mounts).into(),
+        options: TaskOptions { network: on_network.then(ClusterNetwork::default), ..volumes::options(mounts) }.into(),
         changed_at: now,
         ..Job::new(job_name(*job), trigger, task_program(*program))
     }

@@ -71,11 +71,15 @@ pub enum Mutant {
     RemakesVolumes,
     /// `apply` records each task as one that only reads its volumes.
     SharesVolumes,
+    /// `apply` frees the address of a task when it is expunged.
+    FreesLostAddresses,
+    /// `apply` makes the backlog of a job an hour longer.
+    ExtendsBacklogs,
 }
 
 impl Mutant {
     /// All mutants with their names on the command line.
-    pub const ALL: [(&'static str, Mutant); 17] = [
+    pub const ALL: [(&'static str, Mutant); 19] = [
         ("acts-first", Mutant::ActsFirst),
         ("never-syncs", Mutant::NeverSyncs),
         ("takes-old-assignments", Mutant::TakesOldAssignments),
@@ -93,6 +97,8 @@ impl Mutant {
         ("deletes-orphans", Mutant::DeletesOrphans),
         ("remakes-volumes", Mutant::RemakesVolumes),
         ("shares-volumes", Mutant::SharesVolumes),
+        ("frees-lost-addresses", Mutant::FreesLostAddresses),
+        ("extends-backlogs", Mutant::ExtendsBacklogs),
     ];
 }
 
@@ -153,6 +159,8 @@ pub struct Coverage {
     pub lost_messages: u64,
     pub recovered_node_losses: u64,
     pub kept_instances: u64,
+    /// Tasks with an address of the cluster network.
+    pub addresses: u64,
     pub returns_to_volumes: u64,
     pub moved_volumes: u64,
     pub deleted_volumes: u64,
@@ -180,7 +188,7 @@ impl Coverage {
         sum!(events virtual_ms entries leaders decisions sessions snapshots snapshots_installed acknowledged reads);
         sum!(unsupported_versions version_raises rejected_raises fired_slots agent_starts goodbyes crashes_during_writes);
         sum!(disk_failures stale_assignments starts executed left_processes stops journal_queries fetches lost_messages);
-        sum!(recovered_node_losses kept_instances probes notices unhealthy drained_tasks);
+        sum!(recovered_node_losses kept_instances addresses probes notices unhealthy drained_tasks);
         sum!(returns_to_volumes moved_volumes deleted_volumes skipped_slots stopped_runs repaired_runs);
         sum!(offers rescinds framework_tasks not_launched group_kills updates removed_frameworks);
         self.longest_recovery_ms = self.longest_recovery_ms.max(other.longest_recovery_ms);
@@ -217,6 +225,7 @@ pub fn run(plan: &Plan, options: Options) -> Report {
     let mut coverage = std::mem::take(&mut world.coverage);
     (coverage.virtual_ms, coverage.entries) = (world.now, world.reference.index());
     (coverage.returns_to_volumes, coverage.moved_volumes, coverage.deleted_volumes) = world.reference.volumes.counts;
+    coverage.addresses = world.reference.addresses.count();
     (coverage.fired_slots, coverage.kept_instances) = (world.reference.slots_fired, world.reference.kept_instances);
     (coverage.skipped_slots, coverage.stopped_runs, coverage.repaired_runs) = world.reference.policy_counts;
     coverage.group_kills = world.reference.group_kills;

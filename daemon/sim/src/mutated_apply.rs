@@ -1,7 +1,9 @@
 //! The mutants that are errors of `apply`. Masters and the reference model have the same error, so their states stay equal.
 
 use crate::Mutant;
+use drover_core::network::Addresses;
 use drover_core::state::{Applied, ClusterState, Command};
+use drover_core::time::Millis;
 use drover_core::volume::{Volume, VolumeOwner};
 use std::sync::Arc;
 
@@ -9,7 +11,24 @@ use std::sync::Arc;
 pub(crate) fn apply(state: &mut ClusterState, command: &Command, mutant: Option<Mutant>) -> Applied {
     let applied = state.apply(command);
     let volumes = |state: &ClusterState| state.volumes.values().cloned().collect::<Vec<Volume>>();
-    match mutant.filter(|_| applied.result.is_ok() && !state.volumes.is_empty()) {
+    match mutant.filter(|_| applied.result.is_ok()) {
+        Some(Mutant::FreesLostAddresses) if matches!(command, Command::ExpungeTask { .. }) => {
+            for (id, subnet) in &state.subnets.clone() {
+                if state.tasks_of_agent(id).all(|task| task.spec.cluster_address().is_none())
+                    && let Some(agent) = state.agents.get_mut(id)
+                {
+                    agent.addresses = Some(Arc::new(Addresses::new(*subnet)));
+                }
+            }
+        }
+        Some(Mutant::ExtendsBacklogs) => {
+            if let Command::StartRun { run, .. } = command
+                && let Some(entry) = state.jobs.get_mut(&run.job)
+            {
+                entry.record.backlog_until = entry.record.backlog_until.map(|end| end + Millis::from_secs(3600));
+            }
+        }
+        _ if state.volumes.is_empty() => return applied,
         Some(Mutant::DeletesOrphans) => {
             for volume in volumes(state) {
                 if matches!(&volume.owner, VolumeOwner::App(app) if !state.apps.contains_key(app)) {

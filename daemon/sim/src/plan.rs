@@ -153,6 +153,9 @@ pub enum Request {
         writes: bool,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         mounts: Vec<Mount>,
+        /// Whether its tasks are on the cluster network.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        on_network: bool,
     },
     /// Changes the number of instances.
     Scale { app: u8, instances: u32 },
@@ -177,6 +180,9 @@ pub enum Request {
         disabled: bool,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         mounts: Vec<Mount>,
+        /// Whether its tasks are on the cluster network.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        on_network: bool,
         #[serde(default)]
         policies: Box<Policies>,
     },

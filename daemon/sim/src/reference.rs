@@ -2,6 +2,7 @@
 //! what masters and agents know. The invariants are checked against it; each one that needs a function has the name of that
 //! function.
 
+mod addresses;
 mod frameworks;
 mod notices;
 mod policies;
@@ -35,6 +36,7 @@ use std::rc::Rc;
 
 use crate::raft::Entry;
 use crate::systemd::Systemd;
+use addresses::Addresses;
 use frameworks::tasks_of_a_removed_framework_are_killed;
 use notices::Notices;
 use volumes::Volumes;
@@ -73,6 +75,7 @@ pub(crate) struct Reference {
     /// The generation in the ledger of each agent.
     generations: BTreeMap<AgentId, u64>,
     pub(crate) frameworks: FrameworkRecords,
+    pub(crate) addresses: Addresses,
     pub(crate) writers: Writers,
     pub(crate) notices: Notices,
     pub(crate) volumes: Volumes,
@@ -157,6 +160,7 @@ impl Reference {
         }
         command.members().iter().try_for_each(|command| self.writers.committed(command, &self.state))?;
         self.events.iter_mut().for_each(|events| events.extend_from_slice(&applied.events));
+        policies::backlogs_end_as_stated(command, &state_before, &self.state)?;
         self.notices.committed(command, &state_before);
         self.volumes.committed(command, &state_before, &self.state)?;
         let rest = self.frameworks.rest_of_failed_groups(&self.state, &applied.events)?;
@@ -177,6 +181,7 @@ impl Reference {
             if let Workload::Framework { framework, task, .. } = &launch.spec.workload {
                 self.frameworks.launched(framework, task)?;
             }
+            self.addresses.launched(launch, &self.state)?;
             resources_are_never_over_committed(&self.state, &launch.agent)?;
             nothing_is_launched_on_a_cordoned_agent(&state_before, &launch.agent)?;
             no_role_exceeds_its_limit(&self.state, &launch.task)?;

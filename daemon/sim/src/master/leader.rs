@@ -13,6 +13,7 @@ use drover_core::ids::{AgentId, OfferId};
 use drover_core::leader::frameworks::FrameworkEvent;
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{Next, REJECTED_PAUSE, Scheduler};
+use drover_core::network::NetworkSettings;
 use drover_core::state::Command;
 use drover_core::time::Millis;
 use std::collections::BTreeSet;
@@ -47,7 +48,12 @@ impl World {
         let Some(proc) = &mut self.masters[number].proc else { return false };
         let input = Input { term: proc.terms, applied: proc.applied, registrations: proc.registrations };
         let mut scheduler = match std::mem::replace(&mut proc.phase, Phase::Idle) {
-            Phase::Idle if proc.leads => Box::new(Scheduler::new(Millis(AGENT_TIMEOUT), Millis(RESTART_PAUSE), now)),
+            Phase::Idle if proc.leads => {
+                let mut scheduler = Box::new(Scheduler::new(Millis(AGENT_TIMEOUT), Millis(RESTART_PAUSE), now));
+                // With 28 addresses on a node, they are reused during a run.
+                scheduler.set_network(NetworkSettings { node_prefix: 27, ..NetworkSettings::default() });
+                scheduler
+            }
             Phase::Idle => return false,
             phase @ Phase::Proposing { .. } => {
                 proc.phase = phase;

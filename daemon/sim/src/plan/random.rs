@@ -50,6 +50,7 @@ impl Plan {
         operators::add_requests(agents, faults_end_at, &mut requests, &mut Rng::new(seed ^ 0x009e_4a70_25aa));
         volumes::add_requests(agents, faults_end_at, &mut requests, &mut Rng::new(seed ^ 0x0f01_0e55_da7a));
         policies::add_requests(faults_end_at, &mut requests, &mut Rng::new(seed ^ 0x0090_11c1_e536));
+        add_network(&mut requests, &mut Rng::new(seed ^ 0x00ad_d4e5_5e50));
         if Rng::new(seed ^ 0x00c0_ffee_4ee9).chance(100) {
             change_strategy(&mut requests);
         }
@@ -125,6 +126,16 @@ fn add_writer(requests: &mut [(Ms, Request)], rng: &mut Rng) {
     }
 }
 
+/// Puts most definitions of some plans on the cluster network.
+fn add_network(requests: &mut [(Ms, Request)], rng: &mut Rng) {
+    let is_used = rng.chance(400);
+    for (_, request) in requests {
+        if let Request::PutApp { on_network, .. } | Request::PutJob { on_network, .. } = request {
+            *on_network = is_used && rng.chance(800);
+        }
+    }
+}
+
 fn add_health_check(request: &mut Request, faults_end_at: Ms, rng: &mut Rng) {
     if let Request::PutApp { checker, .. } = request
         && rng.chance(300)
@@ -157,6 +168,7 @@ fn isolate_during_long_run(
             concurrent: false,
             disabled: false,
             mounts: Vec::new(),
+            on_network: false,
             policies: Box::default(),
         },
     ));
@@ -192,6 +204,7 @@ fn put_app(app: u8, rng: &mut Rng) -> Request {
         checker: None,
         writes: false,
         mounts: Vec::new(),
+        on_network: false,
     }
 }
 
@@ -212,6 +225,7 @@ fn put_job(job: u8, rng: &mut Rng) -> Request {
         concurrent: rng.chance(300),
         disabled: rng.chance(100),
         mounts: Vec::new(),
+        on_network: false,
         policies: Box::default(),
     }
 }

@@ -46,6 +46,31 @@ pub(super) fn no_pool_exceeds_its_size(before: &ClusterState, job: &JobName) -> 
     Ok(())
 }
 
+/// A backlog starts with the run of a slot if the next one is due too, and consists of the slots that are due then. It stays until a
+/// slot after it runs, or the policies change. The judge of decisions relies on this invariant when it reads the end from the state.
+pub(super) fn backlogs_end_as_stated(command: &Command, before: &ClusterState, after: &ClusterState) -> Result<(), Violation> {
+    for (name, old, new) in after.jobs.changes_since(&before.jobs) {
+        let Some(JobEntry { job, record }) = new else { continue };
+        let has_backlogs = job.policies.missed == Missed::All && job.policies.overlap == Overlap::Skip && !job.concurrent;
+        let kept = old.filter(|old| has_backlogs && old.job.policies == job.policies);
+        let mut end = kept.and_then(|old| old.record.backlog_until);
+        for command in command.members() {
+            if let Command::StartRun { run, next, at, .. } = command
+                && (has_backlogs && run.job == *name && run.cause == Cause::Slot)
+                && end.is_none_or(|end| end < run.slot)
+            {
+                let delay = job.due_at(run.slot).since(run.slot);
+                end = next.filter(|next| job.due_at(*next) <= *at).map(|_| *at - delay);
+            }
+        }
+        if record.backlog_until != end {
+            let details = format!("{name}: it ends at {:?}, not at {end:?}", record.backlog_until);
+            return Err(("a backlog only has the slots that were due at its start", details));
+        }
+    }
+    Ok(())
+}
+
 fn job_of<'a>(state: &'a ClusterState, command: &'a Command) -> Option<&'a JobName> {
     match command {
         Command::StartRun { run, .. } => Some(&run.job),
@@ -204,7 +229,7 @@ impl<'a> Judge<'a> {
         (!self.job.concurrent).then_some(self.job.policies.overlap)
     }
 
-    /// The end of the slots that `missed` has already let run.
+    /// The end of the slots that `missed` has already let run. [`backlogs_end_as_stated`] has checked it.
     fn backlog_until(&self) -> Option<Timestamp> {
         self.state.jobs[&self.job.name].record.backlog_until
     }
