@@ -12,6 +12,9 @@ mod scope;
 mod settings;
 mod subnet;
 
+#[cfg(test)]
+mod tests;
+
 pub use addresses::Addresses;
 pub(crate) use addresses::{Holder, Lost};
 pub use numbers::Numbers;

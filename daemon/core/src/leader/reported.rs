@@ -239,7 +239,10 @@ mod tests {
             privileged: many(),
             devices: many().into_iter().map(|name| (name, ["/".to_owned()].into())).collect(),
         });
+        let public_key = Some("a=\n[Peer]".to_owned());
+        said.network = Some(crate::network::NodeNetwork { public_key, endpoint: None, problem: Some(long()) });
         limit_info(&mut said);
+        assert_eq!(said.network.as_ref().unwrap().public_key, None);
         assert_eq!(said.host, "€".repeat(HOST_BYTES_MAX / 3));
         assert_eq!(said.resources.total(), RESOURCES_MAX);
         assert_eq!(said.resources.ports[&Pool::unreserved()].ranges(), [(1, 6)]);

@@ -28,6 +28,7 @@ mod explain;
 mod fairness;
 mod frameworks;
 mod health;
+mod network;
 mod notices;
 mod one_writer;
 mod placement;
@@ -350,6 +351,8 @@ fn edit_app(
 
 /// The same leader without what it derived from the state.
 fn from_nothing(scheduler: &Scheduler) -> Scheduler {
+    let mut new = Scheduler::new(AGENT_TIMEOUT, RESTART_PAUSE, scheduler.decided_at);
+    new.set_network(scheduler.subnets.configured);
     Scheduler {
         launch_bytes_max: scheduler.launch_bytes_max,
         proposal_bytes_max: scheduler.proposal_bytes_max,
@@ -357,7 +360,7 @@ fn from_nothing(scheduler: &Scheduler) -> Scheduler {
         edges: scheduler.edges.clone(),
         released_ports: Arc::clone(&scheduler.released_ports),
         fetch_locations: scheduler.fetch_locations.clone(),
-        ..Scheduler::new(AGENT_TIMEOUT, RESTART_PAUSE, scheduler.decided_at)
+        ..new
     }
 }
 

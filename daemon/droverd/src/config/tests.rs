@@ -52,6 +52,17 @@ fn devices_are_counted_as_resources() {
 }
 
 #[test]
+fn the_cluster_network_is_configured_or_has_all_its_errors() {
+    let text = "[master.network]\nrange = '172.20.0.0/16'\nnode_prefix = 24\ntransport = 'routes'\nport = 51820\nmtu = 1400";
+    let network = parse(text, &[]).unwrap().master.unwrap().network;
+    assert_eq!(network.to_string(), "range 172.20.0.0/16, node_prefix 24, transport routes, port 51820, mtu 1400");
+    let errors =
+        errors_in("[master.network]\nrange = '127.0.0.0/24'\nnode_prefix = 30\ntransport = 'vxlan'\nport = 0\nmtu = 9");
+    let keys: Vec<&str> = errors.iter().filter_map(|error| error.strip_prefix("master.network.")?.split(':').next()).collect();
+    assert_eq!(keys, ["node_prefix", "transport", "port", "mtu", "range", "range"], "{errors:?}");
+}
+
+#[test]
 fn images_are_configured_or_disabled() {
     let images = |text: &str| parse(&format!("[agent.images]\n{text}"), &[]).unwrap().agent.unwrap().images;
     assert_eq!(images("enable = false"), None);

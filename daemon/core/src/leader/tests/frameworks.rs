@@ -17,6 +17,7 @@ use proptest::prelude::*;
 mod custom;
 mod groups;
 mod images;
+mod network;
 mod reservations;
 
 const START: Timestamp = Timestamp(1_000_000);

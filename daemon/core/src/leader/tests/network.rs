@@ -1,0 +1,222 @@
+//! Subnets and addresses of the cluster network.
+
+use super::*;
+use crate::job_change::{DefinitionRules, plan_put};
+use crate::leader::burst::BURST_MIN;
+use crate::leader::placement_preview;
+use crate::network::{ClusterNetwork, NoAddress, NodeNetwork, Subnet};
+use crate::state::Rejection;
+
+fn subnet(text: &str) -> Subnet {
+    text.parse().unwrap()
+}
+
+/// Subnets with 12 addresses.
+fn small(range: &str) -> NetworkSettings {
+    NetworkSettings { range: subnet(range), node_prefix: 28, ..NetworkSettings::default() }
+}
+
+/// Able agents, and a range with two subnets.
+fn cluster(hosts: &[&str]) -> Sim {
+    let mut sim = Sim::new(&[]);
+    sim.scheduler.set_network(small("10.9.0.0/27"));
+    hosts.iter().for_each(|host| join(&mut sim, host));
+    sim
+}
+
+fn join(sim: &mut Sim, host: &str) {
+    sim.connect(host);
+    admit(sim, host, |info| info.network = Some(NodeNetwork::default()));
+}
+
+fn admit(sim: &mut Sim, host: &str, edit: impl FnOnce(&mut AgentInfo)) {
+    let mut info = Box::new(AgentInfo::clone(&sim.state.agents[host].info));
+    edit(&mut info);
+    assert_eq!(sim.apply(Command::AdmitAgent { info, at: sim.now }).result, Ok(()));
+}
+
+/// Defines a small app on the network, and lets the leader act.
+fn run(sim: &mut Sim, path: &str, instances: u32) {
+    let edit = |app: &mut App| {
+        (app.instances, app.resources.cpus_milli, app.ports) = (instances, 10, Vec::new());
+        app.options.network = Some(ClusterNetwork::default());
+    };
+    sim.put_app(path, edit, true);
+    sim.settle();
+}
+
+/// The last bytes of the addresses of an app's instances.
+fn hosts_of(sim: &Sim, path: &str) -> Vec<u8> {
+    let tasks = sim.state.tasks_of_app(&AppId::parse(path).unwrap());
+    let mut hosts: Vec<u8> = tasks.map(|task| task.spec.cluster_address().unwrap().octets()[3]).collect();
+    hosts.sort_unstable();
+    hosts
+}
+
+fn reasons_on(sim: &Sim, host: &str) -> Vec<NoMatchReason> {
+    sim.waiting().1.remove(host).unwrap()
+}
+
+#[test]
+fn the_first_definition_starts_the_network_and_later_tasks_get_its_names() {
+    let mut sim = cluster(&["a1"]);
+    sim.connect("b1");
+    sim.put_app("/before", |app| app.instances = 2, false);
+    sim.settle();
+    assert!(sim.state.network.is_none() && sim.state.subnets.is_empty());
+    let mut app = web(&AppId::parse("/web").unwrap());
+    app.options.network = Some(ClusterNetwork::default());
+    let preview: Vec<_> = placement_preview::for_app(&sim.state, &app, false).into_iter().map(|(_, why)| why).collect();
+    assert_eq!(preview, [vec![], vec![NoMatchReason::Lacks(crate::ability::Ability::ClusterNetwork)]]);
+
+    run(&mut sim, "/web", 2);
+    assert_eq!(sim.state.subnets, [(AgentId::new("a1"), subnet("10.9.0.0/28"))].into());
+    assert_eq!(hosts_of(&sim, "/web"), [3, 4]);
+    sim.put_app("/after", |app| app.instances = 2, false);
+    sim.settle();
+    for task in sim.state.tasks.values() {
+        assert_eq!(task.spec.options.has_cluster_names, (task.spec.workload.name(), &*task.host) == ("/after", "a1"));
+        let address = task.spec.cluster_address().map(|address| address.to_string());
+        assert_eq!(task.spec.env.get("MESOS_CONTAINER_IP"), address.as_deref());
+    }
+}
+
+#[test]
+fn an_instance_gets_its_address_again_and_others_the_longest_unused() {
+    let mut sim = cluster(&["a1"]);
+    for (path, instances) in [("/x", 1), ("/y", 1), ("/z", 1), ("/rest", 8), ("/y", 0), ("/z", 0), ("/x", 0)] {
+        run(&mut sim, path, instances);
+    }
+    sim.new_leader();
+    sim.scheduler.set_network(small("10.9.0.0/27"));
+    for (path, host) in [("/z", 5), ("/first", 14), ("/second", 4), ("/y", 3)] {
+        run(&mut sim, path, 1);
+        assert_eq!(hosts_of(&sim, path), [host], "{path}");
+    }
+    run(&mut sim, "/web", 1);
+    assert_eq!(reasons_on(&sim, "a1"), [NoMatchReason::Network(NoAddress::SubnetFull(subnet("10.9.0.0/28")))]);
+    run(&mut sim, "/z", 0);
+    assert_eq!(hosts_of(&sim, "/web"), [5]);
+}
+
+#[test]
+fn the_address_of_an_expunged_task_is_free_when_it_cannot_run_any_more() {
+    type Then = fn(&mut Sim, &TaskId);
+    let cases: [(Then, u32); 5] = [
+        (|sim, task| sim.report(&AgentId::new("a1"), task, 9, TaskState::Killing), 1),
+        (|sim, task| sim.report(&AgentId::new("a1"), task, 9, TaskState::Killed), 0),
+        (|sim, _| admit(sim, "a1", |info| info.boot_id.push('2')), 0),
+        (|sim, _| report_other(sim, 609), 1),
+        (|sim, _| report_other(sim, 610), 0),
+    ];
+    fn report_other(sim: &mut Sim, seconds: u64) {
+        sim.pass(seconds * 1000);
+        sim.report(&AgentId::new("a1"), &TaskId::new("other"), 1, TaskState::Failed);
+    }
+    for (number, (then, used)) in cases.into_iter().enumerate() {
+        let mut sim = cluster(&["a1"]);
+        run(&mut sim, "/web", 1);
+        let (task, at) = (sim.state.tasks.keys().next().unwrap().clone(), sim.now);
+        let expunge = Command::ExpungeTask { task: task.clone(), state: TaskState::Lost, message: String::new(), at };
+        for command in [Command::MarkAgentUnreachable { agent: AgentId::new("a1"), at }, expunge] {
+            assert_eq!(sim.apply(command).result, Ok(()));
+        }
+        sim.pass(3_600_000);
+        admit(&mut sim, "a1", |_| {});
+        then(&mut sim, &task);
+        assert_eq!(sim.state.agents["a1"].addresses.as_ref().unwrap().used(), used, "case {number}");
+        sim.settle();
+        assert_eq!(hosts_of(&sim, "/web"), [3 + used as u8], "case {number}");
+    }
+}
+
+#[test]
+fn the_subnet_of_a_removed_node_is_reused_last_and_a_full_range_is_explained() {
+    let mut sim = cluster(&["a1"]);
+    run(&mut sim, "/web", 0);
+    assert_eq!(sim.apply(Command::RemoveAgent { agent: AgentId::new("a1"), at: sim.now }).result, Ok(()));
+    ["b1", "c1", "d1"].iter().for_each(|host| join(&mut sim, host));
+    run(&mut sim, "/web", 25);
+    let subnets = ["b1", "c1", "d1"].map(|host| sim.state.subnet_of(&AgentId::new(host)));
+    assert_eq!(subnets, [Some(subnet("10.9.0.16/28")), Some(subnet("10.9.0.0/28")), None]);
+    assert_eq!(reasons_on(&sim, "d1"), [NoMatchReason::Network(NoAddress::RangeFull(subnet("10.9.0.0/27")))]);
+    assert!(matches!(sim.scheduler.network_warnings(), [warning] if warning.contains("all 2 subnets of 10.9.0.0/27")));
+
+    assert_eq!(sim.apply(Command::RemoveAgent { agent: AgentId::new("b1"), at: sim.now }).result, Ok(()));
+    sim.settle();
+    assert_eq!((sim.state.task_count_of_agent(&AgentId::new("d1")), sim.scheduler.network_warnings().len()), (12, 0));
+}
+
+#[test]
+fn a_node_with_a_problem_gets_no_task_on_the_network_and_no_task_its_resolver() {
+    let mut sim = cluster(&["a1"]);
+    run(&mut sim, "/web", 0);
+    sim.events.clear();
+    let problem = Some("the range collides with a route".to_owned());
+    admit(&mut sim, "a1", |info| info.network = Some(NodeNetwork { problem: problem.clone(), ..NodeNetwork::default() }));
+    assert!(matches!(&sim.events[..], [event] if matches!(event.kind, EventKind::NetworkChanged { node: Some(_), .. })));
+    sim.put_app("/host", |app| app.instances = 1, false);
+    run(&mut sim, "/web", 1);
+    assert_eq!(reasons_on(&sim, "a1"), [NoMatchReason::Network(NoAddress::Problem(problem.unwrap()))]);
+    assert!(!sim.state.tasks.values().next().unwrap().spec.uses_cluster_resolver());
+    admit(&mut sim, "a1", |info| info.network = Some(NodeNetwork::default()));
+    sim.settle();
+    assert_eq!(hosts_of(&sim, "/web"), [3]);
+}
+
+#[test]
+fn the_range_only_changes_while_no_task_has_an_address() {
+    let mut sim = cluster(&["a1"]);
+    run(&mut sim, "/web", 1);
+    let settings = NetworkSettings { port: 9, ..small("10.8.0.0/24") };
+    assert!(matches!(sim.apply(Command::SetNetwork { settings, at: sim.now }).result, Err(Rejection::Stale(_))));
+    sim.scheduler.set_network(settings);
+    sim.settle();
+    assert_eq!(sim.state.network, Some(NetworkSettings { port: 9, ..small("10.9.0.0/27") }));
+    assert!(matches!(sim.scheduler.network_warnings(), [warning] if warning.contains("keeps the range 10.9.0.0/27")));
+    run(&mut sim, "/web", 0);
+    assert_eq!(sim.state.network, Some(settings));
+    assert_eq!(sim.state.subnets, [(AgentId::new("a1"), subnet("10.8.0.0/28"))].into());
+}
+
+#[test]
+fn outdated_subnets_and_addresses_are_rejected() {
+    let mut sim = cluster(&["a1"]);
+    run(&mut sim, "/web", 1);
+    join(&mut sim, "b1");
+    let at = sim.now;
+    let assign = |agent: &str, text| Command::AssignSubnet { agent: AgentId::new(agent), subnet: subnet(text), at };
+    let mut commands = vec![assign("a1", "10.9.0.16/28"), assign("b1", "10.9.0.0/28"), assign("b1", "10.9.0.32/28")];
+    sim.put(|app| app.instances = 2);
+    let decision = sim.decide(&mut sim.scheduler.clone(), sim.clock()).0;
+    let launch = decision.commands.iter().flat_map(Command::launches).next().unwrap();
+    for address in [None, Some([10, 9, 0, 3]), Some([10, 9, 0, 2]), Some([10, 9, 0, 19])] {
+        let mut launch = Box::new(launch.clone());
+        Arc::make_mut(&mut launch.spec).options.network.as_mut().unwrap().address = address.map(Into::into);
+        commands.push(Command::LaunchTask { launch, at });
+    }
+    for command in commands {
+        assert!(
+            matches!(sim.apply(command.clone()).result, Err(Rejection::Stale(why)) if why.contains("subnet")),
+            "{command:?}"
+        );
+    }
+}
+
+#[test]
+fn the_runs_of_a_burst_get_different_addresses() {
+    let mut sim = cluster(&["a1", "b1"]);
+    let due = sim.now + Millis(3000);
+    for number in 0..BURST_MIN {
+        let mut job = job(&format!("job-{number}"), &format!("R/{due}/PT1H"), sim.now);
+        job.options.network = Some(ClusterNetwork::default());
+        sim.state.apply(&plan_put(&sim.state, job, DefinitionRules::chronos(1000), sim.now).unwrap()).result.unwrap();
+    }
+    sim.settle();
+    let burst = sim.scheduler.plan_burst(&sim.state, &|_| None, sim.clock(), &mut String::new);
+    for command in burst.into_proposals(&sim.state, due).iter().flatten() {
+        sim.state.apply(command).result.unwrap();
+    }
+    let addresses: BTreeSet<_> = sim.state.tasks.values().filter_map(|task| task.spec.cluster_address()).collect();
+    assert_eq!((sim.state.tasks.len(), addresses.len()), (24, 24));
+}
