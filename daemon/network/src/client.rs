@@ -1,0 +1,82 @@
+//! Requests to the service, for the agent and for the units of containers. Each is one line of JSON on a connection of its own, and so is
+//! its response. The service may be of another release.
+
+use crate::error::{Error, cannot};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::net::UnixStream;
+use std::thread;
+use std::time::{Duration, Instant};
+
+pub(crate) const SOCKET: &str = "/run/drover-network/socket";
+
+/// How long a client waits for a service that is starting, and how often it looks.
+const START_TIMEOUT: Duration = Duration::from_secs(5);
+const START_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A plan may bring hundreds of tasks to a busy node.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The state of a node's network after the service has applied the plan.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Status {
+    /// Whether the [router](crate::ROUTER_NAMESPACE) exists, with its address and its rules.
+    pub has_router: bool,
+    /// The node's key for WireGuard, in base64. It is made with the first plan.
+    pub public_key: Option<String>,
+    /// The largest packet between tasks.
+    pub mtu: Option<u16>,
+    /// Whether the kernel has no WireGuard, so that `wireguard-go --foreground` must run for [`TUNNEL_LINK`](crate::TUNNEL_LINK), in the
+    /// node's namespace. This stays set while it runs.
+    pub needs_wireguard_go: bool,
+    /// What does not work, with the remedy.
+    pub problem: Option<String>,
+    /// The tasks of the plan that cannot start, with the reasons. All others have their rules, and their namespaces unless they are containers.
+    pub failed_tasks: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Request {
+    Refresh,
+    Attach { task: String, pid: u32 },
+}
+
+/// Has the service apply the plan and look for new control groups now, and waits for that. It is cheap if nothing has changed.
+///
+/// If the plan's file has been removed, the service removes the network from the node.
+///
+/// # Errors
+/// The service does not respond.
+pub fn refresh() -> Result<Status, Error> {
+    request(&Request::Refresh)
+}
+
+/// Connects the network namespace of the process `pid` as that of the container `task` of the plan. It gets the link `eth0`.
+///
+/// # Errors
+/// The service does not respond, the plan has no such container, or the namespace cannot be connected.
+pub fn attach(task: &str, pid: u32) -> Result<(), Error> {
+    request(&Request::Attach { task: task.to_owned(), pid }).map(drop)
+}
+
+fn request(request: &Request) -> Result<Status, Error> {
+    let deadline = Instant::now() + START_TIMEOUT;
+    let response = loop {
+        match exchange(request) {
+            // Each request can be repeated, and the service may be starting or restarting.
+            Err(error) if error.kind() != ErrorKind::WouldBlock && Instant::now() < deadline => thread::sleep(START_INTERVAL),
+            result => break result,
+        }
+    };
+    response.map_err(cannot("reach droverd-network.service"))?.map_err(Error::Problem)
+}
+
+fn exchange(request: &Request) -> io::Result<Result<Status, String>> {
+    let mut stream = UnixStream::connect(SOCKET)?;
+    stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
+    stream.write_all((serde_json::to_string(request)? + "\n").as_bytes())?;
+    Ok(serde_json::from_slice(io::read_to_string(stream)?.as_bytes())?)
+}

@@ -1,0 +1,25 @@
+//! A node's part of the cluster network (docs/network.md). This crate knows nothing else of drover.
+//!
+//! ```text
+//!  task ──veth──┐ ┌───────── the router, a network namespace ─────────┐
+//!  task ──veth──┼─┤ host 1 of the subnet; decides who may reach whom  ├── drover-wg ══ WireGuard ══ other routers
+//!               ┘ └─────────────────────────┬─────────────────────────┘
+//!                                      drover-node (veth)
+//!                  the node's namespace: host 2; published ports, the way to the outside
+//! ```
+//!
+//! The agent writes a [`Plan`] and calls [`refresh`]. A service with the rights of root applies the plan by difference, with the programs
+//! `ip`, `nft`, `wg` and `conntrack`, and heals what others change. No packet passes through it, so the network works while it is stopped.
+
+mod client;
+mod error;
+mod plan;
+mod programs;
+
+pub use client::{Status, attach, refresh};
+pub use error::Error;
+pub use plan::{
+    DIRECTORY, NODE_LINK, Peer, Plan, Protocol, PublishedPort, ROUTER_NAMESPACE, Subnet, TASK_NAMESPACES, TUNNEL_LINK, Task,
+    Transport,
+};
+pub use programs::{PROGRAMS, find_program};

@@ -1,0 +1,230 @@
+//! The desired state of a node's network. Root reads it, so all text in it is checked before it becomes part of a command or a rule.
+
+use crate::error::{Error, cannot};
+use ipnet::Ipv4Net;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io::{ErrorKind, Read};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+
+/// The directory of the service. It must outlive the service.
+pub const DIRECTORY: &str = "/run/drover-network";
+
+/// The network namespace of the router.
+pub const ROUTER_NAMESPACE: &str = "/run/drover-network/router";
+
+/// The directory with the network namespace of each [task](Plan::tasks) that is no container, under its name.
+pub const TASK_NAMESPACES: &str = "/run/drover-network/tasks";
+
+/// The link between the node and the router.
+pub const NODE_LINK: &str = "drover-node";
+
+/// The WireGuard link. It is made in the node's namespace, where its socket stays, and moved into the router.
+pub const TUNNEL_LINK: &str = "drover-wg";
+
+/// A plan with a million addresses has about 16 MB.
+const PLAN_BYTES_MAX: u64 = 64 << 20;
+
+/// The desired state of a node's network.
+///
+/// Who may reach whom is stated with *audiences*, which are arbitrary names. A task belongs to some, and may open connections to the
+/// addresses that are [reachable](Self::reachable) for one of them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Plan {
+    /// The addresses of the whole cluster.
+    pub range: Subnet,
+    /// Those of this node. Host 1 is the router, and host 2 the node.
+    pub subnet: Subnet,
+    /// How packets get to other nodes.
+    pub transport: Transport,
+    /// The largest packet between tasks. `None`: it follows from the routes to the peers.
+    pub mtu: Option<u16>,
+    /// The other nodes, by their subnets.
+    pub peers: BTreeMap<Subnet, Peer>,
+    /// The node's tasks that have an address, by a name of letters, digits and `_.-+@`. Tasks that leave the plan are disconnected.
+    pub tasks: BTreeMap<String, Task>,
+    /// The audiences of the tasks in the node's network, by the path of their control group, such as `drover.slice/drover-apps.slice`.
+    /// The deepest group around a process counts. Processes outside all of them are the node's own, and reach every address.
+    pub control_groups: BTreeMap<String, BTreeSet<String>>,
+    /// The addresses that each audience may reach, on all nodes. Only the audiences of this node's tasks matter.
+    pub reachable: BTreeMap<String, BTreeSet<Ipv4Addr>>,
+}
+
+/// How packets get to other nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Transport {
+    /// Encrypted, in UDP.
+    Wireguard {
+        /// The node's own port.
+        port: u16,
+    },
+    /// As they are, along the route to the peer's address.
+    Routes,
+}
+
+/// Another node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Peer {
+    /// Its address. Only WireGuard uses the port.
+    pub endpoint: SocketAddr,
+    /// Its [`Status::public_key`](crate::Status::public_key). WireGuard skips a peer without a valid one.
+    pub public_key: Option<String>,
+}
+
+/// A task with an address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Task {
+    /// An address of the node's subnet, from host 3 on.
+    pub address: Ipv4Addr,
+    /// Whether it has a namespace of its own making, which [`attach`](crate::attach) connects. Otherwise it gets one in [`TASK_NAMESPACES`].
+    pub is_container: bool,
+    /// The audiences to which it belongs.
+    pub audiences: BTreeSet<String>,
+    /// Its ports that everybody reaches at the node's addresses.
+    pub ports: Vec<PublishedPort>,
+}
+
+/// A port of a task that is published on its node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PublishedPort {
+    /// Its protocol.
+    pub protocol: Protocol,
+    /// The port of the node.
+    pub host_port: u16,
+    /// The port of the task.
+    pub task_port: u16,
+}
+
+/// The protocol of a port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Protocol {
+    /// TCP.
+    Tcp,
+    /// UDP.
+    Udp,
+}
+
+/// A block of IPv4 addresses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Subnet(pub(crate) Ipv4Net);
+
+impl Plan {
+    /// Replaces the file `path` with this plan.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn write(&self, path: &Path) -> Result<(), Error> {
+        let draft = path.with_extension("new");
+        let text = serde_json::to_vec(self).expect("all keys are text");
+        fs::write(&draft, text).and_then(|()| fs::rename(draft, path)).map_err(cannot("write the plan of the network"))
+    }
+
+    /// Reads and checks a plan. `None`: there is no such file.
+    pub(crate) fn read(path: &Path) -> Result<Option<Self>, Error> {
+        let mut text = Vec::new();
+        match File::open(path).and_then(|file| file.take(PLAN_BYTES_MAX + 1).read_to_end(&mut text)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            read => read.map_err(cannot("read the plan of the network"))?,
+        };
+        let plan = match text.len() as u64 > PLAN_BYTES_MAX {
+            true => Err(format!("it has more than {PLAN_BYTES_MAX} bytes")),
+            false => serde_json::from_slice::<Self>(&text).map_err(|error| error.to_string()),
+        };
+        let checked = plan.and_then(|plan| match plan.errors() {
+            errors if errors.is_empty() => Ok(Some(plan)),
+            errors => Err(errors.join("; ")),
+        });
+        checked.map_err(|why| Error::Problem(format!("{} is invalid: {why}", path.display())))
+    }
+
+    /// What is wrong with the node's own part. What other nodes report must not make a plan invalid: see [`Self::usable_peers`].
+    fn errors(&self) -> Vec<String> {
+        let mut errors = Vec::new();
+        if !self.range.0.contains(&self.subnet.0) {
+            errors.push(format!("the subnet {} is not in the range {}", self.subnet, self.range));
+        }
+        let (mut addresses, mut ports) = (BTreeSet::new(), BTreeSet::new());
+        for (name, task) in &self.tasks {
+            if !is_name(name, b"_.-+@") {
+                errors.push(format!("{name:?} is no name of a task"));
+            }
+            if !(self.subnet.host(3)..=self.subnet.0.broadcast()).contains(&task.address) || !addresses.insert(task.address) {
+                errors.push(format!("{name:?} cannot have the address {}", task.address));
+            }
+            let taken = task.ports.iter().filter(|port| !ports.insert((port.protocol, port.host_port)));
+            errors.extend(taken.map(|port| format!("{name:?} is not the only task with the port {}", port.host_port)));
+        }
+        let bad = self.control_groups.keys().filter(|path| !path.split('/').all(|name| is_name(name, b"_.-:@\\")));
+        errors.extend(bad.map(|path| format!("{path:?} is no path of a control group")));
+        errors
+    }
+
+    /// The peers whose subnets are in the range and beside the node's.
+    pub(crate) fn usable_peers(&self) -> impl Iterator<Item = (&Subnet, &Peer)> {
+        self.peers.iter().filter(|(subnet, _)| self.range.0.contains(&subnet.0) && !self.subnet.overlaps(subnet.0))
+    }
+}
+
+impl Subnet {
+    /// The block around `address`. `None` unless `prefix` is between 1 and 30.
+    pub fn new(address: Ipv4Addr, prefix: u8) -> Option<Self> {
+        Ipv4Net::new(address, prefix).ok().filter(|_| (1..=30).contains(&prefix)).map(|block| Self(block.trunc()))
+    }
+
+    pub(crate) fn router(self) -> Ipv4Addr {
+        self.host(1)
+    }
+
+    pub(crate) fn node(self) -> Ipv4Addr {
+        self.host(2)
+    }
+
+    pub(crate) fn overlaps(self, other: Ipv4Net) -> bool {
+        self.0.contains(&other) || other.contains(&self.0)
+    }
+
+    fn host(self, number: u32) -> Ipv4Addr {
+        Ipv4Addr::from_bits(self.0.network().to_bits() + number)
+    }
+}
+
+impl TryFrom<String> for Subnet {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        let block = text.parse::<Ipv4Net>().ok();
+        block.and_then(|block| Self::new(block.addr(), block.prefix_len())).ok_or_else(|| format!("{text:?} is no subnet"))
+    }
+}
+
+impl From<Subnet> for String {
+    fn from(subnet: Subnet) -> Self {
+        subnet.to_string()
+    }
+}
+
+impl std::fmt::Display for Subnet {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl Protocol {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Tcp => "tcp",
+            Self::Udp => "udp",
+        }
+    }
+}
+
+/// Whether `text` can name a file, and has only letters, digits and `others`.
+pub(crate) fn is_name(text: &str, others: &[u8]) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || others.contains(&byte);
+    text.len() <= 255 && text.bytes().all(is_allowed) && !["", ".", ".."].contains(&text)
+}
