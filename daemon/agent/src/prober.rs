@@ -60,6 +60,8 @@ pub(crate) struct Prober {
     facts: Arc<NodeFacts>,
     /// The newest connection, if there is one.
     systemd: Option<Systemd>,
+    /// The addresses of tasks on the cluster network. All their checks go there.
+    own_addresses: HashMap<TaskId, IpAddr>,
     /// Running tasks that have a command check.
     command_contexts: HashMap<TaskId, CommandContext>,
 }
@@ -98,6 +100,7 @@ impl Prober {
             address,
             facts: Arc::new(facts),
             systemd: None,
+            own_addresses: HashMap::new(),
             command_contexts: HashMap::new(),
         }
     }
@@ -116,6 +119,8 @@ impl Prober {
     /// changed.
     pub(crate) fn update(&mut self, ledger: &Ledger, units: &BTreeMap<String, ObservedUnit>) {
         self.schedule.update(ledger, now());
+        let checked = ledger.tasks.iter().filter(|(_, task)| !task.spec.checks.is_empty());
+        self.own_addresses = checked.filter_map(|(id, task)| Some((id.clone(), task.spec.cluster_address()?.into()))).collect();
         self.command_contexts.retain(|id, _| ledger.tasks.get(id).is_some_and(|task| !task.is_terminal()));
         for (id, task) in ledger.tasks.iter().filter(|(_, task)| has_command(task)) {
             if !self.command_contexts.contains_key(id)
@@ -180,7 +185,7 @@ impl Prober {
                 return None;
             }
         };
-        let (http, address) = (self.http.clone(), self.socket_address(endpoint));
+        let (http, address) = (self.http.clone(), self.socket_address(&request.task, endpoint));
         Some(async move {
             let result = match message {
                 Some(message) => http.get(&message, address, request.body_bytes, deadline).await,
@@ -194,13 +199,14 @@ impl Prober {
         })
     }
 
-    fn socket_address(&self, endpoint: Endpoint) -> SocketAddr {
+    fn socket_address(&self, task: &TaskId, endpoint: Endpoint) -> SocketAddr {
         let port = match endpoint.port {
             PortRef::Number(port) => port,
             // Assigned tasks contain port numbers only. Nothing listens on port 0.
             PortRef::Index(_) => 0,
         };
-        SocketAddr::new(endpoint.address.address(*self.address.borrow()), port)
+        let own = self.own_addresses.get(task).copied();
+        SocketAddr::new(own.unwrap_or_else(|| endpoint.address.address(*self.address.borrow())), port)
     }
 }
 

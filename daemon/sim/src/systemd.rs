@@ -196,6 +196,7 @@ impl Systemd {
             | Effect::Fetch { .. }
             | Effect::FetchContents { .. }
             | Effect::Download { .. }
+            | Effect::JoinNetwork { .. }
             | Effect::Pull { .. } => {
                 unreachable!("these effects do not call systemd")
             }

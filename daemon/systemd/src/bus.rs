@@ -538,6 +538,14 @@ impl Systemd {
         self.call_manager("SetUnitProperties", &(unit, true, vec![("MemoryLow", Variant::from(bytes))])).await.map(drop)
     }
 
+    /// Mounts the file `source` of the node at `target` in a running unit, read-only.
+    ///
+    /// # Errors
+    /// As for every call.
+    pub async fn mount_file(&self, unit: &str, source: &str, target: &str) -> Result<(), Error> {
+        self.call_manager("BindMountUnit", &(unit, source, target, true, false)).await.map(drop)
+    }
+
     /// Changes the limits of a running unit. `MemoryMax` is only raised: the kernel would kill a program that uses more.
     ///
     /// # Errors

@@ -99,6 +99,11 @@ pub enum Effect {
         /// The unit that does it.
         plan: Box<DownloadPlan>,
     },
+    /// Wait until the node's part of the cluster network is ready for a task, and write the files with which it resolves names.
+    JoinNetwork {
+        /// The task.
+        task: TaskId,
+    },
     /// Make sure that an image is present.
     Pull {
         /// The first task that needs it.

@@ -1,7 +1,7 @@
 //! The Nix store paths that this node's tasks name. Missing paths are fetched before a task starts, and all are kept
 //! for as long as a task names them. The image of a task takes the same way, with `Effect::Pull`. So do its secrets and files,
-//! with `Effect::FetchContents`; they come first, because a pull may need a secret. Its downloads come last, with `Effect::Download`,
-//! because one may copy a store path.
+//! with `Effect::FetchContents`; they come first, because a pull may need a secret. Its downloads follow, with `Effect::Download`,
+//! because one may copy a store path. Last, it waits for the cluster network (`Effect::JoinNetwork`), which the agent prepares meanwhile.
 //!
 //! ```text
 //!  a task is to start ─▶ Wanted ─▶ Effect::Fetch ─▶ Present ──▶ the task starts
@@ -51,13 +51,15 @@ pub(super) enum Needs {
     Contents(TaskId),
     /// The downloads of this task.
     Downloads(TaskId),
+    /// The place of this task on the cluster network, or only the resolver.
+    Network(TaskId),
 }
 
 impl Needs {
     fn count(&self) -> usize {
         match self {
             Self::Paths(paths) => paths.len(),
-            Self::Image(..) | Self::Contents(_) | Self::Downloads(_) => 1,
+            Self::Image(..) | Self::Contents(_) | Self::Downloads(_) | Self::Network(_) => 1,
         }
     }
 }
@@ -80,7 +82,8 @@ impl Steps {
         };
         let contents = has_contents(spec).then(|| Needs::Contents(task.clone()));
         let downloads = (!spec.options.downloads.is_empty()).then(|| Needs::Downloads(task.clone()));
-        Self { all: [contents, shared, downloads].into_iter().flatten().filter(|needs| needs.count() > 0).collect(), done: 0 }
+        let network = spec.uses_cluster_resolver().then(|| Needs::Network(task.clone()));
+        Self { all: [contents, shared, downloads, network].into_iter().flatten().filter(|needs| needs.count() > 0).collect(), done: 0 }
     }
 
     fn next(&self) -> Option<&Needs> {
@@ -139,6 +142,7 @@ impl Fetches {
             (None, Some(fetch), _) if now.saturating_sub(fetch.since) < SLOW => Fetch::Started,
             (None, Some(_), Needs::Contents(_)) => Fetch::SlowContents,
             (None, Some(_), Needs::Downloads(_)) => Fetch::SlowDownloads,
+            (None, Some(_), Needs::Network(_)) => Fetch::SlowNetwork,
             (None, Some(_), _) => Fetch::Slow { count: needs.count() },
         };
         waiting.map(|(id, steps)| (id.clone(), steps.next().map_or(Fetch::Present, |needs| state(id, needs)))).collect_map()
@@ -150,6 +154,7 @@ impl Fetches {
             (FetchOutcome::Present, _) => None,
             (FetchOutcome::Failed(reason), Needs::Contents(_)) => Some(Fetch::NoContents { reason }),
             (FetchOutcome::Failed(reason), Needs::Downloads(_)) => Some(Fetch::NoDownloads { reason }),
+            (FetchOutcome::Failed(reason), Needs::Network(_)) => Some(Fetch::NoNetwork { reason }),
             (FetchOutcome::Failed(reason), _) => Some(Fetch::Failed { reason }),
             (FetchOutcome::NotRun, _) => {
                 if let Some(fetch) = self.running.get_mut(needs) {
@@ -170,7 +175,7 @@ impl Fetches {
     /// Returns a task that waits for this.
     fn waiting_for(&self, needs: &Needs) -> Option<TaskId> {
         match needs {
-            Needs::Contents(task) | Needs::Downloads(task) => self.named.contains_key(task).then(|| task.clone()),
+            Needs::Contents(task) | Needs::Downloads(task) | Needs::Network(task) => self.named.contains_key(task).then(|| task.clone()),
             _ => self.named.iter().find(|(_, steps)| steps.next() == Some(needs)).map(|(id, _)| id.clone()),
         }
     }
@@ -213,8 +218,8 @@ impl Fetches {
                             (pull_unit_name(source, secret.as_ref()), "no task needs this image any more".into())
                         }
                         Needs::Downloads(task) => (download_unit_name(task), "its task has terminated".into()),
-                        // A request has no unit, and a timeout.
-                        Needs::Contents(_) => continue,
+                        // These have no unit, and a timeout.
+                        Needs::Contents(_) | Needs::Network(_) => continue,
                     };
                     effects.push(Effect::Stop { task: None, unit, reason, kill_after: None });
                 }
@@ -241,6 +246,7 @@ fn fetch(task: &TaskId, needs: Needs, ledger: &Ledger, facts: &NodeFacts) -> Opt
             Effect::Pull { task: task.clone(), plan: Box::new(plan_pull(task, workload, source, secret, facts)) }
         }
         Needs::Downloads(task) => Effect::Download { plan: Box::new(plan_download(&task, spec, facts)?), task },
+        Needs::Network(task) => Effect::JoinNetwork { task },
         Needs::Contents(task) => Effect::FetchContents { plan: Box::new(plan_contents(&task, spec, facts)), task },
     })
 }

@@ -175,6 +175,13 @@ pub enum Completion {
         /// The result.
         outcome: FetchOutcome,
     },
+    /// The wait for the cluster network has finished.
+    NetworkJoined {
+        /// The task.
+        task: TaskId,
+        /// The result.
+        outcome: FetchOutcome,
+    },
     /// A pull of an image has finished.
     Pulled {
         /// The image.

@@ -155,8 +155,8 @@ impl AgentState {
         if !matches!(input, Input::UnitsChanged { .. }) {
             self.reconcile_soon();
         }
-        // The leader responds within the interval, which a single start would wait for. A burst keeps to it.
-        if self.starting == 0 && matches!(input, Input::Completed(Completion::ContentsFetched { .. })) {
+        // The leader and the network respond within the interval, which a single start would wait for. A burst keeps to it.
+        if self.starting == 0 && matches!(input, Input::Completed(Completion::ContentsFetched { .. } | Completion::NetworkJoined { .. })) {
             self.reconcile_at = Some(now.monotonic);
         }
         match input {
@@ -429,6 +429,7 @@ impl AgentState {
             Completion::Fetched { paths, outcome } => self.fetches.finish(&Needs::Paths(paths), outcome),
             Completion::Pulled { source, secret, outcome } => self.fetches.finish(&Needs::Image(source, secret), outcome),
             Completion::Downloaded { task, outcome } => self.fetches.finish(&Needs::Downloads(task), outcome),
+            Completion::NetworkJoined { task, outcome } => self.fetches.finish(&Needs::Network(task), outcome),
             Completion::ContentsFetched { task, outcome } => self.fetches.finish(&Needs::Contents(task), outcome),
         }
     }

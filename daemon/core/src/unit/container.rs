@@ -9,6 +9,7 @@ use super::environment::EnvironmentFile;
 use super::exec_start::exec;
 use super::facts::{ImageFacts, NodeFacts};
 use super::name::container_name;
+use super::network::{NAMES_FILES, names_directory};
 use super::volumes::{PlannedVolume, disk_limit, planned_volumes};
 use crate::container::{HostVolume, Network};
 use crate::file::TaskFile;
@@ -19,6 +20,7 @@ use crate::sandbox::{OF_DROVER, PropertyError, PropertyValue};
 use crate::task::TaskSpec;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 /// Directory below `/run` with a directory for each container.
@@ -72,6 +74,12 @@ pub struct ContainerPlan {
     /// Directories of drover and of other tasks. Only a privileged container may have them as volumes.
     #[serde(default)]
     pub hidden: Vec<String>,
+    /// Its address, if it is on the cluster network. The network in its image's options is then [`Network::None`].
+    #[serde(default)]
+    pub cluster_address: Option<Ipv4Addr>,
+    /// The file that replaces the node's `resolv.conf` for it.
+    #[serde(default)]
+    pub resolv_conf: Option<String>,
 }
 
 /// Returns why this node cannot run the container of a task, other than for its permissions.
@@ -108,6 +116,10 @@ pub(super) fn run_image(
     if let Some(name) = &facts.name {
         env.entry("DROVER_NODE".to_owned()).or_insert_with(|| name.clone());
     }
+    let mut image = image.clone();
+    if spec.options.network.is_some() {
+        image.options.network = Network::None;
+    }
     // That address is on the node's loopback interface.
     if let Some(address) = facts.api.as_ref().filter(|_| image.options.network == Network::Host) {
         env.entry("DROVER_ADDR".to_owned()).or_insert_with(|| format!("http://{address}"));
@@ -124,7 +136,7 @@ pub(super) fn run_image(
     let pull_secret = spec.options.pull_secret.as_ref().map(|secret| secret.name.to_string());
     let plan = ContainerPlan {
         task: task.clone(),
-        image: image.clone(),
+        image,
         env,
         contents,
         files,
@@ -135,6 +147,8 @@ pub(super) fn run_image(
         devices: devices.to_vec(),
         disk_limit,
         hidden,
+        cluster_address: spec.cluster_address(),
+        resolv_conf: spec.uses_cluster_resolver().then(|| format!("{}/{}", names_directory(task, &facts.runtime), NAMES_FILES[0])),
     };
     let content = serde_json::to_string(&plan).expect("all keys are strings");
     let file = EnvironmentFile { path: EnvironmentFile::path_of(task, facts), content };

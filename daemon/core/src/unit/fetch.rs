@@ -28,7 +28,7 @@ const OPTIONS: &[(&str, &str)] = &[
     ("narinfo-cache-positive-ttl", "0"),
 ];
 
-/// Progress of fetching what a task needs: first its secrets and files, then its store paths or its image, then its downloads.
+/// Progress of fetching what a task needs: first its secrets and files, then its store paths or its image, then its downloads, then its network.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fetch {
     /// The fetch has not started.
@@ -51,6 +51,13 @@ pub enum Fetch {
     SlowDownloads,
     /// One of its downloads has failed.
     NoDownloads {
+        /// The reason.
+        reason: String,
+    },
+    /// Its node has not had the cluster network for a while.
+    SlowNetwork,
+    /// Its node cannot connect it to the cluster network.
+    NoNetwork {
         /// The reason.
         reason: String,
     },

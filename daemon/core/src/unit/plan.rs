@@ -8,6 +8,7 @@ use super::exec_start::exec;
 use super::facts::NodeFacts;
 use super::limits::{self, limits};
 use super::name::{part_of_slice, sandbox_directory, slice_for_one, slice_of, unit_name, volume_directory};
+use super::network;
 use super::output::with_pipe;
 use super::volumes::{check_volumes, mount_volumes};
 use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_TASK};
@@ -90,6 +91,7 @@ pub fn plan_with_devices(
         errors.push(PropertyError { property: "args".into(), why: "the program is missing".into() });
     }
     errors.extend(contents::check(spec, facts));
+    errors.extend(network::check(spec));
     for download in &spec.options.downloads {
         let own = download.check().into_iter().map(|(_, why)| why.to_owned());
         let all = own.chain(download.check_with_image().filter(|_| spec.image.is_some()));
@@ -119,7 +121,8 @@ pub fn plan_with_devices(
     let slice = counting_slice(task, spec, facts).unwrap_or_else(shared);
     let description = describe(&spec.workload);
     let mut properties = base_properties(task, spec, facts).into_iter().collect_map();
-    let of_node: Vec<(String, String)> = limits::variables(spec, facts).chain(grant.variables.iter().cloned()).collect();
+    let mut of_node = network::variables(spec);
+    of_node.extend(limits::variables(spec, facts).chain(grant.variables.iter().cloned()));
     let environment = match spec.image.as_deref().zip(facts.images.as_ref()) {
         Some((image, images)) => run_image(&mut properties, task, spec, (image, images), facts, of_node, &grant.paths),
         None => {
@@ -154,6 +157,7 @@ pub fn plan_with_devices(
     if facts.manager == Manager::System && spec.image.is_none() {
         sandbox::hide(&mut properties, &spec.properties, &own, &format!("{}/{SKELETON}", facts.runtime));
         mount_volumes(&mut properties, task, spec, facts);
+        network::add(&mut properties, task, spec, facts);
     }
     contents::add(&mut properties, task, spec, facts);
     let properties = properties.into_iter().collect();
@@ -265,8 +269,8 @@ fn command(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts, of_node: &[(String
     if let Some(name) = &facts.name {
         env.entry("DROVER_NODE").or_insert(name);
     }
-    // For `drover`, and for frameworks, which expect the address of a Mesos master.
-    if let (Some(url), Some(address)) = (&api_url, &facts.api) {
+    // For `drover`, and for frameworks, which expect the address of a Mesos master. It is on the node's loopback interface.
+    if let (Some(url), Some(address), None) = (&api_url, &facts.api, &spec.options.network) {
         env.entry("DROVER_ADDR").or_insert(url);
         env.entry("MESOS_MASTER").or_insert(address);
     }

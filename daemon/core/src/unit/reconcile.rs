@@ -317,7 +317,7 @@ impl<'a> TaskInput<'a> {
         !volumes.is_empty() && others.any(|(id, task)| uses_same(task) && is_running(id, task))
     }
 
-    /// Starts the task once its secrets and files, its image or all store paths that it names, and its downloads are present.
+    /// Starts the task once its secrets and files, its image or all store paths that it names, its downloads and its network are present.
     fn start_with_paths(&self, starts: &mut Vec<StartCandidate<'a>>, actions: &mut Vec<UnitAction>) {
         let image = self.task.spec.image.as_ref().map(|image| &image.source.reference);
         match self.input.fetches.get(self.id) {
@@ -350,6 +350,14 @@ impl<'a> TaskInput<'a> {
             }
             Some(Fetch::NoDownloads { reason }) => {
                 let message = format!("it cannot get its downloads: {reason}");
+                actions.extend(self.report(&DerivedStatus::new(TaskState::Failed, Reason::Resources, message), None));
+            }
+            Some(Fetch::SlowNetwork) => {
+                let message = "waiting for the cluster network of its node";
+                actions.extend(self.report(&DerivedStatus::new(TaskState::Staging, Reason::Normal, message), None));
+            }
+            Some(Fetch::NoNetwork { reason }) => {
+                let message = format!("it cannot be connected to the cluster network: {reason}");
                 actions.extend(self.report(&DerivedStatus::new(TaskState::Failed, Reason::Resources, message), None));
             }
             Some(Fetch::Slow { count }) => {

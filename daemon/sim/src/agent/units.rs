@@ -34,6 +34,10 @@ impl World {
                     };
                 self.after(journal_latency, Event::Completed { agent: number, incarnation, call, completion });
             }
+            Effect::JoinNetwork { task } => {
+                let completion = Completion::NetworkJoined { task, outcome: FetchOutcome::Present };
+                self.after(latency, Event::Completed { agent: number, incarnation, call, completion });
+            }
             Effect::Fetch { task, plan } => {
                 // Most paths exist already. Before the faults are over, fetching may also fail, or have an unknown result.
                 let outcome = match call % 9 {
@@ -244,7 +248,7 @@ impl World {
         proc.is_subscribed = false;
         proc.changes.clear();
         let had_bus = std::mem::replace(&mut proc.has_bus, false);
-        let on_bus = |effect: &Effect| !matches!(effect, Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. });
+        let on_bus = |effect: &Effect| !matches!(effect, Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. } | Effect::JoinNetwork { .. });
         let calls: Vec<CallId> = proc.calls.iter().filter(|(_, effect)| on_bus(effect)).map(|(call, _)| *call).collect();
         let completions: Vec<Completion> = calls.iter().filter_map(|call| proc.calls.remove(call)).map(failed).collect();
         if had_bus {
@@ -266,7 +270,7 @@ fn failed(effect: Effect) -> Completion {
         Effect::ReadUsage { unit, .. } => Completion::UsageRead { unit, usage: Usage::default() },
         Effect::List => Completion::Listed { units: None },
         Effect::CollectGarbage { tasks, volumes, .. } => Completion::GarbageCollected { tasks, volumes, succeeded: false },
-        Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. } => unreachable!("they do not depend on the bus"),
+        Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. } | Effect::JoinNetwork { .. } => unreachable!("they do not depend on the bus"),
         Effect::Pull { .. } | Effect::FetchContents { .. } | Effect::Download { .. } => {
             unreachable!("no simulated task has an image, a secret, a file or a download")
         }

@@ -511,6 +511,7 @@ fn describe(effects: Vec<Effect>) -> (Vec<String>, Vec<FetchPlan>) {
             format!("fetch for {task}")
         }
         Effect::Download { task, .. } => format!("download for {task}"),
+        Effect::JoinNetwork { task } => format!("network for {task}"),
         Effect::FetchContents { task, .. } => format!("contents for {task}"),
         Effect::Pull { task, plan } => format!("pull for {task} with {:?}", plan.secret.map(|(_, file)| file)),
         other => format!("{other:?}"),
@@ -698,6 +699,24 @@ fn downloads_come_last_need_the_grants_of_their_task_and_stop_with_it() {
     let killed = TaskAssignment { id: TaskId::new("c"), spec: spec.into(), kill, committed_seq: 0, ports: vec![] };
     after(&mut agent, assigned(2, vec![killed]), 3100);
     assert!(after(&mut agent, Input::Tick, 4000).contains(&"stop droverd-fetch".to_owned()));
+}
+
+#[test]
+fn a_start_waits_for_the_cluster_network_and_reports_that() {
+    let mut spec = contents_tests::spec(&[], &[]);
+    spec.options.network = Some(crate::network::ClusterNetwork { address: Some([10, 208, 0, 3].into()), ..Default::default() });
+    let mut agent = with_contents(vec![("a", spec.clone()), ("b", spec)]);
+    assert_eq!(after(&mut agent, Input::Tick, 0), ["network for a", "network for b"]);
+    let joined = |task: &str, outcome| Input::Completed(Completion::NetworkJoined { task: TaskId::new(task), outcome });
+    assert_eq!(after(&mut agent, joined("a", FetchOutcome::NotRun), 2900), [""; 0]);
+    assert_eq!(after(&mut agent, joined("b", FetchOutcome::Failed("it is off".into())), 3000), [""; 0]);
+    let expected = [
+        (TaskState::Staging, "waiting for the cluster network of its node"),
+        (TaskState::Failed, "it cannot be connected to the cluster network: it is off"),
+    ];
+    assert_eq!(states(&agent), expected.map(|(state, message)| (state, message.to_owned())));
+    assert_eq!(after(&mut agent, Input::Tick, 4000), ["network for a"]);
+    assert_eq!(after(&mut agent, joined("a", FetchOutcome::Present), 4100), ["start a"]);
 }
 
 #[test]
