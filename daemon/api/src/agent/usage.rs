@@ -6,6 +6,10 @@ use crate::drover::{ImageOperation, Images, Pressure, PullProgress, TaskProcess,
 use drover_core::ids::{TaskId, VolumeId};
 use drover_core::time::Millis;
 use serde::{Deserialize, Serialize};
+use std::net::Ipv4Addr;
+
+/// Maximum number of routers in one [`NodeQuery::ProbeNetwork`].
+pub const PROBED_ROUTERS_MAX: usize = 64;
 
 /// Resource usage of tasks, as far as it has changed since the previous report. The leader keeps the other values.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -152,9 +156,28 @@ pub enum NodeQuery {
         /// Task id.
         task: TaskId,
     },
+    /// Tests the cluster network between the node and others. The reply takes at most 1.5 s.
+    ProbeNetwork {
+        /// The addresses of their routers.
+        routers: Vec<Ipv4Addr>,
+    },
     /// A query of a later release.
     #[serde(other)]
     Unknown,
+}
+
+/// What passes through the cluster network to another node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PeerProbe {
+    /// The address of its router.
+    pub router: Ipv4Addr,
+    /// The size of the largest packet that got a response, in bytes. `None`: none did.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub largest_packet: Option<u16>,
+    /// The time until that response.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub round_trip_micros: Option<u64>,
 }
 
 /// A node's reply to a [`NodeQuery`].
@@ -205,6 +228,13 @@ pub enum NodeReply {
     PullProgress {
         /// `None` unless its download has begun.
         progress: Option<PullProgress>,
+    },
+    /// The results of a test of the cluster network.
+    NetworkProbed {
+        /// The size of the largest packet that the node's tasks send, in bytes.
+        mtu: u16,
+        /// In the order of the query.
+        peers: Vec<PeerProbe>,
     },
     /// The query failed.
     Failed {

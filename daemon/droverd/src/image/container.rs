@@ -102,7 +102,7 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeR
     if options.has_init {
         mount_init(node)?;
     }
-    write_names(node, &bundle, Ipv4Addr::LOCALHOST)?;
+    write_names(node, &bundle, plan.cluster_address.unwrap_or(Ipv4Addr::LOCALHOST))?;
 
     let directory = container_directory(&name);
     let mut config = bundle.config(MOUNTS, &of_image, &volumes)?;
@@ -148,8 +148,9 @@ fn kill(node: &NodeImages, directory: &Path) {
 
 /// Writes the container's files for `/etc`. `address`: its own, if it has a network of its own.
 fn write_names(node: &NodeImages, bundle: &Bundle<'_>, address: Ipv4Addr) -> anyhow::Result<()> {
-    let (names, hostname, has_own_network) = (NodeNames::read(), bundle.hostname(), bundle.has_own_network());
-    let of_bridge = node.bridge.as_ref().map_or(&[][..], |bridge| &bridge.settings.name_servers);
+    let (names, hostname, has_own_network) = (NodeNames::read(bundle.plan.resolv_conf.as_deref()), bundle.hostname(), bundle.has_own_network());
+    let bridge = node.bridge.as_ref().filter(|_| bundle.plan.cluster_address.is_none());
+    let of_bridge = bridge.map_or(&[][..], |bridge| &bridge.settings.name_servers);
     let contents = [
         format!("{hostname}\n"),
         names.hosts(bundle.options, has_own_network.then_some((address.into(), &hostname))),

@@ -13,12 +13,12 @@ pub(super) struct NodeNames {
 }
 
 impl NodeNames {
-    /// A file that is missing counts as empty.
-    pub(super) fn read() -> Self {
-        let read = |path| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
+    /// A file that is missing counts as empty. `resolv_conf`: the task's own, with the cluster's resolver.
+    pub(super) fn read(resolv_conf: Option<&str>) -> Self {
+        let read = |path: &str| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
         Self {
             hosts: read("/etc/hosts"),
-            resolver: read("/etc/resolv.conf"),
+            resolver: read(resolv_conf.unwrap_or("/etc/resolv.conf")),
             upstream: read("/run/systemd/resolve/resolv.conf"),
         }
     }
