@@ -970,11 +970,32 @@ umoci config --image oci:tools --tag web --config.entrypoint /bin/serve --config
     --config.workingdir /srv --config.env GREETING=hello --config.env WHO=image --config.stopsignal SIGUSR1
 """
 
+MAKE_POSTGRES_IMAGE = """
+cd /root && umoci new --image oci:postgres && umoci unpack --image oci:postgres postgres
+for link in /bin /sbin /lib*; do mkdir -p postgres/rootfs/usr$link && ln -s usr$link postgres/rootfs$link; done
+pg=$(echo /usr/lib/postgresql/*)
+programs="/bin/sh /bin/id /bin/chown /bin/chmod /bin/setpriv $pg/bin/postgres $pg/bin/initdb $pg/bin/pg_isready $pg/bin/psql /bin/sleep $pg/lib/plpgsql.so $pg/lib/dict_snowball.so"
+libraries=$(ldd $programs | grep -o ' /lib[^ ]*\\|\t/lib[^ ]*' | sort -u)
+cp --parents --dereference --recursive $programs $libraries /usr/share/postgresql/*/ /usr/share/zoneinfo/UTC postgres/rootfs
+cd postgres/rootfs && chmod 755 . && install /root/start start && mkdir -p etc && printf '%s:x:%s:999::/:/bin/sh\\n' root 0 postgres 999 > etc/passwd
+install -d -o 999 -g 999 -m 1777 var/lib/postgresql/data
+cd /root && umoci repack --image oci:postgres postgres
+umoci config --image oci:postgres --config.cmd /start --config.stopsignal SIGINT --config.env PATH=$pg/bin:/bin \\
+    --config.env PGDATA=/var/lib/postgresql/data
+"""
+
 
 def push(image, name):
     """Copies the image or index with the tag `image` in /root/oci of the first master to the registry, as `name`."""
     options = "--quiet --all --dest-tls-verify=false --dest-creds shop:secret"
     masters[0].succeed(f"skopeo copy {options} oci:/root/oci:{image} docker://{REGISTRY}/{name}")
+
+
+def push_postgres(start):
+    """Makes the image `postgres` from the files of the first master (`postgres=true`). `start` is the script that it runs."""
+    write_file(masters[0], "/root/start", start)
+    masters[0].succeed(MAKE_POSTGRES_IMAGE)
+    push("postgres", "postgres")
 
 
 def image_app(app, image, **more):
@@ -1008,3 +1029,42 @@ def bring_up_with_images(settings="", megabytes=512):
         write_file(agent, "/etc/drover/registry", "shop:secret\n")
         write_file(agent, "/etc/drover/drover.toml", f"{config_of(agent)}\n[agent.images]\n{settings}\n{registry}")
     bring_up_cluster()
+
+
+# The cluster network.
+
+
+def apply_file(text, options="--timeout 2min"):
+    """Applies definitions in drover's own words, and waits until they are deployed."""
+    write_file(masters[0], "/root/stack.toml", text)
+    drover_on(masters[0], f"apply -f /root/stack.toml {options}")
+
+
+def inside(task, command):
+    """Runs a shell command with the network and the files of a task. Returns its exit status and its output."""
+    machine = machine_of(task)
+    pid = machine.get_unit_property(f"drover-{task['id']}.service", "MainPID")
+    status, out = machine.execute(f"nsenter --target={pid} --mount --net /bin/sh -c {shlex.quote(command)} 2>&1")
+    return status, out.strip()
+
+
+class Capture:
+    """Records all packets between a machine and another one."""
+
+    def __init__(self, machine, other):
+        self.machine = machine
+        program = f"$(command -v tcpdump) -i host0 -n -Z root --immediate-mode -U -w /root/capture host {other.name}"
+        machine.succeed(f"rm -f /root/capture && systemd-run --collect --unit=capture {program}")
+        machine.wait_for_file("/root/capture", timeout=SOON)
+
+    def stop(self, secret):
+        """Requires that the packets were WireGuard's, and that none contains `secret`."""
+        self.machine.succeed("systemctl stop capture.service")
+        packets = self.machine.succeed("tcpdump -n -Z root -r /root/capture ip 2> /dev/null").splitlines()
+        assert packets and all(".7072: UDP" in packet for packet in packets), packets[:20]
+        self.machine.fail(f"grep --text --quiet {shlex.quote(secret)} /root/capture")
+
+
+def reload_firewall(machine):
+    """As Debian's nftables.service does: it removes all rules, also those of other programs."""
+    machine.succeed("nft flush ruleset", "! test -e /etc/NIXOS || nft --file /etc/nftables.conf")

@@ -13,20 +13,6 @@ echo "alter role postgres password '$POSTGRES_PASSWORD'" | postgres --single pos
 exec postgres -p "$PORT0" -h '*' -k '' -c hba_file=/etc/pg_hba.conf -c shared_buffers=8MB -c jit=off -c max_wal_size=16MB
 """
 
-MAKE_IMAGE = """
-cd /root && umoci new --image oci:postgres && umoci unpack --image oci:postgres postgres
-for link in /bin /sbin /lib*; do mkdir -p postgres/rootfs/usr$link && ln -s usr$link postgres/rootfs$link; done
-pg=$(echo /usr/lib/postgresql/*)
-programs="/bin/sh /bin/id /bin/chown /bin/chmod /bin/setpriv $pg/bin/postgres $pg/bin/initdb $pg/bin/pg_isready $pg/lib/plpgsql.so $pg/lib/dict_snowball.so"
-libraries=$(ldd $programs | grep -o ' /lib[^ ]*\\|\t/lib[^ ]*' | sort -u)
-cp --parents --dereference --recursive $programs $libraries /usr/share/postgresql/*/ /usr/share/zoneinfo/UTC postgres/rootfs
-cd postgres/rootfs && chmod 755 . && install /root/start start && mkdir -p etc && printf '%s:x:%s:999::/:/bin/sh\\n' root 0 postgres 999 > etc/passwd
-install -d -o 999 -g 999 -m 1777 var/lib/postgresql/data
-cd /root && umoci repack --image oci:postgres postgres
-umoci config --image oci:postgres --config.cmd /start --config.stopsignal SIGINT --config.env PATH=$pg/bin:/bin \\
-    --config.env PGDATA=/var/lib/postgresql/data
-"""
-
 STACK = f"""
 [[apps]]
 id = "/shop/db"
@@ -77,9 +63,7 @@ client = masters[0]
 
 AGENT_SETTINGS = AGENT_SETTINGS.partition("[tasks]\n")[0]
 bring_up_with_images()
-write_file(client, "/root/start", START)
-client.succeed(MAKE_IMAGE)
-push("postgres", "postgres")
+push_postgres(START)
 for name, text in {"stack.toml": STACK, "statement": STATEMENT, "client": CLIENT, "password": "first"}.items():
     write_file(client, f"/root/{name}", text)
 drover_on(client, "secrets set /shop/password < /root/password")
