@@ -3,7 +3,7 @@
 use crate::changes::{Shared, UnitChangeReceiver, UnitSignal, patch_of, read_signals};
 use crate::names::{SYSTEMD, UNITS_NAMESPACE, path_of};
 use crate::runtime;
-use crate::value::{self, Properties, to_variant};
+use crate::value::{self, Properties, to_variant, variants};
 use drover_core::ids::TaskId;
 use drover_core::sandbox::Manager;
 use drover_core::task::Usage;
@@ -374,14 +374,26 @@ impl Systemd {
         properties: &[(String, PropertyValue)],
         streams: [Option<BorrowedFd<'_>>; 3],
     ) -> Result<OwnedObjectPath, Error> {
-        let mut properties: Vec<(&str, Variant<'_>)> =
-            properties.iter().map(|(name, value)| (name.as_str(), to_variant(value))).collect();
+        let mut properties = variants(properties);
         let names = ["StandardInputFileDescriptor", "StandardOutputFileDescriptor", "StandardErrorFileDescriptor"];
         for (name, stream) in names.into_iter().zip(streams) {
             properties.extend(stream.map(|stream| (name, Variant::Fd(stream.into()))));
         }
         let auxiliary_units: Vec<(&str, Vec<(&str, Variant<'_>)>)> = Vec::new();
         self.queue_job(call, &(unit, "fail", properties, auxiliary_units)).await
+    }
+
+    /// Starts a transient unit, and waits for its start job. `activated` is created with it and not started: the service of a socket.
+    ///
+    /// # Errors
+    /// As for every call, also if one of the units exists.
+    pub async fn start_daemon(
+        &self,
+        (unit, properties): (&str, &[(String, PropertyValue)]),
+        activated: Option<(&str, &[(String, PropertyValue)])>,
+    ) -> Result<JobResult, Error> {
+        let others: Vec<_> = activated.map(|(name, properties)| (name, variants(properties))).into_iter().collect();
+        self.run_job("StartTransientUnit", unit, &(unit, "fail", variants(properties), others)).await
     }
 
     /// Starts a unit that has a unit file, and waits until it is active or has failed. Does nothing if it is already active.

@@ -41,6 +41,11 @@ pub(crate) fn to_variant(value: &PropertyValue) -> Variant<'_> {
     }
 }
 
+/// Converts the properties of a unit.
+pub(crate) fn variants(properties: &[(String, PropertyValue)]) -> Vec<(&str, Variant<'_>)> {
+    properties.iter().map(|(name, value)| (name.as_str(), to_variant(value))).collect()
+}
+
 /// Properties in the format of `GetAll` and `PropertiesChanged`.
 pub(crate) type Properties = HashMap<String, OwnedVariant>;
 
