@@ -2,6 +2,7 @@
 
 use crate::downloads::DownloadsConfig;
 use crate::images::ImagesConfig;
+use crate::network::NetworkConfig;
 use drover_core::agent::TASKS_MAX;
 use drover_core::device::NodeDevice;
 use drover_core::ids::Role;
@@ -40,6 +41,8 @@ pub struct AgentConfig {
     pub permissions: Permissions,
     /// `None`: it runs no images, even if crun is installed.
     pub images: Option<ImagesConfig>,
+    /// Its part of the cluster network.
+    pub network: NetworkConfig,
     /// The limits and the proxy for the downloads of tasks.
     pub downloads: DownloadsConfig,
     /// How long tasks count as running after the agent was stopped. They are replaced after that.
@@ -128,6 +131,7 @@ impl AgentConfig {
             task_slice: "drover.slice".to_owned(),
             permissions: Permissions::default(),
             images: Some(ImagesConfig::default()),
+            network: NetworkConfig::default(),
             downloads: DownloadsConfig::default(),
             absence: Millis::from_secs(600),
             metrics_listen: MetricsListen::Default(SocketAddr::from(([127, 0, 0, 1], 7072))),

@@ -24,6 +24,7 @@ use crate::last_contact::{LastContact, since_boot};
 use crate::ledger::LedgerFile;
 use crate::logs::Logs;
 use crate::metrics;
+use crate::network::Network;
 use crate::operations::{Connection, OperationResult, Operations};
 use crate::ports::PortWatch;
 use crate::prober::Prober;
@@ -105,6 +106,7 @@ pub(crate) struct Driver {
     /// `None` if the kernel does not limit the number of processes, or no inotify instance is available.
     forks: Option<ForkWatch>,
     ports: PortWatch,
+    network: Network,
     prober: Prober,
     executors: Executors,
     address: watch::Receiver<IpAddr>,
@@ -130,7 +132,7 @@ impl Driver {
     pub(crate) fn new(
         (ledger, recorded): (LedgerFile, Ledger),
         (last_contact, last_contact_at): (LastContact, Option<Duration>),
-        (facts, store, images): (NodeFacts, Option<Store>, Option<Images>),
+        (facts, store, images, network): (NodeFacts, Option<Store>, Option<Images>, Network),
         session: SessionHandles,
         (address, permissions): (watch::Receiver<IpAddr>, watch::Receiver<Permissions>),
         ready: watch::Sender<bool>,
@@ -141,11 +143,11 @@ impl Driver {
         let contents = Contents::new(&facts.contents, session.streams.clone());
         let downloads = Downloads::new(&config.downloads, &facts);
         let (operations, results) =
-            Operations::new(&facts, contents, downloads, store.clone(), images.clone(), volumes.clone());
+            Operations::new(&facts, contents, downloads, store.clone(), images.clone(), volumes.clone(), network.clone());
         let journal = JournalHealth::start(&config.data_dir.join("agent"));
         let logs = Logs::new(info.host.clone(), session.streams.clone(), config.limits.log_streams, journal);
         let tree = Tree::find();
-        let queries = NodeQueries::new(session.streams.clone(), tree.clone(), &facts, images);
+        let queries = NodeQueries::new(session.streams.clone(), tree.clone(), &facts, images, network.clone());
         let manager = manager_cgroup(facts.manager).map(|path| format!("/{}", path.display())).unwrap_or_default();
         let usage = UsageMeter::new(tree, config.limits.usage_interval, manager, &facts.task_slice);
         let forks = facts
@@ -171,6 +173,7 @@ impl Driver {
             queries,
             forks,
             ports,
+            network,
             prober,
             executors,
             address,
@@ -228,6 +231,9 @@ impl Driver {
                 self.state.reconcile_if_due(now());
                 self.write_and_execute()?;
                 self.prober.update(self.state.ledger(), self.state.units());
+                if self.state.has_reconciled() {
+                    self.network.update(self.state.ledger());
+                }
                 metrics::RECONCILE.observe_duration([], started.elapsed());
             }
         }
@@ -398,6 +404,7 @@ impl Driver {
                 info!(units = units.len(), "connected to systemd");
                 self.prober.use_connection(systemd.clone());
                 self.queries.use_connection(systemd.clone());
+                self.network.use_connection(systemd.clone());
                 self.executors.use_connection(systemd.clone());
                 self.operations.use_connection(systemd);
                 self.changes = Some(changes);
@@ -490,9 +497,10 @@ impl Driver {
         }
     }
 
-    /// Sends another Hello if the address has changed.
+    /// Sends another Hello if the address or the state of the cluster network has changed.
     fn update_address(&self) {
-        let address = Some(*self.address.borrow());
+        let (address, network) = (Some(*self.address.borrow()), self.network.report());
+        self.session.hello.send_if_modified(|hello| std::mem::replace(&mut hello.info.network, network) != hello.info.network);
         self.session.hello.send_if_modified(|hello| std::mem::replace(&mut hello.info.address, address) != address);
     }
 
@@ -674,7 +682,7 @@ mod tests {
         let driver = Driver::new(
             (ledger, recorded),
             last_contact,
-            (prober::facts(), None, None),
+            (prober::facts(), None, None, Network::default()),
             session,
             (address, watch::channel(Permissions::default()).1),
             ready,

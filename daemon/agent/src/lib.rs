@@ -22,13 +22,14 @@
 //! * `volumes` prepares and deletes volumes in units, and measures them on a blocking thread.
 //! * `devices` copies the device nodes of a task in a unit, as a part of its start.
 //! * `reservations` protects the reserved memory of tasks, in one Tokio task at a time.
+//! * `network` describes the node's part of the cluster network, and keeps its units running.
 //! * `bridge` closes the ports of stopped containers in a unit.
 //! * A probe (`prober`) is one request, connection or command of a health or readiness check. At most 256 run at a
 //!   time, 8 of them commands. The driver starts due probes and collects results in batches, at most 50 times a second.
 //! * `api_listener` forwards the connections of local clients to the API of the leader, at most 64, each in a Tokio task.
 //! * `executor_listener` serves Mesos' executor API, at most 4096 connections, each in a Tokio task. It passes calls to the
 //!   driver over a channel of 64.
-//! * `services` holds a copy of the cluster's services if an edge or DNS server runs on this node. The session updates
+//! * `services` holds a copy of the cluster's services for the edge, the DNS server and the cluster network. The session updates
 //!   it over a channel of 64.
 //! * `usage` measures what tasks use. The driver calls it at each tick for a tenth of the tasks.
 //! * `queries` answers the leader's queries about a task's unit from systemd and `/proc`, 16 at a time. Simultaneous
@@ -62,6 +63,7 @@ mod logs;
 mod masters;
 mod metrics;
 mod metrics_listener;
+mod network;
 mod operations;
 mod ports;
 mod prober;
@@ -91,6 +93,7 @@ pub use executor_listener::EXECUTOR_SOCKET;
 pub use images::{DIGEST_FILE, IMAGES_FILE, ImagesConfig, NodeImages, PROGRESS_FILE};
 pub use logs::{to_line, to_query};
 pub use metrics::AGENT as METRICS;
+pub use network::NetworkConfig;
 pub use ports::listening_tcp_ports;
 #[doc(hidden)]
 pub use prober::check_tasks;
@@ -195,6 +198,7 @@ pub fn run(
         let helpers_guard = stop_helpers.clone().drop_guard();
         let learned = LearnedMasters::open(&config.data_dir.join("agent"));
         let masters = config.masters.iter().chain(&credentials.identity.peers).cloned().collect();
+        let network = network::Network::start(&config.network, id.clone(), &facts, nodes.clone());
         let address = address::follow(config.address, masters, learned.subscribe(), nodes, stop_helpers.clone()).await;
         let info = AgentInfo {
             id,
@@ -220,7 +224,7 @@ pub fn run(
             supports_container_options: images.is_some(),
             has_bridge: facts.images.as_ref().is_some_and(|images| images.has_bridge),
             abilities: Ability::names_of_this_release(),
-            network: None,
+            network: network.report(),
         };
         // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
         let span = info_span!("agent", agent_id = %info.id);
@@ -240,7 +244,7 @@ pub fn run(
             background::spawn(api_listener::run(listener, session.streams.clone(), stop_helpers.clone()));
         }
         let mut driver =
-            Driver::new(ledger, last_contact, (facts, store, images), session, (address, permissions), ready, &config);
+            Driver::new(ledger, last_contact, (facts, store, images, network), session, (address, permissions), ready, &config);
         if let Some(listener) = executor_socket {
             let (to_driver, requests) = mpsc::channel(64);
             driver.serve_executors(requests);

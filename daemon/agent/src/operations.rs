@@ -6,6 +6,7 @@ use crate::contents::Contents;
 use crate::devices::Devices;
 use crate::downloads::Downloads;
 use crate::images::Images;
+use crate::network::{Network, bypass_nscd};
 use crate::reservations::Reservations;
 use crate::run_usage::RunUsage;
 use crate::store::Store;
@@ -93,6 +94,7 @@ pub(crate) struct Operations {
     devices: Devices,
     reservations: Reservations,
     volumes: Volumes,
+    network: Network,
     /// The newest connection. It stays here when it breaks: calls then fail and are repeated.
     systemd: Option<Systemd>,
 }
@@ -106,6 +108,7 @@ impl Operations {
         store: Option<Store>,
         images: Option<Images>,
         volumes: Volumes,
+        network: Network,
     ) -> (Self, mpsc::Receiver<OperationResult>) {
         let (results, receiver) = mpsc::channel(256);
         let starts = Arc::new(Semaphore::new(STARTS_MAX));
@@ -127,6 +130,7 @@ impl Operations {
                 devices: Devices::new(facts),
                 reservations: Reservations::new(facts),
                 volumes,
+                network,
                 systemd: None,
             },
             receiver,
@@ -203,6 +207,7 @@ impl Operations {
                 self.fetch_contents(task, spec, *plan);
             }
             Effect::Download { task, plan } => self.download(task, *plan),
+            Effect::JoinNetwork { task } => self.join_network(task),
             Effect::Pull { plan, task: _ } => self.pull(*plan),
         }
     }
@@ -214,6 +219,9 @@ impl Operations {
     fn start(&self, task: TaskId, mut plan: UnitPlan, spec: Option<Arc<TaskSpec>>) {
         let (systemd, images, volumes) = (self.systemd(), self.images.clone(), self.volumes.clone());
         let devices = self.devices.clone();
+        if let Some(spec) = &spec {
+            bypass_nscd(&task, spec, &self.facts.runtime, &mut plan);
+        }
         self.run(Some(&self.starts), async move {
             let _guard = metrics::STARTING.inc_until_dropped([]);
             let started = Instant::now();
@@ -396,6 +404,14 @@ impl Operations {
         let (downloads, systemd) = (self.downloads.clone(), self.systemd());
         self.run(None, async move {
             OperationResult::Completed(Completion::Downloaded { task, outcome: downloads.fetch(plan, systemd).await })
+        });
+    }
+
+    fn join_network(&self, task: TaskId) {
+        let network = self.network.clone();
+        self.run(None, async move {
+            let outcome = network.join(&task).await;
+            OperationResult::Completed(Completion::NetworkJoined { task, outcome })
         });
     }
 

@@ -5,6 +5,7 @@ use crate::background;
 use crate::clock::now;
 use crate::files::Files;
 use crate::images::Images;
+use crate::network::Network;
 use crate::streams::StreamOpener;
 use crate::transfers::Transfers;
 use crate::usage::UsageMeter;
@@ -46,6 +47,7 @@ pub(crate) struct NodeQueries {
     transfers: Transfers,
     /// `None` on a node that runs no images.
     images: Option<Images>,
+    network: Network,
     /// The newest connection.
     systemd: Option<Systemd>,
 }
@@ -65,9 +67,9 @@ enum Lookup {
 }
 
 impl NodeQueries {
-    pub(crate) fn new(opener: StreamOpener, tree: Option<Tree>, facts: &NodeFacts, images: Option<Images>) -> Self {
+    pub(crate) fn new(opener: StreamOpener, tree: Option<Tree>, facts: &NodeFacts, images: Option<Images>, network: Network) -> Self {
         let (files, transfers) = (Files::new(&facts.state_root), Transfers::new(opener.clone(), tree.clone(), facts));
-        Self { opener, tree, lookups: Lookups::default(), files, transfers, images, systemd: None }
+        Self { opener, tree, lookups: Lookups::default(), files, transfers, images, network, systemd: None }
     }
 
     /// Uses this connection for all further queries.
@@ -116,6 +118,7 @@ impl NodeQueries {
             NodeQuery::DeleteVolume { .. } => failed("it has not read its units yet"),
             NodeQuery::PullProgress { task } => Images::progress(&task, ledger),
             NodeQuery::Transfer(transfer) => return self.transfers.start(name, transfer, ledger, self.systemd.clone()),
+            NodeQuery::ProbeNetwork { routers } => return send(self.opener.clone(), name, self.network.clone().probe(routers).boxed()),
             NodeQuery::Unknown => failed("its version of drover does not support this query"),
             NodeQuery::Unit { task, arguments } => match &self.systemd {
                 None => failed("its systemd does not respond"),

@@ -51,6 +51,7 @@ pub(crate) fn prepare(options: &Options) -> anyhow::Result<Config> {
     master.advertise = advertise.clone();
     let mut agent = AgentConfig::new(&name, data_dir.clone(), vec![advertise]);
     agent.api_listen = master.loopback_api().map_or(ApiListen::Off, ApiListen::AtMaster);
+    agent.network.resolver_arguments = DnsConfig::default().resolver_arguments();
     agent.manager = if is_root { Manager::System } else { Manager::User };
     // This mode has no configuration that could restrict tasks, and all its users administer the machine.
     agent.permissions = Permissions::all(sandbox::capabilities());

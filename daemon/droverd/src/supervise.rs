@@ -52,7 +52,7 @@ impl Running {
             let (sender, receiver) = watch::channel(false);
             ready.push(receiver);
             let (services, current) = watch::channel(ServicesRevision::default());
-            let needs_services = config.edge.is_some() || config.dns.is_some();
+            let needs_services = config.edge.is_some() || config.dns.is_some() || agent.network.is_enabled;
             let applied = start_edge(config.edge, current.clone(), shutdown, &mut roles);
             let api_socket = sockets.remove(drover_agent::API_SOCKET);
             let executor_socket = sockets.remove(drover_agent::EXECUTOR_SOCKET);

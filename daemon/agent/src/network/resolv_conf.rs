@@ -1,47 +1,102 @@
-//! The `resolv.conf` of each task that uses the cluster's resolver (`drover_core::unit::names_directory`).
+//! The `resolv.conf` of each task that uses the cluster's resolver ([`names_directory`]).
 
-use drover_core::unit::{NAMES_FILES, RESOLV_CONF};
+use drover_core::ids::TaskId;
+use drover_core::services::resolv_conf;
+use drover_core::task::TaskSpec;
+use drover_core::unit::{NAMES_FILES, RESOLV_CONF, UnitPlan, mounted_resolv_conf, names_directory, unit_name};
+use drover_pki::client::error_chain;
+use drover_systemd::Systemd;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
 use std::net::Ipv4Addr;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tracing::debug;
 
-/// The node's own file.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct NodeResolver {
-    text: String,
-    /// Its inode and the time of its last change. The kernel removes the mounts over a file that is replaced.
-    pub(super) identity: (u64, i64, i64),
+/// The tasks that use the cluster's resolver, and have not terminated.
+pub(super) type Tasks = BTreeMap<TaskId, Arc<TaskSpec>>;
+
+/// The socket of the daemon that resolves names for all programs, as on NixOS.
+const NSCD: &str = "/run/nscd/socket";
+
+/// Keeps the files of tasks up to date.
+#[derive(Debug)]
+pub(super) struct ResolvConfs {
+    runtime: String,
+    domain: String,
+    /// The text of the node's file and the resolver, from which the files of `written` were made.
+    sources: (String, Option<Ipv4Addr>),
+    written: BTreeSet<TaskId>,
+    /// Whether the directory may have files of other tasks.
+    has_unused: bool,
+    /// Of the node's file when the mounts were last made. `None`: an earlier agent has made them.
+    identity: Option<(u64, i64, i64)>,
 }
 
-impl NodeResolver {
-    /// A file that is missing counts as empty.
-    pub(super) fn read() -> Self {
-        let identity = fs::metadata(RESOLV_CONF).map(|file| (file.ino(), file.ctime(), file.ctime_nsec())).unwrap_or_default();
-        Self { text: String::from_utf8_lossy(&fs::read(RESOLV_CONF).unwrap_or_default()).into_owned(), identity }
+impl ResolvConfs {
+    pub(super) fn new(runtime: &str, domain: &str) -> Self {
+        let (runtime, domain) = (runtime.to_owned(), domain.to_owned());
+        Self { runtime, domain, sources: Default::default(), written: BTreeSet::new(), has_unused: true, identity: None }
     }
 
-    /// The search list of a task: its `own` domains, then those of the node.
-    pub(super) fn search(&self, own: &[String]) -> String {
-        let of_node = self.lines(&["domain", "search"]).last().unwrap_or_default().split_whitespace().skip(1);
-        own.iter().map(String::as_str).chain(of_node.filter(|domain| *domain != ".")).collect::<Vec<_>>().join(" ")
+    /// Writes the files of `tasks`, and removes all others. Without a `resolver` they have the node's text, so that other names resolve.
+    pub(super) fn update(&mut self, tasks: &Tasks, resolver: Option<Ipv4Addr>) -> io::Result<()> {
+        let before = self.written.len();
+        self.written.retain(|task| tasks.contains_key(task));
+        self.has_unused |= self.written.len() < before;
+        let sources = (String::from_utf8_lossy(&fs::read(RESOLV_CONF).unwrap_or_default()).into_owned(), resolver);
+        if sources != self.sources {
+            self.sources = sources;
+            self.written.clear();
+        }
+        for (task, spec) in tasks {
+            if !self.written.contains(task) {
+                let of_node = &self.sources.0;
+                let text = resolver.map(|address| resolv_conf(address, &spec.network_scope().group(), &self.domain, of_node));
+                write(Path::new(&names_directory(task, &self.runtime)), text.as_ref().unwrap_or(of_node))?;
+                self.written.insert(task.clone());
+            }
+        }
+        if self.has_unused {
+            let needed: Vec<PathBuf> = tasks.keys().map(|task| names_directory(task, &self.runtime).into()).collect();
+            let all = Path::new(&self.runtime).join(drover_core::unit::NAMES).read_dir().into_iter().flatten().flatten();
+            all.map(|entry| entry.path()).filter(|path| !needed.contains(path)).try_for_each(fs::remove_dir_all)?;
+            self.has_unused = false;
+        }
+        Ok(())
     }
 
-    /// The file of a task. Without a `resolver` it is the node's, so that other names resolve.
-    pub(super) fn of_task(&self, resolver: Option<Ipv4Addr>, own: &[String]) -> String {
-        let Some(resolver) = resolver else { return self.text.clone() };
-        let options = self.lines(&["options"]).flat_map(|line| [line, "\n"]);
-        format!("nameserver {resolver}\nsearch {}\n{}", self.search(own), options.collect::<String>())
+    /// Mounts the files again in the units that have lost them. The kernel removes the mounts over the node's file when a program such as
+    /// NetworkManager replaces it.
+    pub(super) async fn heal_mounts(&mut self, tasks: &Tasks, systemd: &Systemd) {
+        let of_node = fs::metadata(RESOLV_CONF).map(|file| (file.ino(), file.ctime(), file.ctime_nsec())).ok();
+        if std::mem::replace(&mut self.identity, of_node) == of_node {
+            return;
+        }
+        for (task, spec) in tasks {
+            let (Some(file), unit) = (mounted_resolv_conf(task, spec, &self.runtime), unit_name(task)) else { continue };
+            // It fails for a unit that does not run, and that gets the mount at its start.
+            if let Err(error) = systemd.mount_file(&unit, &file, RESOLV_CONF).await {
+                debug!(task_id = %task, "cannot mount the resolv.conf of {task} again, ignoring: {}", error_chain(&error));
+            }
+        }
     }
+}
 
-    fn lines<'a>(&'a self, keywords: &'a [&str]) -> impl Iterator<Item = &'a str> {
-        self.text.lines().filter(|line| line.split_whitespace().next().is_some_and(|first| keywords.contains(&first)))
+/// nscd would resolve the names of a task with the node's file. The C library does not ask it for hosts if `LOCALDOMAIN` is set, and still
+/// does for users. The variable replaces the search list, and the definition can override it.
+pub(crate) fn bypass_nscd(task: &TaskId, spec: &TaskSpec, runtime: &str, plan: &mut UnitPlan) {
+    let Some(file) = mounted_resolv_conf(task, spec, runtime).filter(|_| Path::new(NSCD).exists()) else { return };
+    let text = fs::read_to_string(file).unwrap_or_default();
+    if let Some(domains) = text.lines().find_map(|line| line.strip_prefix("search ")) {
+        plan.environment.content.insert_str(0, &format!("LOCALDOMAIN='{}'\n", domains.replace('\'', "")));
     }
 }
 
 /// Writes the files of a task. They keep their inodes, so a task that runs sees the new text.
-pub(super) fn write(directory: &Path, text: &str) -> io::Result<()> {
+fn write(directory: &Path, text: &str) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     fs::set_permissions(directory, Permissions::from_mode(0o755))?;
     for name in NAMES_FILES {
@@ -59,20 +114,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_task_keeps_the_search_domains_and_the_options_of_its_node() {
-        let text = "# stub\nnameserver 127.0.0.53\noptions edns0\ndomain old.example\nsearch a.example .\n";
-        let (node, own) = (NodeResolver { text: text.into(), ..NodeResolver::default() }, ["shop.drover.internal".to_owned()]);
-        let expected = "nameserver 10.208.0.1\nsearch shop.drover.internal a.example\noptions edns0\n";
-        assert_eq!(node.of_task(Some([10, 208, 0, 1].into()), &own), expected);
-        assert_eq!(node.of_task(None, &own), text);
-    }
-
-    #[test]
-    fn a_mounted_file_gets_the_new_text() {
-        let directory = tempfile::tempdir().unwrap();
-        write(directory.path(), "a longer text").unwrap();
-        let mounted = File::open(directory.path().join(NAMES_FILES[0])).unwrap();
-        write(directory.path(), "short").unwrap();
-        assert_eq!(io::read_to_string(mounted).unwrap(), "short");
+    fn the_file_of_a_task_follows_the_resolver_and_goes_with_the_task() {
+        let runtime = tempfile::tempdir().unwrap();
+        let runtime = runtime.path().to_str().unwrap();
+        let (task, mut files) = (TaskId::new("web.1"), ResolvConfs::new(runtime, "drover.internal"));
+        let (tasks, directory) = (Tasks::from([(task.clone(), crate::prober::spec().into())]), names_directory(&task, runtime));
+        files.update(&tasks, Some([10, 208, 200, 1].into())).unwrap();
+        let mounted = File::open(Path::new(&directory).join(NAMES_FILES[0])).unwrap();
+        files.update(&tasks, Some([10, 9, 0, 1].into())).unwrap();
+        let text = io::read_to_string(mounted).unwrap();
+        assert!(text.starts_with("nameserver 10.9.0.1\nsearch drover.internal") && text.lines().count() == 3, "{text}");
+        files.update(&Tasks::new(), None).unwrap();
+        assert!(!Path::new(&directory).exists());
     }
 }

@@ -53,6 +53,7 @@ pub(super) fn agent(reader: &mut Reader<'_>, name: &str, data_dir: &Path) -> Age
     let (runs_images, images) = reader.table("images", super::images::images);
     config.downloads = reader.table("downloads", |reader| super::downloads::downloads(reader, &images.settings));
     config.images = runs_images.then_some(images);
+    config.network = reader.table("network", super::network_of_node::network);
     config.limits = reader.table("limits", |reader| agent_limits(reader, config.limits));
     config.resources = reader.table("resources", |reader| resources(reader, config.resources.clone()));
     super::devices::devices(reader, &mut config, check_scope);

@@ -6,8 +6,8 @@ use super::values::{address, unless_off};
 use drover_discovery::dns::{DnsConfig, Domain};
 use std::convert::identity;
 
-/// `None` if the DNS server is off.
-pub(super) fn dns(reader: &mut Reader<'_>) -> Option<DnsConfig> {
+/// The first value is whether the agent's DNS server is on. The resolver of tasks has the same zones in any case.
+pub(super) fn dns(reader: &mut Reader<'_>) -> (bool, DnsConfig) {
     let default = DnsConfig::default();
     let listen = reader.value("listen", Some(default.listen), unless_off(address, identity));
     let domain = reader.value("domain", default.domain, domain_name);
@@ -16,7 +16,7 @@ pub(super) fn dns(reader: &mut Reader<'_>) -> Option<DnsConfig> {
         reader.error("mesos_domain", "must differ from domain");
     }
     let api_port = reader.value("api_port", default.api_port, port);
-    listen.map(|listen| DnsConfig { listen, domain, mesos_domain, api_port })
+    (listen.is_some(), DnsConfig { listen: listen.unwrap_or(default.listen), domain, mesos_domain, api_port })
 }
 
 fn domain_name(value: &toml::Value) -> Result<Domain, String> {

@@ -11,6 +11,7 @@ mod downloads;
 mod edge;
 mod images;
 mod master;
+mod network_of_node;
 mod reader;
 #[cfg(test)]
 mod tests;
@@ -137,7 +138,8 @@ impl Config {
         let mut agent = reader.table("agent", |reader| agent::agent(reader, &name_in(&as_agent), &data_dir));
         let is_edge = reader.has("edge");
         let edge = reader.table("edge", edge::edge);
-        let dns = reader.table("dns", dns::dns);
+        let (has_dns_server, dns) = reader.table("dns", dns::dns);
+        (agent.network.domain, agent.network.resolver_arguments) = (dns.domain.to_string(), dns.resolver_arguments());
         reader.finish();
         if !errors.is_empty() {
             return Err(ConfigError::Invalid { path: path.to_owned(), errors });
@@ -157,7 +159,7 @@ impl Config {
             master: is_master.then_some(master),
             agent: is_agent.then_some(agent),
             edge: is_edge.then_some(edge),
-            dns,
+            dns: has_dns_server.then_some(dns),
             warnings,
         })
     }

@@ -1,0 +1,122 @@
+//! The node's part of the cluster network (docs/network.md). The agent changes no network itself. It describes the network, and has
+//! systemd run the units that make it and that outlive the agent.
+//!
+//! ```text
+//!  services, ledger ─▶ keeper ─▶ plan ─▶ droverd-network.service ─▶ status ─▶ keeper ─▶ tasks may start; key and problem, for the leader
+//!                        └─▶ droverd-resolver.socket, and each task's resolv.conf
+//! ```
+
+mod config;
+mod daemons;
+mod keeper;
+mod probe;
+mod resolv_conf;
+mod resolver;
+mod router;
+
+pub use config::NetworkConfig;
+pub(crate) use resolv_conf::bypass_nscd;
+
+use crate::background;
+use drover_api::agent::{NodeReply, PROBED_ROUTERS_MAX};
+use drover_core::ids::{AgentId, TaskId};
+use drover_core::network::NodeNetwork;
+use drover_core::node::FetchOutcome;
+use drover_core::ordered::Collect;
+use drover_core::sandbox::Manager;
+use drover_core::services::ServicesRevision;
+use drover_core::unit::{Ledger, NodeFacts};
+use drover_systemd::Systemd;
+use keeper::{Keeper, Reached, Wanted};
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+/// After this time, the driver decides again whether a task still waits.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Access to the keeper. The default is that of a node which is not on the network.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Network {
+    wanted: watch::Sender<Wanted>,
+    /// `None`: the node cannot be on the network.
+    reached: Option<watch::Receiver<Reached>>,
+}
+
+impl Network {
+    /// Nothing happens on the node before the `services` have a subnet for it.
+    pub(crate) fn start(config: &NetworkConfig, own: AgentId, facts: &NodeFacts, services: Option<watch::Receiver<ServicesRevision>>) -> Self {
+        let (wanted, mut from_driver) = watch::channel(Wanted::default());
+        let keeper = match services.filter(|_| config.is_enabled && facts.manager == Manager::System) {
+            Some(services) => Keeper::new(config, own, facts).map(|keeper| (keeper, services)),
+            None => Err("it is turned off, or the tasks run in a user's service manager".to_owned()),
+        };
+        match keeper {
+            Ok((keeper, services)) => {
+                let reached = Some(keeper.reached.subscribe());
+                background::spawn(keeper.run(from_driver, services));
+                Self { wanted, reached }
+            }
+            Err(reason) => {
+                info!("this node takes no part in the cluster network: {reason}");
+                let records = keeper::records(facts);
+                background::spawn(async move {
+                    // Tasks that an earlier agent has put on the network keep it until they have terminated.
+                    let is_unused = |wanted: &Wanted| wanted.systemd.is_some() && wanted.tasks.as_ref().is_some_and(|tasks| tasks.is_empty());
+                    let systemd = from_driver.wait_for(is_unused).await.ok().and_then(|wanted| wanted.systemd.clone());
+                    if let Some(systemd) = systemd
+                        && let Err(error) = keeper::remove(&records, &systemd).await
+                    {
+                        warn!("{error}; the next agent tries again");
+                    }
+                });
+                Self { wanted, reached: None }
+            }
+        }
+    }
+
+    /// Uses this connection for all further calls.
+    pub(crate) fn use_connection(&self, systemd: Systemd) {
+        self.wanted.send_modify(|wanted| wanted.systemd = Some(systemd));
+    }
+
+    /// Gives the tasks of a reconciled ledger their place on the network, and removes all others.
+    pub(crate) fn update(&self, ledger: &Ledger) {
+        let tasks = || ledger.tasks.iter().filter(|(_, task)| task.spec.uses_cluster_resolver() && !task.is_terminal());
+        self.wanted.send_if_modified(|wanted| {
+            let is_changed = !wanted.tasks.as_ref().is_some_and(|known| known.keys().eq(tasks().map(|(id, _)| id)));
+            if is_changed {
+                wanted.tasks = Some(Arc::new(tasks().map(|(id, task)| (id.clone(), task.spec.clone())).collect_map()));
+            }
+            is_changed
+        });
+    }
+
+    /// What the leader needs to know; `None`: the node cannot be on the network.
+    pub(crate) fn report(&self) -> Option<NodeNetwork> {
+        self.reached.as_ref().map(|reached| reached.borrow().report.clone())
+    }
+
+    /// Waits until a task can start.
+    pub(crate) async fn join(self, task: &TaskId) -> FetchOutcome {
+        let Some(mut reached) = self.reached else {
+            return FetchOutcome::Failed("its node takes no part in it; the agent has logged the reason at its start".to_owned());
+        };
+        match tokio::time::timeout(JOIN_TIMEOUT, reached.wait_for(|reached| reached.ready.contains(task))).await {
+            Ok(Ok(_)) => FetchOutcome::Present,
+            _ => FetchOutcome::NotRun,
+        }
+    }
+
+    /// Tests the way to these routers.
+    pub(crate) async fn probe(self, routers: Vec<Ipv4Addr>) -> NodeReply {
+        let mtu = self.reached.and_then(|reached| reached.borrow().mtu);
+        match mtu {
+            _ if routers.len() > PROBED_ROUTERS_MAX => NodeReply::Failed { reason: format!("it tests at most {PROBED_ROUTERS_MAX} nodes at a time") },
+            None => NodeReply::Failed { reason: "it is not on the cluster network".to_owned() },
+            Some(mtu) => NodeReply::NetworkProbed { mtu, peers: probe::probe(&routers, mtu).await },
+        }
+    }
+}
