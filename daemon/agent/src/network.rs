@@ -9,6 +9,7 @@
 mod config;
 mod daemons;
 mod keeper;
+mod plan;
 mod probe;
 mod resolv_conf;
 mod resolver;
@@ -47,7 +48,12 @@ pub(crate) struct Network {
 
 impl Network {
     /// Nothing happens on the node before the `services` have a subnet for it.
-    pub(crate) fn start(config: &NetworkConfig, own: AgentId, facts: &NodeFacts, services: Option<watch::Receiver<ServicesRevision>>) -> Self {
+    pub(crate) fn start(
+        config: &NetworkConfig,
+        own: AgentId,
+        facts: &NodeFacts,
+        services: Option<watch::Receiver<ServicesRevision>>,
+    ) -> Self {
         let (wanted, mut from_driver) = watch::channel(Wanted::default());
         let keeper = match services.filter(|_| config.is_enabled && facts.manager == Manager::System) {
             Some(services) => Keeper::new(config, own, facts).map(|keeper| (keeper, services)),
@@ -61,10 +67,16 @@ impl Network {
             }
             Err(reason) => {
                 info!("this node takes no part in the cluster network: {reason}");
-                let records = keeper::records(facts);
+                let records = keeper::runtime_directory(facts);
                 background::spawn(async move {
                     // Tasks that an earlier agent has put on the network keep it until they have terminated.
-                    let is_unused = |wanted: &Wanted| wanted.systemd.is_some() && wanted.tasks.as_ref().is_some_and(|tasks| tasks.is_empty());
+                    let is_unused = |wanted: &Wanted| {
+                        wanted.systemd.is_some()
+                            && wanted
+                                .tasks
+                                .as_ref()
+                                .is_some_and(|tasks| !tasks.values().any(|spec| spec.uses_cluster_resolver()))
+                    };
                     let systemd = from_driver.wait_for(is_unused).await.ok().and_then(|wanted| wanted.systemd.clone());
                     if let Some(systemd) = systemd
                         && let Err(error) = keeper::remove(&records, &systemd).await
@@ -84,7 +96,7 @@ impl Network {
 
     /// Gives the tasks of a reconciled ledger their place on the network, and removes all others.
     pub(crate) fn update(&self, ledger: &Ledger) {
-        let tasks = || ledger.tasks.iter().filter(|(_, task)| task.spec.uses_cluster_resolver() && !task.is_terminal());
+        let tasks = || ledger.tasks.iter().filter(|(_, task)| !task.is_terminal());
         self.wanted.send_if_modified(|wanted| {
             let is_changed = !wanted.tasks.as_ref().is_some_and(|known| known.keys().eq(tasks().map(|(id, _)| id)));
             if is_changed {
@@ -92,6 +104,11 @@ impl Network {
             }
             is_changed
         });
+    }
+
+    /// A task in the node's network has started. Its rules need its control group, which exists only now.
+    pub(crate) fn look_again(&self) {
+        self.wanted.send_modify(|_| {});
     }
 
     /// What the leader needs to know; `None`: the node cannot be on the network.
@@ -102,10 +119,12 @@ impl Network {
     /// Waits until a task can start.
     pub(crate) async fn join(self, task: &TaskId) -> FetchOutcome {
         let Some(mut reached) = self.reached else {
-            return FetchOutcome::Failed("its node takes no part in it; the agent has logged the reason at its start".to_owned());
+            return FetchOutcome::Failed(
+                "its node takes no part in it; the agent has logged the reason at its start".to_owned(),
+            );
         };
-        match tokio::time::timeout(JOIN_TIMEOUT, reached.wait_for(|reached| reached.ready.contains(task))).await {
-            Ok(Ok(_)) => FetchOutcome::Present,
+        match tokio::time::timeout(JOIN_TIMEOUT, reached.wait_for(|reached| reached.outcomes.contains_key(task))).await {
+            Ok(Ok(reached)) => reached.outcomes[task].clone(),
             _ => FetchOutcome::NotRun,
         }
     }
@@ -114,7 +133,9 @@ impl Network {
     pub(crate) async fn probe(self, routers: Vec<Ipv4Addr>) -> NodeReply {
         let mtu = self.reached.and_then(|reached| reached.borrow().mtu);
         match mtu {
-            _ if routers.len() > PROBED_ROUTERS_MAX => NodeReply::Failed { reason: format!("it tests at most {PROBED_ROUTERS_MAX} nodes at a time") },
+            _ if routers.len() > PROBED_ROUTERS_MAX => {
+                NodeReply::Failed { reason: format!("it tests at most {PROBED_ROUTERS_MAX} nodes at a time") }
+            }
             None => NodeReply::Failed { reason: "it is not on the cluster network".to_owned() },
             Some(mtu) => NodeReply::NetworkProbed { mtu, peers: probe::probe(&routers, mtu).await },
         }

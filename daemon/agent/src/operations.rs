@@ -218,7 +218,7 @@ impl Operations {
 
     fn start(&self, task: TaskId, mut plan: UnitPlan, spec: Option<Arc<TaskSpec>>) {
         let (systemd, images, volumes) = (self.systemd(), self.images.clone(), self.volumes.clone());
-        let devices = self.devices.clone();
+        let (devices, network) = (self.devices.clone(), self.network.clone());
         if let Some(spec) = &spec {
             bypass_nscd(&task, spec, &self.facts.runtime, &mut plan);
         }
@@ -242,6 +242,9 @@ impl Operations {
                 }
             };
             let result = result.await;
+            if spec.as_ref().is_some_and(|spec| spec.options.has_cluster_names) {
+                network.look_again();
+            }
             let outcome = result.map_or_else(StartOutcome::Rejected, |result| start_outcome(result, &task, &plan));
             if outcome == StartOutcome::Started {
                 metrics::START.observe_duration([], started.elapsed());

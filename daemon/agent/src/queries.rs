@@ -67,7 +67,13 @@ enum Lookup {
 }
 
 impl NodeQueries {
-    pub(crate) fn new(opener: StreamOpener, tree: Option<Tree>, facts: &NodeFacts, images: Option<Images>, network: Network) -> Self {
+    pub(crate) fn new(
+        opener: StreamOpener,
+        tree: Option<Tree>,
+        facts: &NodeFacts,
+        images: Option<Images>,
+        network: Network,
+    ) -> Self {
         let (files, transfers) = (Files::new(&facts.state_root), Transfers::new(opener.clone(), tree.clone(), facts));
         Self { opener, tree, lookups: Lookups::default(), files, transfers, images, network, systemd: None }
     }
@@ -118,7 +124,9 @@ impl NodeQueries {
             NodeQuery::DeleteVolume { .. } => failed("it has not read its units yet"),
             NodeQuery::PullProgress { task } => Images::progress(&task, ledger),
             NodeQuery::Transfer(transfer) => return self.transfers.start(name, transfer, ledger, self.systemd.clone()),
-            NodeQuery::ProbeNetwork { routers } => return send(self.opener.clone(), name, self.network.clone().probe(routers).boxed()),
+            NodeQuery::ProbeNetwork { routers } => {
+                return send(self.opener.clone(), name, self.network.clone().probe(routers).boxed());
+            }
             NodeQuery::Unknown => failed("its version of drover does not support this query"),
             NodeQuery::Unit { task, arguments } => match &self.systemd {
                 None => failed("its systemd does not respond"),

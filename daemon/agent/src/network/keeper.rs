@@ -2,20 +2,23 @@
 
 use super::config::NetworkConfig;
 use super::daemons::{Daemon, stop};
-use super::resolv_conf::{ResolvConfs, Tasks};
+use super::plan::{Tasks, plan};
+use super::resolv_conf::ResolvConfs;
 use super::resolver::{self, Resolver};
-use super::router::Router;
-use crate::{programs, services_file};
+use super::router;
+use crate::{background, programs, services_file};
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::network::NodeNetwork;
+use drover_core::node::FetchOutcome;
 use drover_core::ordered::Collect;
 use drover_core::services::{Services, ServicesRevision};
-use drover_core::unit::NodeFacts;
+use drover_core::task::TaskSpec;
+use drover_core::unit::{NodeFacts, container_name};
+use drover_network::{Plan, ROUTER_NAMESPACE, Status};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
-use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,8 +31,18 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two checks that a unit still runs. systemd restarts it after a failure, but not after an operator has stopped it.
 const UNITS_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How long wireguard-go may take to make its link before that is a problem, and the time between two looks.
+const TUNNEL_TIMEOUT: Duration = Duration::from_secs(3);
+const TUNNEL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The plan, in the [`runtime_directory`].
+const PLAN: &str = "plan.json";
+
+/// The private key, in the agent's directory. Only the router's unit reads it.
+const PRIVATE_KEY: &str = "wireguard.key";
+
 /// The public key, in the agent's directory. With it, the first Hello after a reboot does not take the node off the network.
-const PUBLIC_KEY: &str = "network.pub";
+const PUBLIC_KEY: &str = "wireguard.pub";
 
 /// What the keeper gets from the driver. It does nothing before it has both.
 #[derive(Debug, Clone, Default)]
@@ -45,19 +58,25 @@ pub(super) struct Reached {
     pub(super) report: NodeNetwork,
     /// Set while the router and the resolver work.
     pub(super) mtu: Option<u16>,
-    /// The tasks that can start.
-    pub(super) ready: BTreeSet<TaskId>,
+    /// The tasks that need not wait any longer.
+    pub(super) outcomes: BTreeMap<TaskId, FetchOutcome>,
 }
 
 pub(super) struct Keeper {
     own: AgentId,
-    router: Router,
+    config: NetworkConfig,
+    task_slice: String,
+    router: Daemon,
     resolver: Resolver,
     resolv_confs: ResolvConfs,
     /// The agent's directory on disk.
     directory: PathBuf,
-    /// For [`Daemon::ensure`]. It exists while the node has units of the network.
-    records: PathBuf,
+    /// The [`runtime_directory`].
+    runtime: PathBuf,
+    /// The content of the file [`PLAN`].
+    plan: Option<Plan>,
+    /// What that was made from.
+    sources: Option<(Arc<Services>, Arc<Tasks>)>,
     /// The units that were found running, and when.
     running: BTreeMap<&'static str, (Daemon, Instant)>,
     pub(super) reached: watch::Sender<Reached>,
@@ -66,17 +85,22 @@ pub(super) struct Keeper {
 impl Keeper {
     /// The error says which program is missing.
     pub(super) fn new(config: &NetworkConfig, own: AgentId, facts: &NodeFacts) -> Result<Self, String> {
-        let (droverd, directory) = (programs::droverd(), Path::new(&facts.data_dir).join("agent"));
+        let (droverd, directory, runtime) =
+            (programs::droverd(), Path::new(&facts.data_dir).join("agent"), runtime_directory(facts));
         let services = services_file::names_directory(&directory);
         let public_key = fs::read_to_string(directory.join(PUBLIC_KEY)).ok().filter(|key| !key.is_empty());
         let report = NodeNetwork { public_key, endpoint: config.endpoint, problem: None };
         Ok(Self {
             own,
-            router: Router::new(config, &droverd, facts)?,
+            config: config.clone(),
+            task_slice: facts.task_slice.clone(),
+            router: router::router(config, &droverd, &runtime.join(PLAN), &directory.join(PRIVATE_KEY), &facts.task_slice)?,
             resolver: Resolver::new(&droverd, &services, &config.resolver_arguments, &facts.task_slice),
             resolv_confs: ResolvConfs::new(&facts.runtime, &config.domain),
+            plan: fs::read(runtime.join(PLAN)).ok().and_then(|text| serde_json::from_slice(&text).ok()),
+            sources: None,
             directory,
-            records: records(facts),
+            runtime,
             running: BTreeMap::new(),
             reached: watch::Sender::new(Reached { report, ..Reached::default() }),
         })
@@ -96,60 +120,98 @@ impl Keeper {
             tokio::select! {
                 changed = wanted.changed() => if changed.is_err() { return },
                 Ok(()) = services.changed() => {}
-                () = self.router.status_changed() => {}
                 () = tokio::time::sleep(INTERVAL) => {}
             }
         }
     }
 
-    async fn reconcile(&mut self, services: &Services, tasks: &Tasks, systemd: &Systemd) {
-        let set_up = self.set_up(services, tasks, systemd).await;
-        let resolver = match &set_up {
-            Ok(resolver) => *resolver,
-            // Tasks that run keep their resolver: most problems do not affect it.
-            Err(_) => services.subnet.filter(|_| self.running.contains_key(resolver::SOCKET)).map(|subnet| subnet.router()),
-        };
-        let written = self.resolv_confs.update(tasks, resolver).map_err(|error| format!("cannot write the resolv.conf of a task: {error}"));
-        let (status, before) = (self.router.status(), self.reached.borrow().report.clone());
-        let problem = set_up.err().or(written.clone().err()).or(status.problem.clone());
-        // A task in the node's network does not wait for a network that is out of order. It gets the resolver when that works.
-        let is_out_of_order = problem.is_some() || services.subnet.is_none();
-        let ready = tasks.iter().filter(|(task, spec)| match spec.options.network {
-            _ if written.is_err() => false,
-            None => is_out_of_order || (resolver.is_some() && self.router.has(task)),
-            Some(_) => resolver.is_some() && self.router.has(task),
-        });
-        let ready = ready.map(|(task, _)| task.clone()).collect_set();
+    async fn reconcile(&mut self, services: &Arc<Services>, tasks: &Arc<Tasks>, systemd: &Systemd) {
+        let status = self.set_up(services, tasks, systemd).await;
+        let mut status = status.unwrap_or_else(|problem| Status { problem: Some(problem), ..Status::default() });
+        // Most problems do not affect the resolver.
+        let resolver = services.subnet.filter(|_| self.running.contains_key(resolver::SOCKET)).map(|subnet| subnet.router());
+        let written = self.resolv_confs.update(tasks, resolver);
+        if let Err(error) = &written {
+            status.problem.get_or_insert(format!("cannot write the resolv.conf of a task: {error}"));
+        }
+        let named = tasks.iter().filter(|(_, spec)| spec.uses_cluster_resolver() && written.is_ok());
+        let outcomes = named.filter_map(|(task, spec)| Some((task.clone(), self.outcome(task, spec, &status)?))).collect_map();
+        let reached = Reached { mtu: status.mtu, report: self.report(status), outcomes };
+        self.reached.send_if_modified(|known| std::mem::replace(known, reached) != *known);
+        self.resolv_confs.heal_mounts(tasks, systemd).await;
+    }
+
+    /// `None`: the task waits.
+    fn outcome(&self, task: &TaskId, spec: &TaskSpec, status: &Status) -> Option<FetchOutcome> {
+        // A task in the node's network also starts if the cluster's is out of order. It gets the resolver when that works.
+        if spec.options.network.is_none() {
+            return Some(FetchOutcome::Present);
+        }
+        let name = container_name(task);
+        let can_start = status.has_router && status.problem.is_none() && self.plan.as_ref()?.tasks.contains_key(&name);
+        can_start.then(|| status.failed_tasks.get(&name).cloned().map_or(FetchOutcome::Present, FetchOutcome::Failed))
+    }
+
+    /// Logs and saves what has changed.
+    fn report(&self, Status { public_key, problem, .. }: Status) -> NodeNetwork {
+        let before = self.reached.borrow().report.clone();
         match &problem {
             Some(problem) if before.problem.as_ref() != Some(problem) => warn!("the cluster network does not work: {problem}"),
             None if before.problem.is_some() => info!("the cluster network works again"),
             _ => {}
         }
-        if let Some(key) = status.public_key.as_ref().filter(|_| status.public_key != before.public_key)
+        if let Some(key) = public_key.as_ref().filter(|_| public_key != before.public_key)
             && let Err(error) = fs::write(self.directory.join(PUBLIC_KEY), key)
         {
             warn!(%error, "cannot save the public key of the cluster network, ignoring: {error}");
         }
-        let report = NodeNetwork { public_key: status.public_key.clone().or(before.public_key), endpoint: before.endpoint, problem };
-        let reached = Reached { report, mtu: resolver.and(status.mtu), ready };
-        self.reached.send_if_modified(|known| std::mem::replace(known, reached) != *known);
-        self.resolv_confs.heal_mounts(tasks, systemd).await;
+        NodeNetwork { public_key: public_key.or(before.public_key), endpoint: before.endpoint, problem }
     }
 
-    /// Returns the address of the resolver once it listens. The error is the node's problem.
-    async fn set_up(&mut self, services: &Services, tasks: &Tasks, systemd: &Systemd) -> Result<Option<Ipv4Addr>, String> {
-        let (Some(settings), Some(subnet)) = (services.network, services.subnet) else {
+    /// The error is the node's problem.
+    async fn set_up(&mut self, services: &Arc<Services>, tasks: &Arc<Tasks>, systemd: &Systemd) -> Result<Status, String> {
+        let Some(subnet) = services.subnet else {
+            (self.plan, self.sources) = (None, None);
             self.running.clear();
-            self.router.forget();
-            return remove(&self.records, systemd).await.map(|()| None);
+            return remove(&self.runtime, systemd).await.map(|()| Status::default());
         };
-        fs::create_dir_all(&self.records).map_err(|error| format!("cannot create {}: {error}", self.records.display()))?;
-        for daemon in self.router.plan(settings, subnet, services, &self.own, tasks)? {
-            self.ensure(daemon, systemd).await?;
+        self.write_plan(services, tasks)?;
+        self.ensure(self.router.clone(), systemd).await?;
+        let mut status = refresh().await?;
+        if status.needs_wireguard_go {
+            let is_new = !self.running.contains_key(router::TUNNEL);
+            self.ensure(router::tunnel(&self.config, &self.task_slice)?, systemd).await?;
+            let deadline = Instant::now() + TUNNEL_TIMEOUT;
+            while is_new && status.problem.is_some() && Instant::now() < deadline {
+                tokio::time::sleep(TUNNEL_INTERVAL).await;
+                status = refresh().await?;
+            }
+        } else if status.problem.is_none() && self.runtime.join(router::TUNNEL).exists() {
+            self.running.remove(router::TUNNEL);
+            stop(router::TUNNEL, systemd)
+                .await
+                .map_err(|error| format!("cannot stop wireguard-go: {}", error_chain(&error)))?;
+            // If the record stays, the stop is repeated.
+            fs::remove_file(self.runtime.join(router::TUNNEL)).ok();
         }
-        let Some(namespace) = self.router.namespace() else { return Ok(None) };
-        self.ensure(self.resolver.at(subnet.router(), &namespace), systemd).await?;
-        Ok(Some(subnet.router()))
+        if status.has_router {
+            self.ensure(self.resolver.at(subnet.router(), Path::new(ROUTER_NAMESPACE)), systemd).await?;
+        }
+        Ok(status)
+    }
+
+    fn write_plan(&mut self, services: &Arc<Services>, tasks: &Arc<Tasks>) -> Result<(), String> {
+        if self.sources.as_ref().is_some_and(|known| Arc::ptr_eq(&known.0, services) && Arc::ptr_eq(&known.1, tasks)) {
+            return Ok(());
+        }
+        let new = plan(services, &self.own, tasks, &self.task_slice, self.plan.as_ref());
+        let new = new.ok_or("the leader has sent no valid settings for it")?;
+        if self.plan.as_ref() != Some(&new) {
+            fs::create_dir_all(&self.runtime).map_err(|error| format!("cannot create {}: {error}", self.runtime.display()))?;
+            new.write(&self.runtime.join(PLAN)).map_err(|error| error.to_string())?;
+        }
+        (self.plan, self.sources) = (Some(new), Some((Arc::clone(services), Arc::clone(tasks))));
+        Ok(())
     }
 
     async fn ensure(&mut self, daemon: Daemon, systemd: &Systemd) -> Result<(), String> {
@@ -157,7 +219,7 @@ impl Keeper {
         if known.is_some_and(|(_, at)| at.elapsed() < UNITS_INTERVAL) {
             return Ok(());
         }
-        match daemon.ensure(&self.records, systemd).await {
+        match daemon.ensure(&self.runtime, systemd).await {
             // A restart of the bus, or a busy one, is no problem of the network.
             Err(error) if known.is_some() && systemd.version().await.is_err() => warn!("{error}; trying again"),
             Err(error) => return Err(error),
@@ -168,20 +230,30 @@ impl Keeper {
     }
 }
 
-/// The directory for [`Daemon::ensure`].
-pub(super) fn records(facts: &NodeFacts) -> PathBuf {
-    Path::new(&facts.runtime).join("network-units")
+/// The directory with the plan, and with the records of [`Daemon::ensure`]. It exists while the node is on the network.
+pub(super) fn runtime_directory(facts: &NodeFacts) -> PathBuf {
+    Path::new(&facts.runtime).join("network")
 }
 
-/// Takes the node off the network, if `records` shows that it is on it.
-pub(super) async fn remove(records: &Path, systemd: &Systemd) -> Result<(), String> {
-    if !records.exists() {
+/// Takes the node off the network, if it has the [`runtime_directory`].
+pub(super) async fn remove(runtime: &Path, systemd: &Systemd) -> Result<(), String> {
+    if !runtime.exists() {
         return Ok(());
     }
     info!("removing this node's part of the cluster network");
-    for unit in [resolver::SOCKET, resolver::SERVICE] {
+    if fs::remove_file(runtime.join(PLAN)).is_ok()
+        && let Err(error) = refresh().await
+    {
+        warn!("{error}; `droverd network remove` removes the links and the rules");
+    }
+    for unit in [resolver::SOCKET, resolver::SERVICE, router::SERVICE, router::TUNNEL] {
         stop(unit, systemd).await.map_err(|error| format!("cannot stop {unit}: {}", error_chain(&error)))?;
     }
-    Router::remove(systemd).await?;
-    fs::remove_dir_all(records).map_err(|error| format!("cannot remove {}: {error}", records.display()))
+    fs::remove_dir_all(runtime).map_err(|error| format!("cannot remove {}: {error}", runtime.display()))
+}
+
+/// Has the router's unit apply the plan.
+async fn refresh() -> Result<Status, String> {
+    let status = background::blocking(drover_network::refresh).await.map_err(|error| error.to_string())?;
+    status.map_err(|error| error.to_string())
 }

@@ -1,22 +1,20 @@
 //! The `resolv.conf` of each task that uses the cluster's resolver ([`names_directory`]).
 
+use super::plan::Tasks;
 use drover_core::ids::TaskId;
+use drover_core::ordered::Collect;
 use drover_core::services::resolv_conf;
 use drover_core::task::TaskSpec;
-use drover_core::unit::{NAMES_FILES, RESOLV_CONF, UnitPlan, mounted_resolv_conf, names_directory, unit_name};
+use drover_core::unit::{NAMES, NAMES_FILES, RESOLV_CONF, UnitPlan, mounted_resolv_conf, names_directory, unit_name};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
 use std::net::Ipv4Addr;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use tracing::debug;
-
-/// The tasks that use the cluster's resolver, and have not terminated.
-pub(super) type Tasks = BTreeMap<TaskId, Arc<TaskSpec>>;
 
 /// The socket of the daemon that resolves names for all programs, as on NixOS.
 const NSCD: &str = "/run/nscd/socket";
@@ -52,7 +50,7 @@ impl ResolvConfs {
             self.written.clear();
         }
         for (task, spec) in tasks {
-            if !self.written.contains(task) {
+            if spec.uses_cluster_resolver() && !self.written.contains(task) {
                 let of_node = &self.sources.0;
                 let text = resolver.map(|address| resolv_conf(address, &spec.network_scope().group(), &self.domain, of_node));
                 write(Path::new(&names_directory(task, &self.runtime)), text.as_ref().unwrap_or(of_node))?;
@@ -60,8 +58,9 @@ impl ResolvConfs {
             }
         }
         if self.has_unused {
-            let needed: Vec<PathBuf> = tasks.keys().map(|task| names_directory(task, &self.runtime).into()).collect();
-            let all = Path::new(&self.runtime).join(drover_core::unit::NAMES).read_dir().into_iter().flatten().flatten();
+            let needed: BTreeSet<PathBuf> =
+                self.written.iter().map(|task| PathBuf::from(names_directory(task, &self.runtime))).collect_set();
+            let all = Path::new(&self.runtime).join(NAMES).read_dir().into_iter().flatten().flatten();
             all.map(|entry| entry.path()).filter(|path| !needed.contains(path)).try_for_each(fs::remove_dir_all)?;
             self.has_unused = false;
         }
@@ -118,7 +117,9 @@ mod tests {
         let runtime = tempfile::tempdir().unwrap();
         let runtime = runtime.path().to_str().unwrap();
         let (task, mut files) = (TaskId::new("web.1"), ResolvConfs::new(runtime, "drover.internal"));
-        let (tasks, directory) = (Tasks::from([(task.clone(), crate::prober::spec().into())]), names_directory(&task, runtime));
+        let mut spec = crate::prober::spec();
+        spec.options.has_cluster_names = true;
+        let (tasks, directory) = (Tasks::from([(task.clone(), spec.into())]), names_directory(&task, runtime));
         files.update(&tasks, Some([10, 208, 200, 1].into())).unwrap();
         let mounted = File::open(Path::new(&directory).join(NAMES_FILES[0])).unwrap();
         files.update(&tasks, Some([10, 9, 0, 1].into())).unwrap();

@@ -31,7 +31,8 @@ impl Resolver {
             ("LimitNOFILE", V::U64(4096)),
             ("LimitNOFILESoft", V::U64(4096)),
         ];
-        let switches = ["DynamicUser", "MemoryDenyWriteExecute", "PrivateDevices", "ProtectControlGroups", "ProtectKernelTunables"];
+        let switches =
+            ["DynamicUser", "MemoryDenyWriteExecute", "PrivateDevices", "ProtectControlGroups", "ProtectKernelTunables"];
         own.extend(switches.map(|name| (name, V::Bool(true))));
         let activated = Some((SERVICE, service("drover: name server of tasks", argv, task_slice, own)));
         Self(Daemon { unit: SOCKET, properties: Vec::new(), activated, revision: identity(Path::new(droverd)) })

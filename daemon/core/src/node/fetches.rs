@@ -83,7 +83,10 @@ impl Steps {
         let contents = has_contents(spec).then(|| Needs::Contents(task.clone()));
         let downloads = (!spec.options.downloads.is_empty()).then(|| Needs::Downloads(task.clone()));
         let network = spec.uses_cluster_resolver().then(|| Needs::Network(task.clone()));
-        Self { all: [contents, shared, downloads, network].into_iter().flatten().filter(|needs| needs.count() > 0).collect(), done: 0 }
+        Self {
+            all: [contents, shared, downloads, network].into_iter().flatten().filter(|needs| needs.count() > 0).collect(),
+            done: 0,
+        }
     }
 
     fn next(&self) -> Option<&Needs> {
@@ -175,7 +178,9 @@ impl Fetches {
     /// Returns a task that waits for this.
     fn waiting_for(&self, needs: &Needs) -> Option<TaskId> {
         match needs {
-            Needs::Contents(task) | Needs::Downloads(task) | Needs::Network(task) => self.named.contains_key(task).then(|| task.clone()),
+            Needs::Contents(task) | Needs::Downloads(task) | Needs::Network(task) => {
+                self.named.contains_key(task).then(|| task.clone())
+            }
             _ => self.named.iter().find(|(_, steps)| steps.next() == Some(needs)).map(|(id, _)| id.clone()),
         }
     }

@@ -156,7 +156,9 @@ impl AgentState {
             self.reconcile_soon();
         }
         // The leader and the network respond within the interval, which a single start would wait for. A burst keeps to it.
-        if self.starting == 0 && matches!(input, Input::Completed(Completion::ContentsFetched { .. } | Completion::NetworkJoined { .. })) {
+        if self.starting == 0
+            && matches!(input, Input::Completed(Completion::ContentsFetched { .. } | Completion::NetworkJoined { .. }))
+        {
             self.reconcile_at = Some(now.monotonic);
         }
         match input {

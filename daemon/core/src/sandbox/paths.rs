@@ -21,12 +21,15 @@ pub const SERVICES: &[&str] = &[
     SYSTEMD,
     "/run/udev/control",
     "/run/user",
+    // wireguard-go gives its private key to root.
+    "/run/wireguard",
     "/var/lib/incus/unix.socket",
     "/var/lib/lxd/unix.socket",
 ];
 
 /// Keys, state and sockets of masters and agents. No node allows access to them.
-pub(crate) const OF_DROVER: &[&str] = &["/etc/drover", "/run/drover", "/run/droverd", "/var/lib/droverd"];
+pub(crate) const OF_DROVER: &[&str] =
+    &["/etc/drover", "/run/drover", "/run/drover-network", "/run/droverd", "/var/lib/droverd"];
 
 /// Contains PID 1's private socket, and other files that programs need.
 pub(super) const SYSTEMD: &str = "/run/systemd";

@@ -148,7 +148,9 @@ pub(super) fn run_image(
         disk_limit,
         hidden,
         cluster_address: spec.cluster_address(),
-        resolv_conf: spec.uses_cluster_resolver().then(|| format!("{}/{}", names_directory(task, &facts.runtime), NAMES_FILES[0])),
+        resolv_conf: spec
+            .uses_cluster_resolver()
+            .then(|| format!("{}/{}", names_directory(task, &facts.runtime), NAMES_FILES[0])),
     };
     let content = serde_json::to_string(&plan).expect("all keys are strings");
     let file = EnvironmentFile { path: EnvironmentFile::path_of(task, facts), content };

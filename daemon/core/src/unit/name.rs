@@ -110,8 +110,8 @@ fn directory_name(text: &str) -> String {
 
 /// Returns the slice of the tasks of an app, a job or a framework below `root` (`drover.slice`), such as
 /// `drover-apps-prod-web.slice`. A slice has at most [`SLICE_UNITS_MAX`](super::SLICE_UNITS_MAX) units; further ones go to part
-/// 1, 2 and so on ([`part_of_slice`]).
-pub(super) fn slice_of(root: &str, workload: &Workload) -> String {
+/// 1, 2 and so on (`part_of_slice`).
+pub fn slice_of(root: &str, workload: &Workload) -> String {
     let (kind, segments): (&str, Vec<&str>) = match workload {
         Workload::App { app, .. } => ("apps", segments(app)),
         Workload::Run { job, .. } => ("jobs", vec![JobName::as_str(job)]),

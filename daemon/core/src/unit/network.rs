@@ -94,7 +94,9 @@ mod tests {
     fn a_task_without_an_image_gets_a_namespace_and_the_resolver_as_far_as_it_uses_them() {
         let mut with_names = spec(&[], &[]);
         with_names.options.has_cluster_names = true;
-        for (spec, has_namespace, has_names) in [(spec(&[], &[]), false, false), (with_names, false, true), (on_network(), true, true)] {
+        for (spec, has_namespace, has_names) in
+            [(spec(&[], &[]), false, false), (with_names, false, true), (on_network(), true, true)]
+        {
             let UnitPlan { properties, environment, .. } = planned(&spec).unwrap();
             let properties: BTreeMap<_, _> = properties.into_iter().collect();
             let PropertyValue::Binds(binds) = &properties["BindReadOnlyPaths"] else { panic!("{properties:?}") };

@@ -123,6 +123,11 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeR
         kill(node, &directory);
         bail!("{why}");
     }
+    if plan.cluster_address.is_some() {
+        drover_network::attach(&name, pid)
+            .context("cannot connect it to the cluster network")
+            .inspect_err(|_| kill(node, &directory))?;
+    }
     if let Network::Bridge(mappings) = &plan.image.options.network {
         let bridge = node.bridge.as_ref().context("the node has no bridge network");
         let address = bridge.and_then(|bridge| bridge::connect(bridge, &name, pid, mappings));
@@ -148,7 +153,8 @@ fn kill(node: &NodeImages, directory: &Path) {
 
 /// Writes the container's files for `/etc`. `address`: its own, if it has a network of its own.
 fn write_names(node: &NodeImages, bundle: &Bundle<'_>, address: Ipv4Addr) -> anyhow::Result<()> {
-    let (names, hostname, has_own_network) = (NodeNames::read(bundle.plan.resolv_conf.as_deref()), bundle.hostname(), bundle.has_own_network());
+    let (names, hostname, has_own_network) =
+        (NodeNames::read(bundle.plan.resolv_conf.as_deref()), bundle.hostname(), bundle.has_own_network());
     let bridge = node.bridge.as_ref().filter(|_| bundle.plan.cluster_address.is_none());
     let of_bridge = bridge.map_or(&[][..], |bridge| &bridge.settings.name_servers);
     let contents = [

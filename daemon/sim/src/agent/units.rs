@@ -248,7 +248,9 @@ impl World {
         proc.is_subscribed = false;
         proc.changes.clear();
         let had_bus = std::mem::replace(&mut proc.has_bus, false);
-        let on_bus = |effect: &Effect| !matches!(effect, Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. } | Effect::JoinNetwork { .. });
+        let on_bus = |effect: &Effect| {
+            !matches!(effect, Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. } | Effect::JoinNetwork { .. })
+        };
         let calls: Vec<CallId> = proc.calls.iter().filter(|(_, effect)| on_bus(effect)).map(|(call, _)| *call).collect();
         let completions: Vec<Completion> = calls.iter().filter_map(|call| proc.calls.remove(call)).map(failed).collect();
         if had_bus {
@@ -270,7 +272,9 @@ fn failed(effect: Effect) -> Completion {
         Effect::ReadUsage { unit, .. } => Completion::UsageRead { unit, usage: Usage::default() },
         Effect::List => Completion::Listed { units: None },
         Effect::CollectGarbage { tasks, volumes, .. } => Completion::GarbageCollected { tasks, volumes, succeeded: false },
-        Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. } | Effect::JoinNetwork { .. } => unreachable!("they do not depend on the bus"),
+        Effect::Connect | Effect::QueryJournal { .. } | Effect::Fetch { .. } | Effect::JoinNetwork { .. } => {
+            unreachable!("they do not depend on the bus")
+        }
         Effect::Pull { .. } | Effect::FetchContents { .. } | Effect::Download { .. } => {
             unreachable!("no simulated task has an image, a secret, a file or a download")
         }

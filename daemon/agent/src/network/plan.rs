@@ -1,0 +1,181 @@
+//! Turns the services and the node's tasks into the plan of its network.
+//!
+//! The plan states [who may reach whom](Scope::may_reach) with audiences. A task belongs to its zone and to each scope around it. An address
+//! is reachable for the zone of its task, and for each scope in `reachableFrom`.
+
+use drover_core::container::PortMapping;
+use drover_core::ids::{AgentId, TaskId};
+use drover_core::network::{self, Scope};
+use drover_core::ordered::Collect;
+use drover_core::services::Services;
+use drover_core::task::TaskSpec;
+use drover_core::unit::{container_name, slice_of};
+use drover_network::{Peer, Plan, Protocol, PublishedPort, Subnet, Task, Transport};
+use drover_systemd::cgroup::group_of_slice;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+/// The node's tasks that have not terminated.
+pub(super) type Tasks = BTreeMap<TaskId, Arc<TaskSpec>>;
+
+/// `None`: the node `own` is not on the network.
+///
+/// The leader may give the address or a port of an expunged task to another while the first still stops. The task of the `previous` plan
+/// keeps them, and the other is left out until then.
+pub(super) fn plan(
+    services: &Services,
+    own: &AgentId,
+    tasks: &Tasks,
+    task_slice: &str,
+    previous: Option<&Plan>,
+) -> Option<Plan> {
+    let (settings, subnet) = services.network.zip(services.subnet)?;
+    let block = |subnet: network::Subnet| Subnet::new(subnet.address(), subnet.prefix());
+    let peers = services.nodes.iter().filter(|(id, _)| *id != own).filter_map(|(_, node)| {
+        let peer = node.peer.as_ref()?;
+        // Only WireGuard passes through a translation of addresses.
+        let other = peer.endpoint.filter(|_| settings.transport == network::Transport::Wireguard);
+        let port = other.map(|at| at.port()).filter(|port| *port != 0).unwrap_or(settings.port);
+        let endpoint = SocketAddr::new(other.map_or(node.address, |at| at.ip()), port);
+        Some((block(peer.subnet)?, Peer { endpoint, public_key: peer.public_key.clone() }))
+    });
+    let control_group = |slice: &str| group_of_slice(slice).trim_start_matches('/').to_owned();
+    let mut plan = Plan {
+        range: block(settings.range)?,
+        subnet: block(subnet)?,
+        transport: match settings.transport {
+            network::Transport::Wireguard => Transport::Wireguard { port: settings.port },
+            network::Transport::Routes => Transport::Routes,
+        },
+        mtu: settings.mtu,
+        peers: peers.collect_map(),
+        tasks: BTreeMap::new(),
+        control_groups: [(control_group(task_slice), BTreeSet::new())].into(),
+        reachable: BTreeMap::new(),
+    };
+    let is_known = |task: &TaskId| previous.is_some_and(|plan| plan.tasks.contains_key(&container_name(task)));
+    let (known, new): (Vec<_>, Vec<_>) = tasks.iter().partition(|(task, _)| is_known(task));
+    let (mut addresses, mut host_ports) = (BTreeSet::new(), BTreeSet::new());
+    for (task, spec) in known.into_iter().chain(new) {
+        let audiences = audiences(&spec.network_scope());
+        plan.reachable.extend(audiences.iter().map(|audience| (audience.clone(), BTreeSet::new())));
+        let Some(network) = &spec.options.network else {
+            plan.control_groups.entry(control_group(&slice_of(task_slice, &spec.workload))).or_default().extend(audiences);
+            continue;
+        };
+        let ports: Vec<PublishedPort> = network.mappings.iter().flat_map(published).collect();
+        let keys = || ports.iter().map(|port| (port.protocol, port.host_port));
+        let address = network.address.filter(|address| subnet.task_index(*address).is_some());
+        if let Some(address) =
+            address.filter(|address| !addresses.contains(address) && !keys().any(|key| host_ports.contains(&key)))
+        {
+            addresses.insert(address);
+            host_ports.extend(keys());
+            plan.tasks.insert(container_name(task), Task { address, is_container: spec.image.is_some(), audiences, ports });
+        }
+    }
+    for target in services.addresses.values() {
+        add_reachable(&mut plan, target.address, &target.scope, &target.reachable_from);
+    }
+    plan.reachable.retain(|_, addresses| !addresses.is_empty());
+    Some(plan)
+}
+
+fn published(mapping: &PortMapping) -> impl Iterator<Item = PublishedPort> {
+    let protocols = mapping.protocols().map(|name| if name == "udp" { Protocol::Udp } else { Protocol::Tcp });
+    protocols.map(|protocol| PublishedPort { protocol, host_port: mapping.host_port, task_port: mapping.container_port })
+}
+
+fn audiences(scope: &Scope) -> BTreeSet<String> {
+    let text = scope.as_str();
+    let around = text.match_indices('/').map(|(at, _)| &text[..at]).filter(|path| !path.is_empty());
+    around.chain(["/", text]).map(str::to_owned).chain([zone(scope)]).collect_set()
+}
+
+fn zone(scope: &Scope) -> String {
+    format!("zone:{}", scope.zone())
+}
+
+/// Only the audiences that the plan has get the address.
+fn add_reachable(plan: &mut Plan, address: Ipv4Addr, scope: &Scope, reachable_from: &[Scope]) {
+    let zone = zone(scope);
+    for audience in reachable_from.iter().map(Scope::as_str).chain([zone.as_str()]) {
+        if let Some(addresses) = plan.reachable.get_mut(audience) {
+            addresses.insert(address);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drover_core::ids::{AppId, GroupId};
+    use drover_core::network::{ClusterNetwork, NetworkSettings};
+    use drover_core::services::{NetworkPeer, ServiceNode, TaskAddress};
+    use drover_core::task::{Program, Workload};
+    use drover_core::time::Timestamp;
+
+    fn services() -> Services {
+        let settings = NetworkSettings::default();
+        Services { network: Some(settings), subnet: Some(settings.subnet(0)), ..Services::default() }
+    }
+
+    /// `host`: the last byte of its address; `None`: it is in the node's network.
+    fn task(id: &str, app: &str, host: Option<u8>) -> (TaskId, Arc<TaskSpec>) {
+        let workload = Workload::App { app: AppId::parse(app).unwrap(), version: Timestamp(1) };
+        let mut spec = TaskSpec::new(workload, Program::Shell("true".into()));
+        spec.options.network =
+            host.map(|host| ClusterNetwork { address: Some([10, 208, 0, host].into()), ..ClusterNetwork::default() });
+        (TaskId::new(id), spec.into())
+    }
+
+    fn planned(services: &Services, tasks: &Tasks, previous: Option<&Plan>) -> Plan {
+        plan(services, &AgentId::new("own"), tasks, "drover.slice", previous).unwrap()
+    }
+
+    #[test]
+    fn the_audiences_follow_the_rule_of_who_may_reach_whom() {
+        let apps = ["/a", "/b", "/shop/db", "/shop/eu/web", "/shopping/web"];
+        let scope = |text: &str| Scope::resolve(text, &GroupId::root()).unwrap();
+        let (address, lists) =
+            (Ipv4Addr::new(10, 208, 2, 3), [&[][..], &["/"], &["/shop"], &["/shop/eu", "/a"], &["role:spark"]]);
+        for (source, target) in apps.into_iter().flat_map(|source| apps.map(|target| (source, target))) {
+            for list in lists {
+                let (mut services, reachable_from) = (services(), list.iter().copied().map(scope).collect::<Vec<_>>());
+                let expected = scope(source).may_reach(&scope(target), &reachable_from);
+                services.addresses.insert(TaskId::new("t"), TaskAddress { address, scope: scope(target), reachable_from });
+                let plan = planned(&services, &[task("own", source, Some(3)), task("of-node", source, None)].into(), None);
+                for audiences in [&plan.tasks["own"].audiences, plan.control_groups.values().next_back().unwrap()] {
+                    let reaches =
+                        audiences.iter().any(|name| plan.reachable.get(name).is_some_and(|all| all.contains(&address)));
+                    assert_eq!(reaches, expected, "{source} to {target} with {list:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_task_keeps_its_address_until_it_has_terminated() {
+        let first = planned(&services(), &[task("old", "/a", Some(3))].into(), None);
+        let tasks = [task("new", "/a", Some(3)), task("old", "/a", Some(3)), task("router", "/a", Some(1))].into();
+        assert_eq!(planned(&services(), &tasks, Some(&first)).tasks, first.tasks);
+    }
+
+    #[test]
+    fn a_peer_is_reached_at_its_endpoint_or_else_at_its_address() {
+        let endpoints = [("own", None), ("a", None), ("b", Some("203.0.113.7:0")), ("c", Some("203.0.113.7:9"))];
+        let nodes = endpoints.into_iter().zip(0..).map(|((name, endpoint), index)| {
+            let (subnet, endpoint) =
+                (NetworkSettings::default().subnet(index), endpoint.map(|text: &str| text.parse().unwrap()));
+            let peer = Some(NetworkPeer { subnet, public_key: None, endpoint });
+            (
+                AgentId::new(name),
+                ServiceNode { name: name.into(), address: [192, 0, 2, 1].into(), is_edge: false, is_down: false, peer },
+            )
+        });
+        let plan = planned(&Services { nodes: Arc::new(nodes.collect()), ..services() }, &Tasks::new(), None);
+        let reached: Vec<String> = plan.peers.values().map(|peer| peer.endpoint.to_string()).collect();
+        assert_eq!(reached, ["192.0.2.1:7072", "203.0.113.7:7072", "203.0.113.7:9"]);
+    }
+}
