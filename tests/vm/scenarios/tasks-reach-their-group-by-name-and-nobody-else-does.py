@@ -28,16 +28,16 @@ def app(name, machine, lines):
     return f'[[apps]]\nid = "{name}"\nconstraints = [["hostname", "IS", "{machine.name}"]]\n{common}\n{lines}\n'
 
 
-def asking(name):
+def asking(name, host):
     """An app in its node's network that prints whether it gets a page."""
-    cmd = "while sleep 0.5; do curl --silent --max-time 1 web.shop.drover.internal || echo curl $?; done"
+    cmd = f"while sleep 0.5; do curl --silent --max-time 1 {host} || echo curl $?; done"
     return app(name, left, f"cmd = '{cmd}'\nportDefinitions = []")
 
 
 def stack(reachable_from="[]"):
     checks = '[{ protocol = "TCP", port = 7, intervalSeconds = 1 }, { protocol = "COMMAND", command = { value = "ss -Hltn | grep -q :7" }, delaySeconds = 0, intervalSeconds = 1 }]'
     db = f'network = "cluster"\nargs = {json.dumps(["python3", "-c", ECHO])}\nhealthChecks = {checks}\nreachableFrom = {reachable_from}'
-    web = f'image = "{REGISTRY}/tools"\nuser = "web"\ncmd = \'{HTTPD}\'\nhealthChecks = [{{ path = "/", port = 80, intervalSeconds = 1 }}]'
+    web = f'image = "{REGISTRY}/tools"\nuser = "web"\ndependencies = ["db"]\ncmd = \'echo first | nc -w 3 db 7; {HTTPD}\'\nhealthChecks = [{{ path = "/", port = 80, intervalSeconds = 1 }}]'
     blog = f'image = "{REGISTRY}/tools"\ncmd = "exec sleep infinity"'
     return app("/shop/db", left, db) + app("/shop/web", right, web) + app("/blog/web", right, blog)
 
@@ -72,7 +72,8 @@ with subtest("tasks become healthy on low ports, and take no port of their node"
 
 with subtest("they reach each other by name, and the packets between the nodes are encrypted"):
     capture = Capture(left, right)
-    eventually("the container reaches db", lambda: echoes(web, "db"))
+    assert "first" in app_journal("/shop/web"), "its first attempt succeeds"
+    assert echoes(web, "db")
     eventually("db reaches the container", lambda: inside(db, "curl --silent --max-time 1 web") == (0, address_of(web)))
     send = f"import socket; s = socket.socket(type=socket.SOCK_DGRAM); s.settimeout(5); s.sendto(b'plain-text' * 300, ('{address_of(db)}', 7)); print(len(s.recv(9999)))"
     pid = right.get_unit_property(f"drover-{web['id']}.service", "MainPID")
@@ -81,15 +82,15 @@ with subtest("they reach each other by name, and the packets between the nodes a
 
 with subtest("another group and a machine outside get no connection, unless reachableFrom names the group"):
     assert address_of(db) in inside(blog, "nslookup -type=a db.shop.drover.internal")[1]
-    assert not echoes(blog, address_of(db))
+    assert not echoes(blog, address_of(db)) and "bad address" in inside(blog, "nc db 7")[1]
     outsider.succeed(f"ip route add 10.208.0.0/12 via $(getent ahostsv4 {right.name} | head -1 | cut -d' ' -f1)")
     assert get(left, address_of(web)) == address_of(web) and get(outsider, address_of(web)) == ""
-    apply_file(stack('["/blog"]') + asking("/shop/ask") + asking("/blog/ask"))
+    apply_file(stack('["/blog"]') + asking("/shop/eu/ask", "web") + asking("/blog/ask", "web.shop.drover.internal"))
     eventually("the blog reaches db", lambda: echoes(blog, "db.shop.drover.internal"))
     assert ids(running("/shop/db")) == [db["id"]]
 
 with subtest("the same holds for tasks in their node's network"):
-    eventually("the group gets the page", lambda: address_of(web) in app_journal("/shop/ask"))
+    eventually("the group gets the page", lambda: address_of(web) in app_journal("/shop/eu/ask"))
     eventually("the other is refused", lambda: {"curl 7", "curl 28"} & set(app_journal("/blog/ask")))
     assert address_of(web) not in app_journal("/blog/ask")
 

@@ -34,13 +34,14 @@ impl Daemon {
             return Ok(());
         }
         info!(unit, "starting {unit}");
+        // There is none before the first start.
+        fs::remove_file(records.join(unit)).ok();
         let activated = self.activated.as_ref().map(|(name, properties)| (*name, &properties[..]));
         for name in [unit].into_iter().chain(activated.map(|(name, _)| name)) {
             stop(name, systemd).await.map_err(failed)?;
         }
-        fs::write(records.join(unit), description).map_err(|error| format!("cannot record {unit}: {error}"))?;
         match systemd.start_daemon((unit, &self.properties), activated).await.map_err(failed)?.as_str() {
-            "done" => Ok(()),
+            "done" => fs::write(records.join(unit), description).map_err(|error| format!("cannot record {unit}: {error}")),
             _ => Err(format!("{unit} does not start: see `journalctl --unit={unit}`")),
         }
     }

@@ -129,7 +129,7 @@ impl Keeper {
         let status = self.set_up(services, tasks, systemd).await;
         let mut status = status.unwrap_or_else(|problem| Status { problem: Some(problem), ..Status::default() });
         // Most problems do not affect the resolver.
-        let resolver = services.subnet.filter(|_| self.running.contains_key(resolver::SOCKET)).map(|subnet| subnet.router());
+        let resolver = services.subnet.filter(|_| self.runtime.join(resolver::SOCKET).exists()).map(|subnet| subnet.router());
         let written = self.resolv_confs.update(tasks, resolver);
         if let Err(error) = &written {
             status.problem.get_or_insert(format!("cannot write the resolv.conf of a task: {error}"));
