@@ -4,6 +4,7 @@ mod device;
 mod download;
 mod image;
 mod logging;
+mod network;
 mod resolver;
 mod standalone;
 mod supervise;
@@ -73,6 +74,8 @@ enum RoleCommand {
     /// Resolve names for the node's tasks, in a unit that the agent has started.
     #[command(hide = true)]
     Resolver(resolver::Options),
+    /// Manage this node's part of the cluster network.
+    Network(network::Options),
 }
 
 fn main() -> ExitCode {
@@ -92,6 +95,7 @@ fn main() -> ExitCode {
         Some(RoleCommand::Image(options)) => return image::main(options),
         Some(RoleCommand::Download(options)) => return download::main(options),
         Some(RoleCommand::Transfer(options)) => return transfer::main(options),
+        Some(RoleCommand::Network(options)) => return network::main(options),
         Some(RoleCommand::Resolver(options)) => return resolver::main(options),
         Some(RoleCommand::Device(options)) => return device::main(options),
         Some(RoleCommand::Volume(options)) => return volume::main(options),
@@ -153,6 +157,7 @@ fn resolve(arguments: &Arguments) -> anyhow::Result<Config> {
             | RoleCommand::Image(_)
             | RoleCommand::Device(_)
             | RoleCommand::Download(_)
+            | RoleCommand::Network(_)
             | RoleCommand::Resolver(_)
             | RoleCommand::Volume(_)
             | RoleCommand::Transfer(_),

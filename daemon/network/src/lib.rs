@@ -13,8 +13,18 @@
 
 mod client;
 mod error;
+mod firewall;
+mod forwarding;
+mod namespace;
+mod network;
 mod plan;
 mod programs;
+mod rules;
+mod service;
+mod surroundings;
+mod table;
+mod task_links;
+mod tunnel;
 
 pub use client::{Status, attach, refresh};
 pub use error::Error;
@@ -23,3 +33,4 @@ pub use plan::{
     Transport,
 };
 pub use programs::{PROGRAMS, find_program};
+pub use service::{remove, serve};

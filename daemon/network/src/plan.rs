@@ -164,9 +164,12 @@ impl Plan {
         errors
     }
 
-    /// The peers whose subnets are in the range and beside the node's.
+    /// The peers whose subnets are in the range and beside the node's, and whose addresses are not.
     pub(crate) fn usable_peers(&self) -> impl Iterator<Item = (&Subnet, &Peer)> {
-        self.peers.iter().filter(|(subnet, _)| self.range.0.contains(&subnet.0) && !self.subnet.overlaps(subnet.0))
+        self.peers.iter().filter(|(subnet, peer)| {
+            let is_inside = matches!(peer.endpoint, SocketAddr::V4(endpoint) if self.range.0.contains(endpoint.ip()));
+            self.range.0.contains(&subnet.0) && !self.subnet.overlaps(subnet.0) && !is_inside
+        })
     }
 }
 

@@ -1,0 +1,296 @@
+//! Brings the node's network to the state of a plan. It remembers what it has applied, so that a new plan costs only its difference.
+//! [`Network::inspect`] compares that memory with the kernel, and drops what is no longer true. A new process remembers nothing, so a
+//! start, a restart and a repair take the same path.
+
+use crate::client::Status;
+use crate::error::{Error, cannot};
+use crate::firewall::Firewall;
+use crate::forwarding;
+use crate::namespace::{Namespace, has_link, set};
+use crate::plan::{NODE_LINK, Plan, Protocol, ROUTER_NAMESPACE, Transport};
+use crate::programs::{ip, ip_where_possible, remove_connections};
+use crate::rules::{self, ControlGroup, UPLINK};
+use crate::surroundings::{Paths, ROUTE_PROTOCOL, Surroundings, update_paths, wanted_routes};
+use crate::table::Table;
+use crate::task_links::TaskLinks;
+use crate::tunnel::{Tunnel, public_key, remove_link};
+use ipnet::Ipv4Net;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::net::Ipv4Addr;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+/// The range and the subnet for which the router was made.
+const LAYOUT: &str = "/run/drover-network/layout";
+
+/// A new namespace has the node's settings for links, so all that matter are set.
+const ROUTER_SETTINGS: [(&str, &str); 10] = [
+    ("ipv4/ip_forward", "1"),
+    // No task can send from another address than its own.
+    ("ipv4/conf/all/rp_filter", "1"),
+    ("ipv4/conf/default/rp_filter", "1"),
+    // The router's address is on its loopback link.
+    ("ipv4/conf/all/arp_ignore", "0"),
+    ("ipv4/conf/default/arp_ignore", "0"),
+    ("ipv4/conf/all/route_localnet", "0"),
+    ("ipv4/conf/default/route_localnet", "0"),
+    // Probes count its ICMP errors.
+    ("ipv4/icmp_ratemask", "0"),
+    ("ipv6/conf/all/disable_ipv6", "1"),
+    ("ipv6/conf/default/disable_ipv6", "1"),
+];
+
+/// A node's network whose router exists.
+#[derive(Debug)]
+pub(crate) struct Network {
+    router: Namespace,
+    layout: String,
+    key_file: PathBuf,
+    public_key: Option<String>,
+    pub(crate) tunnel: Tunnel,
+    tasks: TaskLinks,
+    surroundings: Surroundings,
+    paths: Paths,
+    /// Whether the link to the router is set up, and for which MTU and transport.
+    uplink: Option<(u16, Transport)>,
+    routes: BTreeMap<Ipv4Net, String>,
+    router_table: Option<Table>,
+    node_table: Option<Table>,
+    /// See [`Firewall::own`].
+    node_table_handle: Option<u64>,
+    groups: Vec<ControlGroup>,
+    opened: BTreeMap<String, bool>,
+    udp_ports: BTreeSet<(u16, Ipv4Addr)>,
+    /// The error of the last inspection.
+    inspection: Option<String>,
+}
+
+impl Network {
+    /// Opens the router, or makes it. If the plan's range collides with the node's network, nothing is changed.
+    pub(crate) fn open(plan: &Plan, key_file: &Path) -> Result<Self, Error> {
+        let (path, layout) = (Path::new(ROUTER_NAMESPACE), layout(plan));
+        let router = match Namespace::open(path).filter(|_| fs::read_to_string(LAYOUT).is_ok_and(|found| found == layout)) {
+            Some(router) => router,
+            None => {
+                Surroundings::read()?.collision(plan.range).map_or(Ok(()), |why| Err(Error::Problem(why)))?;
+                remove()?;
+                fs::write(LAYOUT, &layout).map_err(cannot(&format!("write {LAYOUT}")))?;
+                Namespace::create(path, &ROUTER_SETTINGS)?
+            }
+        };
+        let mut network = Self {
+            tasks: TaskLinks::read(&router)?,
+            router,
+            layout,
+            key_file: key_file.to_owned(),
+            public_key: None,
+            tunnel: Tunnel::new(key_file),
+            surroundings: Surroundings::default(),
+            paths: Paths::new(),
+            uplink: None,
+            routes: BTreeMap::new(),
+            router_table: None,
+            node_table: None,
+            node_table_handle: None,
+            groups: Vec::new(),
+            opened: BTreeMap::new(),
+            udp_ports: BTreeSet::new(),
+            inspection: None,
+        };
+        network.inspect(plan);
+        Ok(network)
+    }
+
+    /// Whether the router was made for the range and the subnet of this plan.
+    pub(crate) fn fits(&self, plan: &Plan) -> bool {
+        self.layout == layout(plan)
+    }
+
+    /// Looks for what others have changed. Returns whether the plan must be applied again.
+    pub(crate) fn inspect(&mut self, plan: &Plan) -> bool {
+        let result = self.compare(plan);
+        self.inspection = result.as_ref().err().map(Error::to_string);
+        result.unwrap_or(true)
+    }
+
+    /// Whether systemd has made or removed one of the plan's control groups.
+    pub(crate) fn have_groups_changed(&self, plan: &Plan) -> bool {
+        self.groups != control_groups(plan)
+    }
+
+    /// Applies as much of the plan as it can.
+    pub(crate) fn apply(&mut self, plan: &Plan) -> Status {
+        let paths = update_paths(&mut self.paths, plan);
+        let mtu = self.surroundings.mtu(plan, &self.paths);
+        let router = self.apply_router(plan, mtu).map_err(|error| error.to_string());
+        let failed_tasks = match &router {
+            Ok(()) => self.tasks.add_planned(&self.router, plan, mtu),
+            Err(why) => {
+                let new = plan.tasks.iter().filter(|(name, task)| !self.tasks.has(name, task.address));
+                new.map(|(name, _)| (name.clone(), why.clone())).collect()
+            }
+        };
+        let others = [paths, self.apply_routes(plan, mtu), self.apply_node_rules(plan), self.apply_transport(plan, mtu)];
+        let problem = self.surroundings.collision(plan.range).or(router.clone().err());
+        let problem = problem.or(others.into_iter().find_map(Result::err).map(|error| error.to_string()));
+        Status {
+            has_router: router.is_ok(),
+            public_key: self.public_key.clone(),
+            mtu: Some(mtu),
+            needs_wireguard_go: self.tunnel.needs_wireguard_go,
+            problem: problem.or(self.inspection.clone()),
+            failed_tasks,
+        }
+    }
+
+    /// See [`attach`](crate::attach). The plan has been applied.
+    pub(crate) fn attach(&mut self, plan: &Plan, task: &str, pid: u32) -> Result<(), Error> {
+        self.tasks.attach(&self.router, plan, self.surroundings.mtu(plan, &self.paths), task, pid)
+    }
+
+    fn compare(&mut self, plan: &Plan) -> Result<bool, Error> {
+        let surroundings = Surroundings::read()?;
+        let mut has_changed = surroundings != self.surroundings;
+        if has_changed {
+            self.surroundings = surroundings;
+            self.paths.clear();
+        }
+        let link = self.surroundings.link(NODE_LINK).filter(|link| link.is_up());
+        let link = link.filter(|link| link.blocks().any(|block| block.addr() == plan.subnet.node()));
+        has_changed |= self.uplink.take_if(|(mtu, _)| link.is_none_or(|link| link.mtu != u32::from(*mtu))).is_some();
+        let found: BTreeSet<Ipv4Net> = self.surroundings.own_routes().collect();
+        let remembered = std::mem::take(&mut self.routes);
+        self.routes = found.into_iter().map(|block| (block, remembered.get(&block).cloned().unwrap_or_default())).collect();
+        has_changed |= self.routes != remembered;
+
+        self.tunnel.inspect(&self.router)?;
+        let opened = forwarding::choose(&self.surroundings)?;
+        has_changed |= opened != self.opened || self.tunnel.is_waiting();
+        self.opened = opened;
+        let firewall = Firewall::read()?;
+        self.node_table.take_if(|table| firewall.own != self.node_table_handle.map(|handle| (handle, table.rule_count())));
+        has_changed |= self.node_table.is_none();
+        if !has_changed {
+            forwarding::turn_on(&self.opened)?;
+        }
+        firewall.open()?;
+        Ok(has_changed)
+    }
+
+    /// The rules come first, so that no packet passes without them.
+    fn apply_router(&mut self, plan: &Plan, mtu: u16) -> Result<(), Error> {
+        self.tasks.remove_unplanned(&self.router, Some(plan))?;
+        self.router.enter(&mut || rules::of_router(plan).load(&mut self.router_table).map(drop))?;
+        if self.uplink == Some((mtu, plan.transport)) {
+            return Ok(());
+        }
+        let (range, subnet, router, node) = (plan.range, plan.subnet, plan.subnet.router(), plan.subnet.node());
+        if !has_link(NODE_LINK) {
+            ip(&format!("link add {NODE_LINK} type veth peer name {UPLINK} netns {ROUTER_NAMESPACE}\n"))?;
+        }
+        // For published ports at 127.0.0.1. The router forwards nothing from or to such an address.
+        set(&format!("ipv4/conf/{NODE_LINK}/route_localnet"), "1")?;
+        set(&format!("ipv6/conf/{NODE_LINK}/disable_ipv6"), "1")?;
+        ip(&format!("address replace {node}/32 dev {NODE_LINK}\nlink set {NODE_LINK} mtu {mtu} up\n"))?;
+        let to_peers = match plan.transport {
+            // Only while the tunnel is missing.
+            Transport::Wireguard { .. } => format!("blackhole {range}"),
+            Transport::Routes => format!("{range} via {node} dev {UPLINK}"),
+        };
+        let commands = format!(
+            "link set lo up\n\
+             address replace {router}/32 dev lo\n\
+             link set {UPLINK} mtu {mtu} up\n\
+             route replace {node} dev {UPLINK}\n\
+             route replace default via {node} dev {UPLINK}\n\
+             route replace blackhole {subnet}\n\
+             route replace {to_peers} metric 2\n"
+        );
+        self.router.enter(&mut || ip(&commands).map(drop))?;
+        if plan.transport == Transport::Routes {
+            self.tunnel.remove(&self.router)?;
+        }
+        self.uplink = Some((mtu, plan.transport));
+        Ok(())
+    }
+
+    fn apply_routes(&mut self, plan: &Plan, mtu: u16) -> Result<(), Error> {
+        let wanted = wanted_routes(plan, &self.paths, mtu);
+        let removed = self.routes.keys().filter(|block| !wanted.contains_key(block));
+        let changed = wanted.iter().filter(|(block, route)| self.routes.get(block) != Some(route));
+        let commands = removed.map(|block| format!("route flush exact {block} protocol {ROUTE_PROTOCOL}\n"));
+        ip(&commands
+            .chain(changed.map(|(_, route)| format!("route replace {route} protocol {ROUTE_PROTOCOL}\n")))
+            .collect::<String>())?;
+        self.routes = wanted;
+        Ok(())
+    }
+
+    fn apply_node_rules(&mut self, plan: &Plan) -> Result<(), Error> {
+        let mut load = || {
+            self.groups = control_groups(plan);
+            rules::of_node(plan, &self.groups, &self.opened).load(&mut self.node_table)
+        };
+        // systemd may remove a control group before nft has found it.
+        let is_replaced = load().or_else(|_| load()).or_else(|_| load())?;
+        forwarding::turn_on(&self.opened)?;
+        // A flow that started without its rule would stay untranslated for as long as it sends.
+        let mut filters = Vec::new();
+        if is_replaced {
+            self.node_table_handle = Firewall::read()?.own.map(|(handle, _)| handle);
+            self.udp_ports.clear();
+            filters.extend(
+                ["tcp --state SYN_SENT", "udp"].map(|protocol| format!("--orig-src {} --proto {protocol}", plan.subnet)),
+            );
+        }
+        let udp_ports = udp_ports(plan);
+        let changed = udp_ports.symmetric_difference(&self.udp_ports);
+        filters.extend(changed.map(|(port, _)| format!("--proto udp --orig-port-dst {port}")));
+        self.udp_ports = udp_ports;
+        remove_connections(&filters)
+    }
+
+    /// The key is made for plain routes too, so that a change of the transport needs no further report of the node.
+    fn apply_transport(&mut self, plan: &Plan, mtu: u16) -> Result<(), Error> {
+        if self.public_key.is_none() {
+            self.public_key = Some(public_key(&self.key_file)?);
+        }
+        match plan.transport {
+            Transport::Wireguard { port } => self.tunnel.apply(&self.router, plan, port, mtu),
+            Transport::Routes => Ok(()),
+        }
+    }
+}
+
+/// Removes the network from the node. The router goes last, so that an interrupted removal is continued.
+pub(crate) fn remove() -> Result<(), Error> {
+    let path = Path::new(ROUTER_NAMESPACE);
+    let Some(router) = Namespace::open(path) else { return Ok(()) };
+    TaskLinks::read(&router)?.remove_unplanned(&router, None)?;
+    remove_link(&router)?;
+    ip_where_possible(&format!("link delete {NODE_LINK}\nroute flush protocol {ROUTE_PROTOCOL}\n"))?;
+    forwarding::turn_off()?;
+    Firewall::read()?.clear()?;
+    Namespace::remove(path)
+}
+
+fn layout(plan: &Plan) -> String {
+    format!("{} {}", plan.range, plan.subnet)
+}
+
+fn udp_ports(plan: &Plan) -> BTreeSet<(u16, Ipv4Addr)> {
+    let ports = plan.tasks.values().flat_map(|task| task.ports.iter().map(|port| (port, task.address)));
+    ports.filter(|(port, _)| port.protocol == Protocol::Udp).map(|(port, address)| (port.host_port, address)).collect()
+}
+
+fn control_groups(plan: &Plan) -> Vec<ControlGroup> {
+    const ROOT: &str = "/sys/fs/cgroup";
+    // On a node that also has control groups of version 1.
+    let hierarchy = if Path::new(ROOT).join("unified/cgroup.procs").exists() { "unified/" } else { "" };
+    let existing = plan.control_groups.iter().filter_map(|(path, audiences)| {
+        let path = format!("{hierarchy}{path}");
+        Some(ControlGroup { id: fs::metadata(Path::new(ROOT).join(&path)).ok()?.ino(), path, audiences: audiences.clone() })
+    });
+    existing.collect()
+}

@@ -1,0 +1,145 @@
+//! The rules of the router and of the node, computed from the plan.
+//!
+//! Who may reach whom is decided where a connection is opened: in the router by the source address, which the reverse path filter keeps
+//! tasks from forging, and on the node by the control group. What is not allowed is dropped and not rejected. So a client that is quicker
+//! than the plan succeeds when it repeats its first packet.
+
+use crate::plan::{NODE_LINK, Plan, TUNNEL_LINK, Transport};
+use crate::table::{Chain, Set, Table};
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, RandomState};
+use std::sync::LazyLock;
+
+/// The router's end of [`NODE_LINK`].
+pub(crate) const UPLINK: &str = "node";
+
+/// The time to live of the node's own packets to the router. No packet that the node has forwarded can have it (RFC 5082), even if a rule
+/// has given it the node's address. So the router recognises them without any rule of the node.
+pub(crate) const NODE_TTL: u8 = 255;
+
+/// The kernel counts levels from its own root, which a node in a container does not see. So all levels up to this one are tried.
+const CONTROL_GROUP_LEVELS: u8 = 20;
+
+/// Only TCP keeps a permission that has been withdrawn. A flow of UDP might never end, and would reach the next task with that address.
+const KNOWN: [&str; 3] =
+    ["ct direction reply accept", "meta l4proto tcp ct state established accept", "ct state related accept"];
+
+/// A control group of the plan that exists.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ControlGroup {
+    /// Its path below `/sys/fs/cgroup`.
+    pub(crate) path: String,
+    /// It changes when systemd makes the slice again.
+    pub(crate) id: u64,
+    pub(crate) audiences: BTreeSet<String>,
+}
+
+pub(crate) fn of_router(plan: &Plan) -> Table {
+    let (range, subnet, node) = (plan.range, plan.subnet, plan.subnet.node());
+    let mut table = Table::default();
+    let mut tasks = Set { element_type: "ipv4_addr : verdict", ..Set::default() };
+    let mut published = Set { element_type: "ipv4_addr . inet_proto . inet_service", ..Set::default() };
+    for task in plan.tasks.values() {
+        tasks.elements.insert(format!("{} : goto {}", task.address, add_permissions(&mut table, plan, &task.audiences)));
+        let ports = task.ports.iter().map(|port| format!("{} . {} . {}", task.address, port.protocol.as_str(), port.task_port));
+        published.elements.extend(ports);
+    }
+    table.sets.extend([("tasks".to_owned(), tasks), ("published".to_owned(), published)]);
+
+    let peers = match plan.transport {
+        Transport::Wireguard { .. } => TUNNEL_LINK,
+        Transport::Routes => UPLINK,
+    };
+    // Both routers of a connection lower the size of segments to their own MTU.
+    let mut forward = vec!["tcp flags & (syn | rst) == syn tcp option maxseg size set rt mtu".to_owned()];
+    forward.extend(KNOWN.map(str::to_owned));
+    forward.extend([
+        format!("iifname \"{peers}\" ip saddr {range} ip saddr != {subnet} ip daddr {subnet} accept"),
+        format!("iifname \"{UPLINK}\" ip saddr {node} ip ttl {} accept", NODE_TTL - 1),
+        format!("iifname \"{UPLINK}\" ip daddr . meta l4proto . th dport @published accept"),
+        format!("iifname {{ \"{UPLINK}\", \"{TUNNEL_LINK}\" }} drop"),
+        format!("ip daddr != {range} accept"),
+        format!("ip daddr {node} accept"),
+        "ip saddr vmap @tasks".to_owned(),
+    ]);
+    add_chain(&mut table, "forward", Some("type filter hook forward priority 0; policy drop"), forward);
+    // Other nodes only probe the router. Its name server is for this node.
+    let input = vec![
+        format!("ip saddr {node} ip ttl != {NODE_TTL} meta l4proto {{ tcp, udp }} drop"),
+        format!("ip saddr != {subnet} meta l4proto {{ tcp, udp }} th dport 53 drop"),
+        format!("ip saddr {range} accept"),
+    ];
+    add_chain(&mut table, "input", Some("type filter hook input priority 0; policy drop"), input);
+    table
+}
+
+/// `opened`: the links that forward packets only for the cluster network, and whether each is a bridge.
+pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<String, bool>) -> Table {
+    let (range, subnet, node) = (plan.range, plan.subnet, plan.subnet.node());
+    let mut table = Table::default();
+    let mut by_group = Set { element_type: "cgroupsv2 : verdict", ..Set::default() };
+    for group in groups {
+        by_group.elements.insert(format!("\"{}\" : goto {}", group.path, add_permissions(&mut table, plan, &group.audiences)));
+        by_group.resolved.push(group.id);
+    }
+    let mut published = Set { element_type: "inet_proto . inet_service : ipv4_addr . inet_service", ..Set::default() };
+    for task in plan.tasks.values() {
+        for port in &task.ports {
+            let protocol = port.protocol.as_str();
+            published.elements.insert(format!("{protocol} . {} : {} . {}", port.host_port, task.address, port.task_port));
+        }
+    }
+    table.sets.extend([("tasks".to_owned(), by_group), ("published".to_owned(), published)]);
+
+    // Before the translation of published ports, which are open to all tasks.
+    let mut output = vec![format!("ip daddr != {range} accept"), format!("ip daddr {{ {}, {node} }} accept", subnet.router())];
+    output.extend(KNOWN.map(str::to_owned));
+    output.extend((1..=CONTROL_GROUP_LEVELS).rev().map(|level| format!("socket cgroupv2 level {level} vmap @tasks")));
+    add_chain(&mut table, "output", Some("type filter hook output priority -110"), output);
+
+    let publish = || vec!["fib daddr type local dnat ip to meta l4proto . th dport map @published".to_owned()];
+    add_chain(&mut table, "publish", Some("type nat hook prerouting priority -100"), publish());
+    add_chain(&mut table, "publish_to_node", Some("type nat hook output priority -100"), publish());
+    let translate = vec![
+        format!("ip saddr {subnet} ip daddr != {range} oifname != \"lo\" masquerade"),
+        // Otherwise the replies to these clients would not return to the node.
+        format!("oifname \"{NODE_LINK}\" ct status dnat ip saddr {{ 127.0.0.0/8, {range} }} snat to {node}"),
+    ];
+    add_chain(&mut table, "translate", Some("type nat hook postrouting priority 100"), translate);
+
+    let mut forward = vec![format!("oifname \"{NODE_LINK}\" accept")];
+    for (link, is_bridge) in opened {
+        // With br_netfilter, the frames between the ports of a bridge pass this chain too.
+        let others = if *is_bridge { format!(" oifname != \"{link}\"") } else { String::new() };
+        forward.push(format!("iifname \"{link}\"{others} drop"));
+    }
+    add_chain(&mut table, "forward", Some("type filter hook forward priority 0"), forward);
+    table
+}
+
+/// Adds the chain that decides for members of these audiences, and returns its name. Tasks with the same permissions share it.
+fn add_permissions(table: &mut Table, plan: &Plan, audiences: &BTreeSet<String>) -> String {
+    let (mut rules, mut names) = (Vec::new(), Vec::new());
+    for (audience, addresses) in audiences.iter().filter_map(|audience| plan.reachable.get_key_value(audience)) {
+        let name = identifier("for", &[audience]);
+        rules.push(format!("ip daddr @{name} accept"));
+        let elements = || addresses.iter().map(ToString::to_string).collect();
+        table.sets.entry(name).or_insert_with(|| Set { element_type: "ipv4_addr", elements: elements(), resolved: Vec::new() });
+        names.push(audience.as_str());
+    }
+    rules.push("drop".to_owned());
+    let name = identifier("from", &names);
+    add_chain(table, &name, None, rules);
+    name
+}
+
+fn add_chain(table: &mut Table, name: &str, hook: Option<&'static str>, rules: Vec<String>) {
+    table.chains.insert(name.to_owned(), Chain { hook, rules });
+}
+
+/// A name that operators recognise. Users choose the audiences, so the hash has a secret key. Each process loads its tables in full first.
+fn identifier(prefix: &str, audiences: &[&str]) -> String {
+    static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+    let readable = audiences.join("_").replace(|character: char| !character.is_ascii_alphanumeric(), "_");
+    format!("{prefix}_{readable:.40}_{:016x}", HASHER.hash_one(audiences))
+}

@@ -1,0 +1,168 @@
+//! The loop of the service. One thread changes the network: it responds to requests, and inspects the node between them.
+
+use crate::client::{Request, SOCKET, Status};
+use crate::error::{Error, cannot};
+use crate::network::{self, Network};
+use crate::plan::{DIRECTORY, Plan};
+use std::convert::Infallible;
+use std::fs::{self, DirBuilder, File};
+use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::Path;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The time between inspections, and so the time until a reload of the firewall is healed.
+const INSPECTION_INTERVAL: Duration = Duration::from_secs(2);
+
+/// On a node with very many rules or routes, the interval is this multiple of the time that an inspection takes, up to the limit.
+const INSPECTION_SPACING: u32 = 20;
+const INSPECTION_INTERVAL_MAX: Duration = Duration::from_secs(30);
+
+/// How often the service looks for the link of wireguard-go while it waits for that.
+const TUNNEL_INTERVAL: Duration = Duration::from_millis(50);
+
+const REQUEST_BYTES_MAX: u64 = 4096;
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
+
+struct Service<'a> {
+    plan_file: &'a Path,
+    key_file: &'a Path,
+    /// The last valid plan.
+    plan: Option<Plan>,
+    /// Of the file that it was read from. It is kept open, so that no other file gets its inode.
+    read_from: Option<File>,
+    network: Option<Network>,
+    status: Status,
+}
+
+/// Applies the plan in `plan_file` whenever it changes, heals the network, and responds to [`refresh`](crate::refresh) and
+/// [`attach`](crate::attach). `key_file` has the node's private key, or gets one. Problems are part of the [`Status`], and are printed.
+///
+/// The process must be in the node's mount namespace, where the mounts of the network namespaces outlive it.
+///
+/// # Errors
+/// The service runs already, or cannot open its socket.
+pub fn serve(plan_file: &Path, key_file: &Path) -> Result<Infallible, Error> {
+    let _lock = lock()?;
+    let listener = fs::remove_file(SOCKET).or(Ok(())).and_then(|()| UnixListener::bind(SOCKET));
+    let listener = listener.map_err(cannot(&format!("listen on {SOCKET}")))?;
+    let (sender, clients) = mpsc::sync_channel(0);
+    thread::spawn(move || listener.incoming().map_while(Result::ok).try_for_each(|client| sender.send(client)));
+    let mut service = Service { plan_file, key_file, plan: None, read_from: None, network: None, status: Status::default() };
+    let mut due = Instant::now();
+    loop {
+        if due <= Instant::now() {
+            let took = service.inspect();
+            due = Instant::now() + (took * INSPECTION_SPACING).clamp(INSPECTION_INTERVAL, INSPECTION_INTERVAL_MAX);
+        }
+        let is_waiting = service.network.as_ref().is_some_and(|network| network.tunnel.is_waiting());
+        match clients.recv_timeout(if is_waiting { TUNNEL_INTERVAL } else { due.saturating_duration_since(Instant::now()) }) {
+            Ok(client) => service.respond(&client).unwrap_or_else(|error| eprintln!("ignoring a client: {error}")),
+            Err(RecvTimeoutError::Timeout) => service.update(false),
+            Err(RecvTimeoutError::Disconnected) => return Err(Error::Problem(format!("{SOCKET} accepts no more connections"))),
+        }
+    }
+}
+
+/// Removes the network from the node: its links, routes and rules. Tasks that use it are disconnected. The key stays.
+///
+/// # Errors
+/// The service runs, or a program fails.
+pub fn remove() -> Result<(), Error> {
+    if !Path::new(DIRECTORY).exists() {
+        return Ok(());
+    }
+    let _lock = lock()?;
+    network::remove()?;
+    fs::remove_dir_all(DIRECTORY).map_err(cannot(&format!("remove {DIRECTORY}")))
+}
+
+fn lock() -> Result<File, Error> {
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(DIRECTORY);
+    let directory = created.and_then(|()| File::open(DIRECTORY)).map_err(cannot(&format!("create {DIRECTORY}")))?;
+    directory
+        .try_lock()
+        .map_err(|_| Error::Problem("droverd-network.service is running: stop the agent, and then that".to_owned()))?;
+    Ok(directory)
+}
+
+impl Service<'_> {
+    fn respond(&mut self, mut client: &UnixStream) -> std::io::Result<()> {
+        client.set_read_timeout(Some(CLIENT_TIMEOUT))?;
+        client.set_write_timeout(Some(CLIENT_TIMEOUT))?;
+        let mut line = Vec::new();
+        BufReader::new(client.take(REQUEST_BYTES_MAX)).read_until(b'\n', &mut line)?;
+        let result =
+            serde_json::from_slice(&line).map_err(cannot("read the request")).and_then(|request| self.execute(request));
+        client.write_all(&serde_json::to_vec(&result.map(|()| &self.status).map_err(|error| error.to_string()))?)
+    }
+
+    fn execute(&mut self, request: Request) -> Result<(), Error> {
+        // Only a request removes the network. A file that has been lost must not disconnect tasks.
+        if matches!(request, Request::Refresh) && matches!(self.plan_file.try_exists(), Ok(false)) {
+            (self.plan, self.read_from, self.network, self.status) = (None, None, None, Status::default());
+            return network::remove();
+        }
+        let is_new = self.read_plan()?;
+        self.update(is_new || !self.status.has_router);
+        let Request::Attach { task, pid } = request else { return Ok(()) };
+        match (&self.plan, &mut self.network) {
+            (Some(plan), Some(network)) if self.status.has_router => network.attach(plan, &task, pid),
+            _ => {
+                Err(Error::Problem(self.status.problem.clone().unwrap_or_else(|| "the node's network has no plan".to_owned())))
+            }
+        }
+    }
+
+    /// Heals the network, and returns how long it took to look at it.
+    fn inspect(&mut self) -> Duration {
+        // Requests report an invalid plan. The last valid one stays in force.
+        let is_new = self.read_plan().unwrap_or(false);
+        let started_at = Instant::now();
+        let has_changed = self.plan.as_ref().zip(self.network.as_mut()).is_some_and(|(plan, network)| network.inspect(plan));
+        let took = started_at.elapsed();
+        self.update(is_new || has_changed || self.status.problem.is_some() || !self.status.failed_tasks.is_empty());
+        took
+    }
+
+    /// Returns whether there is a new plan.
+    fn read_plan(&mut self) -> Result<bool, Error> {
+        let identity = |file: Option<&File>| file?.metadata().ok().map(|found| found.ino());
+        let file = File::open(self.plan_file).ok();
+        if identity(file.as_ref()) == identity(self.read_from.as_ref()) {
+            return Ok(false);
+        }
+        let Some(plan) = Plan::read(self.plan_file)? else { return Ok(false) };
+        let is_new = self.plan.as_ref() != Some(&plan);
+        (self.plan, self.read_from) = (Some(plan), file);
+        Ok(is_new)
+    }
+
+    /// Applies the plan if that `is_needed`, or if systemd or wireguard-go have made something that it needs.
+    fn update(&mut self, is_needed: bool) {
+        let Some(plan) = &self.plan else { return };
+        if !is_needed
+            && !self.network.as_ref().is_some_and(|network| network.tunnel.has_new_link() || network.have_groups_changed(plan))
+        {
+            return;
+        }
+        let network = self.network.take().filter(|network| network.fits(plan));
+        let status = match network.map_or_else(|| Network::open(plan, self.key_file), Ok) {
+            Ok(network) => self.network.insert(network).apply(plan),
+            Err(error) => {
+                let failed_tasks = plan.tasks.keys().map(|name| (name.clone(), error.to_string())).collect();
+                Status { problem: Some(error.to_string()), failed_tasks, ..Status::default() }
+            }
+        };
+        if status.problem != self.status.problem || status.has_router != self.status.has_router {
+            eprintln!(
+                "{}",
+                status.problem.clone().unwrap_or_else(|| format!("the network is set up, with the subnet {}", plan.subnet))
+            );
+        }
+        self.status = status;
+    }
+}

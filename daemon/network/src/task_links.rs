@@ -1,0 +1,124 @@
+//! The links between the router and the tasks. The router's end is named after the task's address, and its alias is the task's name. So the
+//! kernel has all that the next process must know.
+
+use crate::error::{Error, cannot};
+use crate::namespace::{Namespace, OWN};
+use crate::plan::{Plan, ROUTER_NAMESPACE, TASK_NAMESPACES};
+use crate::programs::{ip, ip_where_possible, remove_connections};
+use crate::surroundings::read_links;
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::Ipv4Addr;
+use std::path::Path;
+
+const PREFIX: &str = "task-";
+
+/// The kernel waits once for all links of a group that it deletes.
+const DELETED_GROUP: u32 = 1;
+
+/// A task has its ports to itself, so it needs no privilege for low ones, nor for ping.
+const SETTINGS: [(&str, &str); 2] = [("ipv4/ip_unprivileged_port_start", "0"), ("ipv4/ping_group_range", "0 2147483647")];
+
+/// The name of the task that has or had a link, by its address. The link of a container goes with its last process.
+#[derive(Debug)]
+pub(crate) struct TaskLinks(BTreeMap<Ipv4Addr, String>);
+
+impl TaskLinks {
+    /// Finds the links, and removes the namespaces that have none.
+    pub(crate) fn read(router: &Namespace) -> Result<Self, Error> {
+        let mut names = BTreeMap::new();
+        router.enter(&mut || {
+            for link in read_links()? {
+                let address = link.ifname.strip_prefix(PREFIX).and_then(|digits| u32::from_str_radix(digits, 16).ok());
+                names.extend(address.map(|address| (Ipv4Addr::from_bits(address), link.ifalias)));
+            }
+            Ok(())
+        })?;
+        fs::create_dir_all(TASK_NAMESPACES).map_err(cannot(&format!("create {TASK_NAMESPACES}")))?;
+        for entry in fs::read_dir(TASK_NAMESPACES).into_iter().flatten().flatten() {
+            if names.values().all(|name| entry.file_name() != name.as_str()) {
+                Namespace::remove(&entry.path())?;
+            }
+        }
+        Ok(Self(names))
+    }
+
+    /// Disconnects the tasks that are not in the plan, or all.
+    pub(crate) fn remove_unplanned(&mut self, router: &Namespace, plan: Option<&Plan>) -> Result<(), Error> {
+        let planned_address = |name| plan?.tasks.get(name).map(|task| task.address);
+        let unplanned = self.0.iter().filter(|(address, name)| planned_address(*name) != Some(**address));
+        self.remove(router, &unplanned.map(|(address, _)| *address).collect::<Vec<_>>())
+    }
+
+    /// Makes the namespaces that are missing, and returns the reason for each failure.
+    pub(crate) fn add_planned(&mut self, router: &Namespace, plan: &Plan, mtu: u16) -> BTreeMap<String, String> {
+        let mut failures = BTreeMap::new();
+        for (name, task) in &plan.tasks {
+            if !task.is_container && !self.has(name, task.address) {
+                let namespace = Namespace::create(&Path::new(TASK_NAMESPACES).join(name), &SETTINGS);
+                let connected = namespace.and_then(|namespace| self.connect(router, plan, mtu, name, &namespace));
+                failures.extend(connected.err().map(|error| (name.clone(), error.to_string())));
+            }
+        }
+        failures
+    }
+
+    pub(crate) fn has(&self, name: &str, address: Ipv4Addr) -> bool {
+        self.0.get(&address).is_some_and(|holder| holder == name)
+    }
+
+    /// Connects the container `name`, whose first process is `pid`.
+    pub(crate) fn attach(&mut self, router: &Namespace, plan: &Plan, mtu: u16, name: &str, pid: u32) -> Result<(), Error> {
+        if !plan.tasks.get(name).is_some_and(|task| task.is_container) {
+            return Err(Error::Problem(format!("the plan of the network has no container {name:?}")));
+        }
+        let namespace = Namespace::open(Path::new(&format!("/proc/{pid}/ns/net")));
+        let namespace = namespace.filter(|namespace| !namespace.is_at(OWN) && !namespace.is_at(ROUTER_NAMESPACE));
+        let namespace =
+            namespace.ok_or_else(|| Error::Problem(format!("the process {pid} has no network namespace of its own")))?;
+        self.connect(router, plan, mtu, name, &namespace)
+    }
+
+    fn connect(&mut self, router: &Namespace, plan: &Plan, mtu: u16, name: &str, namespace: &Namespace) -> Result<(), Error> {
+        let address = plan.tasks[name].address;
+        if self.0.contains_key(&address) {
+            self.remove(router, &[address])?;
+        }
+        // Until the alias is set, the link belongs to no task, and is removed like any other that is not planned.
+        self.0.insert(address, String::new());
+        let (link, gateway) = (link_name(address), plan.subnet.router());
+        let ends = format!("mtu {mtu} numtxqueues 1 numrxqueues 1");
+        let in_task = format!(
+            "link add eth0 {ends} type veth peer name {link} {ends} netns {ROUTER_NAMESPACE}\n\
+             link set lo up\n\
+             address add {address}/32 dev eth0\n\
+             link set eth0 up\n\
+             route add default via {gateway} dev eth0 onlink\n"
+        );
+        namespace.enter(&mut || ip(&in_task).map(drop))?;
+        let in_router =
+            format!("link set {link} up\nroute replace {address} dev {link} src {gateway}\nlink set {link} alias {name}\n");
+        router.enter(&mut || ip(&in_router).map(drop))?;
+        self.0.insert(address, name.to_owned());
+        Ok(())
+    }
+
+    fn remove(&mut self, router: &Namespace, addresses: &[Ipv4Addr]) -> Result<(), Error> {
+        if addresses.is_empty() {
+            return Ok(());
+        }
+        let marks = addresses.iter().map(|address| format!("link set {} group {DELETED_GROUP}\n", link_name(*address)));
+        let commands: String = marks.chain([format!("link delete group {DELETED_GROUP}\n")]).collect();
+        // The next task with the address must not inherit connections, nor their translations.
+        let filters: Vec<String> =
+            addresses.iter().flat_map(|address| [format!("--orig-src {address}"), format!("--reply-src {address}")]).collect();
+        router.enter(&mut || ip_where_possible(&commands).and_then(|_| remove_connections(&filters)))?;
+        remove_connections(&filters)?;
+        let mut names = addresses.iter().filter_map(|address| self.0.remove(address)).filter(|name| !name.is_empty());
+        names.try_for_each(|name| Namespace::remove(&Path::new(TASK_NAMESPACES).join(name)))
+    }
+}
+
+fn link_name(address: Ipv4Addr) -> String {
+    format!("{PREFIX}{:08x}", address.to_bits())
+}

@@ -1,0 +1,174 @@
+//! The WireGuard link of the router, its key and its peers.
+
+use crate::error::{Error, cannot};
+use crate::namespace::{Namespace, has_link};
+use crate::plan::{Plan, ROUTER_NAMESPACE, TUNNEL_LINK};
+use crate::programs::{find_program, ip, run};
+use crate::surroundings::read_links;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+/// Keeps the command line of `wg` far below the kernel's limit.
+const PEERS_PER_CALL: usize = 500;
+
+#[derive(Debug)]
+pub(crate) struct Tunnel {
+    key_file: PathBuf,
+    /// See [`Status::needs_wireguard_go`](crate::Status::needs_wireguard_go).
+    pub(crate) needs_wireguard_go: bool,
+    /// `None`: unknown.
+    applied: Option<Applied>,
+}
+
+/// What the link has been given.
+#[derive(Debug)]
+struct Applied {
+    port: u16,
+    mtu: u16,
+    peers: Peers,
+}
+
+/// The arguments of `wg set` for each key.
+type Peers = BTreeMap<String, String>;
+
+impl Tunnel {
+    pub(crate) fn new(key_file: &Path) -> Self {
+        Self { key_file: key_file.to_owned(), needs_wireguard_go: false, applied: None }
+    }
+
+    /// Whether wireguard-go has made a link that is not in the router yet.
+    pub(crate) fn has_new_link(&self) -> bool {
+        self.needs_wireguard_go && has_link(TUNNEL_LINK)
+    }
+
+    /// Whether wireguard-go has not made its link yet.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.needs_wireguard_go && self.applied.is_none()
+    }
+
+    /// Notices that the link has gone, as it does when wireguard-go stops.
+    pub(crate) fn inspect(&mut self, router: &Namespace) -> Result<(), Error> {
+        router.enter(&mut || {
+            self.applied.take_if(|_| !has_link(TUNNEL_LINK));
+            Ok(())
+        })
+    }
+
+    pub(crate) fn apply(&mut self, router: &Namespace, plan: &Plan, port: u16, mtu: u16) -> Result<(), Error> {
+        let before = match self.applied.take() {
+            Some(applied) if (applied.port, applied.mtu) == (port, mtu) => applied.peers,
+            _ => self.set_up(router, plan, port, mtu)?,
+        };
+        let peers = wanted_peers(plan);
+        for changes in changes(&before, &peers).chunks(PEERS_PER_CALL) {
+            let arguments: Vec<&str> =
+                ["set", TUNNEL_LINK].into_iter().chain(changes.iter().flat_map(|peer| peer.split(' '))).collect();
+            router.enter(&mut || run("wg", &arguments, "").map(drop))?;
+        }
+        self.applied = Some(Applied { port, mtu, peers });
+        Ok(())
+    }
+
+    pub(crate) fn remove(&mut self, router: &Namespace) -> Result<(), Error> {
+        (self.applied, self.needs_wireguard_go) = (None, false);
+        remove_link(router)
+    }
+
+    /// Gives the router its link, and returns the peers that it has. A link that exists keeps its sessions.
+    fn set_up(&mut self, router: &Namespace, plan: &Plan, port: u16, mtu: u16) -> Result<Peers, Error> {
+        let mut is_in_router = false;
+        router.enter(&mut || {
+            is_in_router = has_link(TUNNEL_LINK);
+            Ok(())
+        })?;
+        if !is_in_router {
+            self.create()?;
+            ip(&format!("link set {TUNNEL_LINK} mtu {mtu}\nlink set {TUNNEL_LINK} netns {ROUTER_NAMESPACE}\n"))?;
+        }
+        let mut peers = Peers::new();
+        router.enter(&mut || {
+            self.needs_wireguard_go = read_links()?.iter().any(|link| link.ifname == TUNNEL_LINK && link.kind() == "tun");
+            run("wg", &["set", TUNNEL_LINK, "private-key", &self.key_file.to_string_lossy()], "")?;
+            let port = port.to_string();
+            let listen = || {
+                ip(&format!("link set {TUNNEL_LINK} mtu {mtu} up\n"))?;
+                // wireguard-go would open its socket again.
+                if run("wg", &["show", TUNNEL_LINK, "listen-port"], "")?.trim() != port {
+                    run("wg", &["set", TUNNEL_LINK, "listen-port", &port], "")?;
+                }
+                Ok(())
+            };
+            listen().map_err(|error: Error| {
+                Error::Problem(format!(
+                    "WireGuard cannot use the UDP port {port}: free it, or set another `port` in [master.network] ({error})"
+                ))
+            })?;
+            ip(&format!("route replace {} dev {TUNNEL_LINK} src {} metric 1\n", plan.range, plan.subnet.router()))?;
+            peers =
+                run("wg", &["show", TUNNEL_LINK, "peers"], "")?.lines().map(|key| (key.to_owned(), String::new())).collect();
+            Ok(())
+        })?;
+        Ok(peers)
+    }
+
+    /// Makes the link in the node's namespace, or finds that of wireguard-go there.
+    fn create(&mut self) -> Result<(), Error> {
+        if !has_link(TUNNEL_LINK) {
+            self.needs_wireguard_go = ip(&format!("link add {TUNNEL_LINK} type wireguard\n")).is_err();
+        }
+        // wireguard-go looks for its link in its own namespace until it responds.
+        if has_link(TUNNEL_LINK) && run("wg", &["show", TUNNEL_LINK, "peers"], "").is_ok() {
+            return Ok(());
+        }
+        self.needs_wireguard_go = true;
+        Err(Error::Problem(match find_program("wireguard-go") {
+            Some(_) => "the kernel has no WireGuard, and wireguard-go does not run yet".to_owned(),
+            None => "the kernel has no WireGuard: load its module, or install wireguard-go".to_owned(),
+        }))
+    }
+}
+
+pub(crate) fn remove_link(router: &Namespace) -> Result<(), Error> {
+    router.enter(&mut || if has_link(TUNNEL_LINK) { ip(&format!("link delete {TUNNEL_LINK}\n")).map(drop) } else { Ok(()) })
+}
+
+/// Returns the public key for the private one in `file`, which it makes if there is none.
+pub(crate) fn public_key(file: &Path) -> Result<String, Error> {
+    let private = match fs::read_to_string(file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            let (key, draft) = (run("wg", &["genkey"], "")?, file.with_extension("new"));
+            let opened = File::options().write(true).create(true).truncate(true).mode(0o600).open(&draft);
+            let written = opened.and_then(|mut opened| opened.write_all(key.as_bytes()).and_then(|()| opened.sync_all()));
+            written.and_then(|()| fs::rename(draft, file)).map_err(cannot(&format!("write {}", file.display())))?;
+            key
+        }
+        read => read.map_err(cannot(&format!("read {}", file.display())))?,
+    };
+    let corrupt =
+        |error| Error::Problem(format!("{} is no key: remove it, and the node makes another ({error})", file.display()));
+    Ok(run("wg", &["pubkey"], &private).map_err(corrupt)?.trim().to_owned())
+}
+
+fn wanted_peers(plan: &Plan) -> Peers {
+    let peers = plan.usable_peers().filter_map(|(subnet, peer)| {
+        let key = peer.public_key.clone().filter(|key| is_key(key))?;
+        Some((key, format!("endpoint {} allowed-ips {subnet}", peer.endpoint)))
+    });
+    peers.collect()
+}
+
+/// The arguments of `wg set` for each peer that differs.
+fn changes(before: &Peers, after: &Peers) -> Vec<String> {
+    let removed = before.keys().filter(|key| !after.contains_key(*key)).map(|key| format!("peer {key} remove"));
+    let changed = after.iter().filter(|(key, settings)| before.get(*key) != Some(settings));
+    removed.chain(changed.map(|(key, settings)| format!("peer {key} {settings}"))).collect()
+}
+
+/// Whether `text` is 32 bytes in base64. The last digit has two bits that must be 0.
+fn is_key(text: &str) -> bool {
+    let is_digit = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/".contains(byte);
+    matches!(text.as_bytes(), [digits @ .., last, b'='] if digits.len() == 42 && digits.iter().all(is_digit) && b"AEIMQUYcgkosw048".contains(last))
+}
