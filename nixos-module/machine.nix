@@ -336,6 +336,7 @@ in
   # The agent finds the programs of the cluster network in the system's path.
   systemPackages = optionals cfg.agent.enable (
     map (name: pkgs.${name}) [
+      "conntrack-tools"
       "iproute2"
       "nftables"
       "wireguard-tools"

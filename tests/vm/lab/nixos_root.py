@@ -19,7 +19,7 @@ PACKAGES = {
     "bash": "bash", "coreutils": "coreutils", "findutils": "findutils", "gnugrep": "grep", "gnused": "sed", "systemd": "systemd.*",
     "python3": "python3.*", "dig": "bind9-dnsutils", "nftables": "nftables", "iptables": "iptables", "iproute2": "iproute2",
     "haproxy": "haproxy", "crun": "crun", "image-tools": "umoci|skopeo|busybox-static",
-    "wireguard-tools": "wireguard-tools", "wireguard-go": "wireguard-go", "tcpdump": "tcpdump",
+    "wireguard-tools": "wireguard-tools", "wireguard-go": "wireguard-go", "conntrack-tools": "conntrack", "tcpdump": "tcpdump",
     "base": "curl|diffutils|gzip|hostname|kmod|libc-bin|mawk|tar|procps|util-linux|mount|bsdutils|passwd|nix-bin",
     "rest": ".*",
 }  # fmt: skip

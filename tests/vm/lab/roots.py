@@ -23,7 +23,7 @@ MIRROR = os.environ.get("DROVER_LAB_MIRROR", "http://deb.debian.org/debian")
 
 PACKAGES = [
     "systemd", "systemd-sysv", "dbus", "iproute2", "python3", "curl", "ca-certificates", "libsystemd0", "procps",
-    "nftables", "kmod", "haproxy", "systemd-resolved", "bind9-dnsutils", "wireguard-tools", "wireguard-go", "tcpdump", "pebble",
+    "nftables", "kmod", "haproxy", "systemd-resolved", "bind9-dnsutils", "wireguard-tools", "wireguard-go", "conntrack", "tcpdump", "pebble",
 ]  # fmt: skip
 
 # Nix with its daemon, from Debian, for the few scenarios that need it.
