@@ -36,6 +36,7 @@ mod logs;
 mod machine;
 mod masters;
 mod names;
+mod network;
 mod nix_program;
 mod nodes;
 mod notifiers;
@@ -169,6 +170,8 @@ enum Command {
     /// Show the service ports of apps and their endpoints
     #[command(visible_alias = "service")]
     Services(services::ServicesArgs),
+    /// The cluster network: the subnets of the nodes, and a test from node to node
+    Network(network::NetworkArgs),
     /// Edges: nodes whose HAProxy routes requests to apps
     #[command(subcommand)]
     Proxy(proxy::ProxyCommand),
@@ -274,6 +277,7 @@ async fn run(cli: Cli, screen: Screen) -> Result<Exit, Failure> {
         Some(Command::Roles(args)) => roles::run(context, args).await,
         Some(Command::Offers) => offers::run(context).await,
         Some(Command::Services(args)) => services::run(context, args).await,
+        Some(Command::Network(args)) => network::run(context, args).await,
         Some(Command::Proxy(command)) => proxy::run(context, command).await,
         Some(Command::Events(args)) => events::run(context, args).await,
         Some(Command::Nodes(command)) => nodes::run(context, command).await,

@@ -282,6 +282,7 @@ fn page(node: &Node, style: Style, now: Timestamp) -> String {
         list.line("Deadline", deadline.unwrap_or_default());
     }
     list.line("Address", node.address.map(|address| address.to_string()).unwrap_or_default());
+    list.line("Subnet", node.subnet.clone().unwrap_or_default());
     let bar = |used: f64, total: f64, shown: String| {
         if total > 0.0 { format!("{}  {shown}", style.bar(used, total)) } else { String::new() }
     };

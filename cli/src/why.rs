@@ -4,7 +4,7 @@ use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::names::{self, Target};
 use crate::screen::{StatusDot, Style};
-use crate::{frameworks, text};
+use crate::{frameworks, text, warning};
 use drover_api::drover::{NotServed, SubjectKind, Waiting, Why};
 use drover_api::routes;
 use jiff::Timestamp;
@@ -17,6 +17,8 @@ Examples:
   drover why job:etl        the job, if an app or a task has the same name
   drover why render         why a framework gets no offers
 
+It also tests the cluster network between the nodes of the tasks and those of their partners.
+
 Exit codes: 0 all instances are up, or the framework has offers; 3 not; 4 not found.")]
 pub(crate) struct WhyArgs {
     /// An app, a job, a task or a framework
@@ -26,9 +28,11 @@ pub(crate) struct WhyArgs {
 /// `drover why NAME`.
 pub(crate) async fn run(context: &CommandContext, args: WhyArgs) -> Result<Exit, Failure> {
     let reply = match names::any(context, &args.name).await? {
-        Target::App(id) => context.client.call(routes::WhyApp::at(&id)).await?,
-        Target::Job(name) | Target::Run { job: name, .. } => context.client.call(routes::WhyJob::at(&name)).await?,
-        Target::Task(id) => context.client.call(routes::WhyTask::at(&id)).await?,
+        Target::App(id) => context.client.call(routes::WhyApp::at(&id).with("test", true)).await?,
+        Target::Job(name) | Target::Run { job: name, .. } => {
+            context.client.call(routes::WhyJob::at(&name).with("test", true)).await?
+        }
+        Target::Task(id) => context.client.call(routes::WhyTask::at(&id).with("test", true)).await?,
         Target::Framework(id) => return frameworks::explain(context, &id).await,
         Target::Node(name) => {
             return Err(Failure::new(Exit::Usage, format!("{name} is a node")).remedy(format!("drover nodes show {name}")));
@@ -73,7 +77,7 @@ fn render(why: &Why, is_up: bool, style: Style, now: Timestamp) -> String {
         let edges = if edges.is_empty() { String::new() } else { format!(" (on {})", edges.join(", ")) };
         out.push_str(&format!("  edges do not serve it: {path}: {message}{edges}\n"));
     }
-    out
+    out + &warning::render(&why.warnings, style, now)
 }
 
 fn heading(waiting: &Waiting, now: Timestamp) -> String {

@@ -2,11 +2,11 @@
 
 use super::facts::{BRIDGE, Facts, GROUP, Master, Node};
 use crate::endpoint::LOOPBACK;
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use crate::join::{SET_CLOCK, reach_remedy};
 use crate::service::{INSTALL_ON_NIXOS, reset_command};
 use crate::text;
-use drover_api::drover::{Master as Member, MasterRole};
+use drover_api::drover::{Master as Member, MasterRole, Severity, Warning};
 use drover_api::membership_status::MembershipStatus;
 use drover_pki::client::error_chain;
 use drover_pki::directory;
@@ -19,7 +19,7 @@ use std::time::Duration;
 type Check = fn(&Facts) -> Vec<Outcome>;
 
 /// All checks. Those that others depend on come first.
-const CHECKS: [(&str, Check); 15] = [
+const CHECKS: [(&str, Check); 16] = [
     ("systemd", systemd),
     ("cgroups", cgroups),
     ("group", group),
@@ -35,6 +35,7 @@ const CHECKS: [(&str, Check); 15] = [
     ("secrets", secrets),
     ("journal", journal),
     ("firewall", firewall),
+    ("network", network),
 ];
 
 /// The oldest systemd that drover supports.
@@ -400,6 +401,24 @@ fn firewall(facts: &Facts) -> Vec<Outcome> {
         (sees_containers && drops && !table.contains(BRIDGE)).then(|| warning(message, remedy))
     };
     ruleset.split("\ntable ").filter_map(check).collect()
+}
+
+/// The test of the cluster network: on a master that of all nodes, otherwise that from this one.
+fn network(facts: &Facts) -> Vec<Outcome> {
+    let of_warning = |found: &Warning| {
+        let status = if found.severity == Some(Severity::Error) { Status::Error } else { Status::Warning };
+        let because = found.because.as_ref().map(|because| format!(". {because}")).unwrap_or_default();
+        (status, format!("{}{because}", found.message), found.next.clone())
+    };
+    match &facts.network {
+        Some(Ok(test)) if !test.warnings.is_empty() => test.warnings.iter().map(of_warning).collect(),
+        Some(Ok(test)) if !test.paths.is_empty() => vec![ok(crate::network::summary(&test.paths))],
+        // Masters of earlier releases do not have the route.
+        Some(Err(failure)) if failure.exit != Exit::NotFound => {
+            vec![(Status::Ok, format!("not tested: {}", failure.error), Some("drover doctor   # on a master".to_owned()))]
+        }
+        _ => Vec::new(),
+    }
 }
 
 #[cfg(test)]

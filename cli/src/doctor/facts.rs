@@ -7,7 +7,7 @@ use crate::exit::Failure;
 use crate::machine::host_name;
 use crate::service::{Service, UnitState, is_nixos, run, systemctl};
 use drover_api::agent::JOURNAL_ERROR_FILE;
-use drover_api::drover::Masters;
+use drover_api::drover::{Masters, NetworkTest};
 use drover_api::ordered::Order;
 use drover_api::routes;
 use drover_pki::client::{ClientError, ClusterClient};
@@ -23,6 +23,9 @@ pub(super) const GROUP: &str = "drover";
 
 /// The bridge that containers are connected to.
 pub(super) const BRIDGE: &str = "drover0";
+
+/// The link of a node that is on the cluster network.
+const NETWORK_LINK: &str = "/sys/class/net/drover-node";
 
 /// Everything that the checks need.
 #[derive(Debug)]
@@ -55,6 +58,8 @@ pub(super) struct Facts {
     pub(super) api: Option<Result<Masters, Failure>>,
     /// Whether a master responds through the agent of this machine; `None` where the machine's own master serves the API.
     pub(super) agent_api: Option<Result<(), Failure>>,
+    /// The result of a test from node to node; `None` where neither an API nor the cluster network is expected.
+    pub(super) network: Option<Result<NetworkTest, Failure>>,
     /// Current time.
     pub(super) now: SystemTime,
 }
@@ -108,6 +113,15 @@ impl Facts {
         let members = api.as_ref().and_then(|api| api.as_ref().ok());
         let masters = master.map_or_else(|| known_masters(data_dir, members, identities()), |master| vec![master]);
         let is_required = masters.len() == 1;
+        let is_on_network = matches!(agent_api, Some(Ok(()))) && Path::new(NETWORK_LINK).exists();
+        let network = match members.is_some() || is_on_network {
+            true => {
+                let own = identities().find(|identity| identity.role == Role::Agent && !is_master);
+                let test = routes::TestNetwork::at();
+                Some(context.client.read(if let Some(own) = own { test.with("node", &own.id) } else { test }).await)
+            }
+            false => None,
+        };
         Self {
             systemd: version.map(|text| text.trim_start_matches("Version=").to_owned()),
             is_nixos: is_nixos(),
@@ -128,6 +142,7 @@ impl Facts {
             nodes,
             api,
             agent_api,
+            network,
             now: SystemTime::now(),
         }
     }

@@ -33,6 +33,7 @@ mod image;
 mod job;
 mod list;
 mod log;
+mod network;
 mod notification;
 mod notifier;
 mod plan;
@@ -73,6 +74,7 @@ pub use image::{Image, ImageOperation, Images, PullProgress, PullRequest};
 pub use job::{Attempt, Cause, Job, JobDetail, JobState, Jobs, Run, RunRequest, RunStarted, RunState, RunUsage, Skipped};
 pub use list::ListCounts;
 pub use log::{Ended, LogEntry, LogItem, LogPosition, Missing};
+pub use network::{Network, NetworkNode, NetworkPath, NetworkTest};
 pub use notification::{Notification, NotificationItem};
 pub use notifier::{DeliveryAttempt, NotifierDetail, NotifierItem, NotifierTest, Notifiers, WaitingNotice};
 pub use plan::{ChangeKind, FieldChange, Plan, PlannedChange, changed_fields};
@@ -97,8 +99,8 @@ pub use usage::{Amounts, Pressure, UsageHistory, UsageSeries, Use};
 pub use volume::{
     ARCHIVE_START_BYTES, CONSISTENCY_HEADER, MoveRequest, TAR, Volume, VolumeDetail, VolumeState, VolumeTransfer, Volumes,
 };
-pub use warning::{Severity, Warning};
-pub use why::{NodeReason, NodeReasons, NotServed, Subject, SubjectKind, Waiting, Why};
+pub use warning::{Severity, Subject, SubjectKind, Warning};
+pub use why::{NodeReason, NodeReasons, NotServed, Waiting, Why};
 
 // Clients keep a copy of the services, as edges do.
 pub use drover_core::services::{InstanceState, ServiceChange, ServiceInstance, Services, Target};

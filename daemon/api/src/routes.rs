@@ -193,6 +193,7 @@ const FORCE: Parameter = one("force", Flag, "Cancels deployments that are in the
 const PARTIAL: Parameter = one("partialUpdate", Flag, "With `false`, members that are left out get their defaults.");
 const SCALE: Parameter = one("scale", Flag, "Lowers the number of instances, so that the tasks are not replaced.");
 const WIPE: Parameter = one("wipe", Flag, "Also deletes the volumes of the tasks. Rejected together with `scale`.");
+const TEST_NETWORK: Parameter = one("test", Flag, "Also tests the cluster network from the nodes of its tasks.");
 const DRY_RUN: Parameter = one("dryRun", Flag, "Only checks the request, and changes nothing.");
 const ONLY: Parameter = one("only", OneOf(&["disabled"]), "Changes only whether the job is disabled.");
 const EVENT_TYPE: Parameter = many("event_type", "Only events of this type.");
@@ -359,6 +360,12 @@ table! {
         ListRoles GET "/drover/v1/roles" Read, () () => d::Roles;
         /// Changes weights and quotas.
         ChangeRoles POST "/drover/v1/roles" WriteCluster, () d::RolesRequest => d::Roles;
+        /// The cluster network with the subnets of its nodes.
+        ShowNetwork GET "/drover/v1/network" Read, () () => d::Network;
+        /// Tests the cluster network from node to node.
+        TestNetwork GET "/drover/v1/network/test" Read, () () => d::NetworkTest { query: &[
+            one("node", Text, "Only the node with this id sends packets."),
+        ] };
         /// The edges.
         ListEdges GET "/drover/v1/edges" Read, () () => d::EdgeList;
         /// The services with their instances.
@@ -429,11 +436,11 @@ table! {
             DRY_RUN,
         ] };
         /// Why an app is in its state.
-        WhyApp GET "/drover/v1/why/apps/{id+}" Read, (id) () => d::Why;
+        WhyApp GET "/drover/v1/why/apps/{id+}" Read, (id) () => d::Why { query: &[TEST_NETWORK] };
         /// Why a job is in its state.
-        WhyJob GET "/drover/v1/why/jobs/{name}" Read, (name) () => d::Why;
+        WhyJob GET "/drover/v1/why/jobs/{name}" Read, (name) () => d::Why { query: &[TEST_NETWORK] };
         /// Why a task is in its state.
-        WhyTask GET "/drover/v1/why/tasks/{id}" Read, (id) () => d::Why;
+        WhyTask GET "/drover/v1/why/tasks/{id}" Read, (id) () => d::Why { query: &[TEST_NETWORK] };
         /// Why a framework gets no offers.
         WhyFramework GET "/drover/v1/why/frameworks/{id}" Read, (id) () => d::FrameworkWhy;
         /// The unused join tokens.

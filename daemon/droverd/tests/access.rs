@@ -179,6 +179,8 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /drover/v1/roles", "vdra"),
     ("POST /drover/v1/roles", "   a"),
     ("GET /drover/v1/services", "vdra"),
+    ("GET /drover/v1/network", "vdra"),
+    ("GET /drover/v1/network/test", "vdra"),
     ("GET /drover/v1/edges", "vdra"),
     ("GET /drover/v1/discovery/prometheus", "vdra"),
     ("GET /drover/v1/masters", "vdra"),

@@ -69,6 +69,7 @@ fn healthy() -> Facts {
         masters: vec![master("n1:7071", Ok(0)), master("n3:7071", Ok(-1))],
         api: members(json!({"role": "follower", "seenAgoMs": 100})),
         agent_api: None,
+        network: None,
         now: SystemTime::UNIX_EPOCH + Duration::from_secs(1_790_000_000),
     }
 }
@@ -276,4 +277,14 @@ fn remedies_on_nixos_name_its_configuration() {
     check(no_unit, Status::Error, "daemon", "not installed", "services.drover.master.enable");
     check(on_nixos(|facts| facts.has_group = false), Status::Error, "group", "no group", "services.drover.master.enable");
     check(on_nixos(|facts| facts.systemd = Ok("253.5".into())), Status::Warning, "systemd", "may hang", "nixos-rebuild");
+}
+
+#[test]
+fn a_closed_port_between_nodes_is_an_error_and_a_missing_token_is_not() {
+    let closed = json!({"message": "no packet passes", "state": "bad", "because": "It is at n3:7072.", "next": "Open it."});
+    let test = serde_json::from_value(json!({"apiVersion": "drover/v1", "paths": [], "warnings": [closed]})).unwrap();
+    let found = |result| network(&Facts { network: Some(result), ..healthy() });
+    assert_eq!(found(Ok(test)), [problem("no packet passes. It is at n3:7072.", "Open it.")]);
+    assert_eq!(found(Err(Failure::new(Exit::Failed, "no token")))[0].0, Status::Ok);
+    assert_eq!(found(Err(Failure::new(Exit::NotFound, "no such route"))), []);
 }

@@ -420,6 +420,9 @@ pub struct Node {
     /// Address of the tasks' ports; `None` if the agent is too old to send it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<IpAddr>,
+    /// The addresses of its tasks on the cluster network: `10.208.2.0/23`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subnet: Option<String>,
     /// Whether the agent is reachable.
     pub state: NodeState,
     /// When the agent became unreachable.

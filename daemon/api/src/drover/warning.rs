@@ -1,6 +1,6 @@
 //! Warnings for operators.
 
-use super::{Subject, Time};
+use super::Time;
 use serde::{Deserialize, Serialize};
 
 /// A problem that an operator should check, with its cause and consequences.
@@ -31,6 +31,40 @@ pub struct Warning {
     /// What happens without intervention, and what would help. Full sentences.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
+}
+
+/// An app, job, task, node or master, or the cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Subject {
+    /// Type of the subject.
+    pub kind: SubjectKind,
+    /// Id or name.
+    pub name: String,
+}
+
+/// Types of subjects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum SubjectKind {
+    /// An app.
+    App,
+    /// A job.
+    Job,
+    /// A notifier.
+    Notifier,
+    /// A task.
+    Task,
+    /// A node.
+    Node,
+    /// A master.
+    Master,
+    /// The whole cluster; the name is empty.
+    Cluster,
+    /// A type of a later version.
+    #[serde(other)]
+    Other,
 }
 
 /// How bad a problem is, worst first.

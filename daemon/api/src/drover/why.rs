@@ -1,6 +1,6 @@
 //! Explains why an app, job or task is not running, with the reasons of each node.
 
-use super::{ApiVersion, Time};
+use super::{ApiVersion, Subject, Time, Warning};
 use serde::{Deserialize, Serialize};
 
 /// Response of `GET /why/…`.
@@ -25,6 +25,9 @@ pub struct Why {
     /// Why edges do not serve the app.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_served: Vec<NotServed>,
+    /// Problems that do not stop its tasks: with its certificates, and with `test=true` those of the cluster network.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Warning>,
     /// The reason in one or two sentences.
     pub summary: String,
 }
@@ -40,40 +43,6 @@ pub struct NotServed {
     /// Host names of the affected edges. Empty if the reason applies to all edges.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<String>,
-}
-
-/// An app, job, task, node or master, or the cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct Subject {
-    /// Type of the subject.
-    pub kind: SubjectKind,
-    /// Id or name.
-    pub name: String,
-}
-
-/// Types of subjects.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[serde(rename_all = "lowercase")]
-pub enum SubjectKind {
-    /// An app.
-    App,
-    /// A job.
-    Job,
-    /// A notifier.
-    Notifier,
-    /// A task.
-    Task,
-    /// A node.
-    Node,
-    /// A master.
-    Master,
-    /// The whole cluster; the name is empty.
-    Cluster,
-    /// A type of a later version.
-    #[serde(other)]
-    Other,
 }
 
 /// Identical launches that wait for resources.

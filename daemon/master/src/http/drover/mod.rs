@@ -9,6 +9,7 @@ mod history;
 mod images;
 mod join_tokens;
 mod logs;
+mod network_test;
 mod notice_details;
 mod notifiers;
 mod operations;

@@ -14,8 +14,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) async fn notice_details(api: &Api, notice: &Notice) -> Details {
     let why = async {
         match &notice.subject {
-            Subject::App(id) => why::app(api, id.as_str()).await.ok(),
-            Subject::Job(name) => why::job(api, name.as_str()).await.ok(),
+            Subject::App(id) => why::app(api, id.as_str(), &[]).await.ok(),
+            Subject::Job(name) => why::job(api, name.as_str(), &[]).await.ok(),
             Subject::Node(_) => None,
         }
     };

@@ -2,8 +2,8 @@
 
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
-    agent_details, apply, drains, files, graph, history, images, join_tokens, logs, notifiers, plan, principals, repairs,
-    roles, runs, schedule, secrets, services, state, views, volumes, why, why_framework,
+    agent_details, apply, drains, files, graph, history, images, join_tokens, logs, network_test, notifiers, plan, principals,
+    repairs, roles, runs, schedule, secrets, services, state, views, volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -132,6 +132,10 @@ async fn respond(
             ok::<r::ChangeRoles>(&run_blocking(api, views::roles).await)
         }
         Drover::ListServices => services::services(api, &parameters),
+        Drover::ShowNetwork => {
+            ok::<r::ShowNetwork>(&run_blocking(api, |api| api.read(|state| views::network(state, &api.config.network))).await)
+        }
+        Drover::TestNetwork => ok::<r::TestNetwork>(&network_test::run(api, &parameters).await?),
         Drover::ListEdges => ok::<r::ListEdges>(&services::edges(api)),
         Drover::ListTargets => ok::<r::ListTargets>(&services::prometheus(api, &parameters)?),
         Drover::ListMasters => ok::<r::ListMasters>(&views::masters(api)),
@@ -159,9 +163,9 @@ async fn respond(
         Drover::ImportVolume => Err(ProblemResponse::internal("the body of an import is not read into memory")),
         Drover::RemoveMaster => ok::<r::RemoveMaster>(&remove_master(api, caller, id).await?),
         Drover::RaiseVersion => ok::<r::RaiseVersion>(&raise_version(api, caller, &body).await?),
-        Drover::WhyApp => ok::<r::WhyApp>(&why::app(api, &app_id(id)).await?),
-        Drover::WhyJob => ok::<r::WhyJob>(&why::job(api, id).await?),
-        Drover::WhyTask => ok::<r::WhyTask>(&why::task(api, id).await?),
+        Drover::WhyApp => ok::<r::WhyApp>(&why::app(api, &app_id(id), &parameters).await?),
+        Drover::WhyJob => ok::<r::WhyJob>(&why::job(api, id, &parameters).await?),
+        Drover::WhyTask => ok::<r::WhyTask>(&why::task(api, id, &parameters).await?),
         Drover::WhyFramework => {
             let id = FrameworkId::new(id.as_str());
             ok::<r::WhyFramework>(&run_blocking(api, move |api| why_framework::explain(api, &id)).await?)
@@ -253,7 +257,7 @@ pub(in crate::http) fn decide_on(
         | Drover::ListTargets | Drover::ListMasters | Drover::ShowState | Drover::Snapshot | Drover::RemoveNode
         | Drover::ListImages | Drover::PruneImages | Drover::ShowImageOperation | Drover::RemoveMaster | Drover::RaiseVersion
         | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove
-        | Drover::ExportVolume | Drover::ImportVolume
+        | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::TestNetwork
         | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret
         | Drover::ListNotifiers | Drover::ShowNotifier | Drover::TestNotifier | Drover::DeleteNotifier
         | Drover::WhyApp | Drover::WhyJob | Drover::WhyTask | Drover::WhyFramework | Drover::ListTokens | Drover::RevokeToken

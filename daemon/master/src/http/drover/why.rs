@@ -5,7 +5,7 @@
 use super::views::{
     ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, job_notes, last_termination, routing_errors, way_out_of,
 };
-use super::{images, secrets};
+use super::{images, network_test, secrets};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::listing::count;
@@ -37,7 +37,7 @@ const RECENT: Millis = Millis::from_secs(60);
 /// Most queued runs of a job that are explained. Each has reasons for all nodes, and a job may have a run for each node.
 const LAUNCHES_MAX: usize = 20;
 
-pub(super) async fn app(api: &Api, path: &str) -> Result<Why, ProblemResponse> {
+pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) -> Result<Why, ProblemResponse> {
     let missing = || ProblemResponse::not_found(format!("app {path}")).remedy("drover apps list");
     let id = AppId::parse(path).map_err(|_| missing())?;
     let queue = api.launch_queue.borrow().clone();
@@ -91,18 +91,23 @@ pub(super) async fn app(api: &Api, path: &str) -> Result<Why, ProblemResponse> {
                 app,
                 &edges.reports().map(|(edge, applied, _)| (edge, applied)).collect::<Vec<_>>(),
             ),
+            warnings: Vec::new(),
             summary,
         })
     });
-    Ok(with_progress(api, why.ok_or_else(missing)?, staging_task).await)
+    Ok(with_progress(api, why.ok_or_else(missing)?, staging_task, parameters).await)
 }
 
-/// Adds to the summary how far the pull is that `task` waits for, and whether the key of a secret is missing.
-async fn with_progress(api: &Api, mut why: Why, task: Option<TaskId>) -> Why {
+/// Adds to the summary how far the pull is that `task` waits for, and whether the key of a secret is missing. Tests the cluster network
+/// if the `parameters` ask for that.
+async fn with_progress(api: &Api, mut why: Why, task: Option<TaskId>, parameters: &[(String, String)]) -> Why {
     if let Some(task) = task {
         images::add_progress(api, task.as_str(), &mut why.summary).await;
     }
     secrets::explain_missing_key(api, &mut why);
+    if parameters.iter().any(|(name, value)| name == "test" && value == "true") {
+        why.warnings.extend(network_test::of_subject(api, &why.subject).await);
+    }
     why
 }
 
@@ -143,13 +148,13 @@ fn staging<'a>(mut tasks: impl Iterator<Item = &'a Task>, named: &mut Option<Tas
     Some(format!("{} on {}: {}", task.id, task.host, task.message))
 }
 
-pub(super) async fn job(api: &Api, name: &str) -> Result<Why, ProblemResponse> {
+pub(super) async fn job(api: &Api, name: &str, parameters: &[(String, String)]) -> Result<Why, ProblemResponse> {
     let missing = || ProblemResponse::not_found(format!("job {name}")).remedy("drover jobs list");
     let id = JobName::parse(name).map_err(|_| missing())?;
     let queue = api.launch_queue.borrow().clone();
     let mut staging_task = None;
     let why = api.read(|state| Some(of_job(state, &queue, state.jobs.get(&id)?, clock::now(), &mut staging_task)));
-    Ok(with_progress(api, why.ok_or_else(missing)?, staging_task).await)
+    Ok(with_progress(api, why.ok_or_else(missing)?, staging_task, parameters).await)
 }
 
 /// `named`: as for [`staging`].
@@ -182,6 +187,7 @@ fn of_job(state: &ClusterState, queue: &LaunchQueue, entry: &JobEntry, now: Time
         up: 0,
         waiting: launches.iter().map(|launch| launch.to_api(requirements.clone())).collect(),
         not_served: Vec::new(),
+        warnings: Vec::new(),
         summary: others.iter().map(|part| part.trim_end_matches('.')).chain([last.as_str()]).collect::<Vec<_>>().join("; "),
     }
 }
@@ -240,7 +246,7 @@ fn job_summary(state: &ClusterState, entry: &JobEntry, live: &[&Run], now: Times
     }
 }
 
-pub(super) async fn task(api: &Api, id: &str) -> Result<Why, ProblemResponse> {
+pub(super) async fn task(api: &Api, id: &str, parameters: &[(String, String)]) -> Result<Why, ProblemResponse> {
     let id = TaskId::new(id);
     let why = api.read(|state| {
         let task = state.tasks.get(&id)?;
@@ -267,11 +273,12 @@ pub(super) async fn task(api: &Api, id: &str) -> Result<Why, ProblemResponse> {
             up: 0,
             waiting: Vec::new(),
             not_served: Vec::new(),
+            warnings: Vec::new(),
             summary,
         })
     });
     let why = why.ok_or_else(|| ProblemResponse::not_found(format!("task {id}")).remedy("drover tasks list"))?;
-    Ok(with_progress(api, why, Some(id)).await)
+    Ok(with_progress(api, why, Some(id), parameters).await)
 }
 
 /// A summary of the failing checks of an app's running instances. `None` if all pass.

@@ -102,6 +102,7 @@ fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, usage: 
         id: info.id.to_string(),
         name: info.host.clone(),
         address: info.address,
+        subnet: state.subnet_of(&info.id).map(|subnet| subnet.to_string()),
         state: NodeState::from(agent.reachability),
         unreachable_since: agent.reachability.since().map(Into::into),
         cordon: cordon_of(state, agent),

@@ -61,7 +61,7 @@ impl Warnings {
 }
 
 /// A warning with a subject, a severity and a message. The callers add the rest.
-pub(super) fn warning(kind: SubjectKind, name: &str, severity: Severity, message: String) -> Warning {
+pub(crate) fn warning(kind: SubjectKind, name: &str, severity: Severity, message: String) -> Warning {
     Warning { message, subject: Some(Subject { kind, name: name.to_owned() }), severity: Some(severity), ..Warning::default() }
 }
 

@@ -1,0 +1,87 @@
+//! `GET /network`, and the warnings about the cluster network that follow from the state.
+
+use super::warnings::{Warnings, warning};
+use super::words::sentence;
+use drover_api::drover::{ApiVersion, Network, NetworkNode, Severity, SubjectKind, Warning};
+use drover_core::agent::Agent;
+use drover_core::network::{NetworkSettings, NoAddress, Transport};
+use drover_core::ordered::Order;
+use drover_core::state::ClusterState;
+use std::net::SocketAddr;
+
+const UNSUPPORTED: &str = "it lacks ip, nft, wg or conntrack, has [agent.network] enable = false, or runs an earlier release";
+
+/// `configured`: the settings of this master.
+pub(crate) fn network(state: &ClusterState, configured: &NetworkSettings) -> Network {
+    let settings = state.network_settings().unwrap_or(configured);
+    let to_api = |agent: &Agent| NetworkNode {
+        id: agent.info.id.to_string(),
+        name: agent.info.host.clone(),
+        subnet: agent.addresses.as_ref().map(|addresses| addresses.subnet.to_string()),
+        tasks: agent.addresses.as_ref().map_or(0, |addresses| addresses.used()),
+        endpoint: endpoint_of(agent, settings),
+        public_key: agent.info.network.as_ref().and_then(|network| network.public_key.clone()),
+        problem: agent.info.network.as_ref().map_or_else(|| Some(UNSUPPORTED.to_owned()), |_| problem_of(state, agent)),
+    };
+    let mut nodes: Vec<NetworkNode> = state.agents.values().map(to_api).collect();
+    nodes.order_by(|a, b| a.name.cmp(&b.name));
+    Network {
+        api_version: ApiVersion,
+        in_use: state.is_network_in_use(),
+        range: settings.range.to_string(),
+        nodes_max: settings.subnet_count(),
+        tasks_per_node_max: settings.subnet(0).task_count(),
+        transport: settings.transport.as_str().to_owned(),
+        port: (settings.transport == Transport::Wireguard).then_some(settings.port),
+        mtu: settings.mtu,
+        nodes,
+        warnings: network_warnings(state, configured),
+    }
+}
+
+/// Where other nodes send the packets for a node.
+pub(crate) fn endpoint_of(agent: &Agent, settings: &NetworkSettings) -> Option<String> {
+    let own = agent.info.network.as_ref()?.endpoint;
+    let address = own.map(|own| own.ip()).or(agent.info.address)?;
+    let port = own.map(|own| own.port()).filter(|port| *port != 0).unwrap_or(settings.port);
+    Some(match settings.transport {
+        Transport::Wireguard => SocketAddr::new(address, port).to_string(),
+        Transport::Routes => address.to_string(),
+    })
+}
+
+/// Settings that do not apply yet, and nodes on which no task gets an address.
+pub(crate) fn network_warnings(state: &ClusterState, configured: &NetworkSettings) -> Vec<Warning> {
+    let Some(settings) = state.network_settings() else { return Vec::new() };
+    let mut warnings = Warnings::default();
+    if !settings.has_same_subnets(configured) && state.has_task_addresses() {
+        let message =
+            format!("the cluster network keeps the range {} with node_prefix {}", settings.range, settings.node_prefix);
+        warnings.list.push(Warning {
+            because: Some(format!("[master.network] has {} with node_prefix {}.", configured.range, configured.node_prefix)),
+            next: Some("That applies when no task has an address. Stop these tasks, or restore the setting.".to_owned()),
+            remedy: Some("drover network".to_owned()),
+            ..warning(SubjectKind::Cluster, "", Severity::Warning, message)
+        });
+    }
+    let up = state.agents.values().filter(|agent| agent.is_up());
+    warnings.add(up.filter_map(|agent| Some((&agent.info.host, problem_of(state, agent)?))).collect(), |(host, problem)| {
+        Some(Warning {
+            because: Some(sentence(&problem)),
+            next: Some("Tasks on the cluster network start on other nodes, or wait.".to_owned()),
+            remedy: Some("drover network".to_owned()),
+            ..warning(SubjectKind::Node, host, Severity::Warning, format!("node {host} gives no task an address"))
+        })
+    });
+    warnings.list
+}
+
+fn problem_of(state: &ClusterState, agent: &Agent) -> Option<String> {
+    let range = state.network_settings()?.range;
+    let reason = match agent.no_address()? {
+        // Otherwise it is about to get one.
+        NoAddress::NoSubnet => state.is_range_full().then_some(NoAddress::RangeFull(range))?,
+        reason => reason,
+    };
+    Some(reason.to_string().trim_start_matches("cluster network: ").to_owned())
+}
