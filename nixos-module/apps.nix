@@ -95,6 +95,7 @@ let
     healthChecks = "only apps have health checks; a run succeeds if its program exits with 0";
     instances = "a job has runs instead; for one on each node, use `everyNode`, and for a program that keeps running, use services.drover.apps";
     labels = "only apps have labels";
+    routes = "only apps have routes";
     ports = "only apps have ports; for a server, use services.drover.apps";
   };
 
@@ -143,6 +144,31 @@ let
       description = ''
         An OCI image to run in, on nodes with {option}`services.drover.agent.images.enable`. Without {option}`cmd` and {option}`args`,
         the task runs the program of the image.
+      '';
+    };
+
+    network =
+      mkMember
+        (types.enum [
+          "cluster"
+          "host"
+          "bridge"
+          "none"
+        ])
+        {
+          description = ''
+            The network of the tasks. On `cluster`, each has an address of its own, and reaches the apps of its group by their names. If
+            `null`, a new app or job has `cluster` with {option}`image`, and `host` without; an existing one keeps its network.
+          '';
+        };
+
+    reachableFrom = lib.mkOption {
+      type = types.listOf types.nonEmptyStr;
+      default = [ ];
+      example = [ "/reports" ];
+      description = ''
+        Groups, apps and jobs that may connect to the tasks on the cluster network, besides those of the same top-level group. `"/"` means
+        all tasks.
       '';
     };
 
@@ -241,6 +267,27 @@ let
     };
   };
 
+  route = types.submodule {
+    options = {
+      host = lib.mkOption {
+        type = types.nonEmptyStr;
+        example = "shop.example.org";
+        description = "Host name of the requests.";
+      };
+      path = mkMember (types.strMatching "/.*") {
+        example = "/api";
+        description = "Only requests for this path and those below it. If `null`, it is `/`.";
+      };
+      port = mkMember (types.either types.port types.nonEmptyStr) {
+        example = 8000;
+        description = "Port on which the program listens, or the name of one of {option}`ports`. If `null`, it is the first of those.";
+      };
+      https = mkMember types.bool { description = "Whether the host name gets a certificate. If `null`, it does."; };
+      redirect = mkMember types.bool { description = "Whether HTTP is redirected to HTTPS. If `null`, it is, with {option}`https`."; };
+      shared = mkMember types.bool { description = "Whether apps of other top-level groups may use other paths of the host name."; };
+    };
+  };
+
   healthCheck = types.submodule {
     options = {
       protocol =
@@ -319,7 +366,17 @@ let
             example = [ { name = "http"; } ];
             description = ''
               Ports that drover assigns to each instance on its node. The environment variables {env}`PORT0`, {env}`PORT1` and so on
-              contain their numbers. If `null`, the app has one port. With `[ ]` it has none.
+              contain their numbers. If `null`, the app has one port, and on the cluster network none. With `[ ]` it has none.
+            '';
+          };
+
+          routes = lib.mkOption {
+            type = types.listOf route;
+            default = [ ];
+            example = [ { host = "shop.example.org"; } ];
+            description = ''
+              Host names and paths under which edges serve the app. With {option}`services.drover.settings.master.acme`, each host name
+              gets a certificate. A change replaces no instance.
             '';
           };
 
@@ -501,7 +558,7 @@ in
             script = "exec python3 -m http.server $PORT0";
             instances = 3;
             healthChecks = [ { path = "/"; } ];
-            labels.HAPROXY_0_VHOST = "shop.example.org";
+            routes = [ { host = "shop.example.org"; } ];
           };
         }
       '';

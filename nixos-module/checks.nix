@@ -152,6 +152,27 @@ in
     assert lib.any (lib.hasInfix "flushRuleset") config.warnings;
     pkgs.writeText "drover-module-containers" (evaluated system);
 
+  # The cluster network passes the firewall, and no manager of the machine's network touches its links.
+  module-network =
+    let
+      system = machine {
+        imports = [ ./scenarios/shop.nix ];
+        networking.nftables.enable = true;
+        networking.firewall.filterForward = true;
+        networking.networkmanager.enable = true;
+        systemd.network.enable = true;
+        services.drover.settings.master.network.port = 51999;
+      };
+      inherit (system) config;
+      rules = config.networking.nftables.tables.nixos-fw.content;
+      off = (machine { imports = [ ./scenarios/one-machine.nix ]; services.drover.agent.network.enable = false; }).config;
+    in
+    assert config.networking.firewall.allowedUDPPorts == [ 51999 ] && lib.hasInfix ''oifname "drover-node" accept'' rules;
+    assert lib.hasInfix "Unmanaged=true" config.systemd.network.units."10-drover.network".text;
+    assert lib.elem "interface-name:drover-node" config.networking.networkmanager.unmanaged;
+    assert off.networking.firewall.allowedUDPPorts == [ ] && !off.services.drover.settings.agent.network.enable;
+    pkgs.writeText "drover-module-network" (evaluated system);
+
   module-disabled =
     if evaluated (nixos [ droverModule ]) == evaluated (nixos [ ]) then
       pkgs.writeText "drover-module-disabled" "the same system as without the module"

@@ -4,6 +4,7 @@
 # |---------------------------|-----------------------------------------------|
 # | `identity.nix`            | how the machine creates or joins a cluster    |
 # | `names.nix`, `edge.nix`   | DNS names of apps, and traffic from outside   |
+# | `network.nix`             | the cluster network, and certificates         |
 # | `apps.nix`, `apply.nix`   | apps and jobs, and how a switch applies them  |
 # | `data.nix`                | their volumes, files and secrets              |
 # | `resources.nix`           | their limits, devices and downloads           |
@@ -56,6 +57,7 @@ in
     ./identity.nix
     ./names.nix
     ./edge.nix
+    ./network.nix
     ./apps.nix
     ./apply.nix
   ];
@@ -99,8 +101,8 @@ in
       default = false;
       description = ''
         Whether to open the port of {option}`services.drover.settings.master.cluster_listen` on a master, to which the other
-        machines of the cluster connect. Agents need no open port. For their tasks, see
-        {option}`services.drover.agent.openFirewall`.
+        machines of the cluster connect. For agents, see {option}`services.drover.agent.openFirewall` and
+        {option}`services.drover.agent.network.openFirewall`.
       '';
     };
 
@@ -148,7 +150,7 @@ in
         default = false;
         description = ''
           Whether to open the ports of tasks, {option}`services.drover.settings.agent.resources.ports`. Other machines,
-          including edges, can connect to tasks only if these ports are open.
+          including edges, can connect to tasks only if these ports are open, unless the tasks are on the cluster network.
         '';
       };
     };
@@ -351,7 +353,8 @@ in
         '';
 
         environment.etc = lib.mapAttrs (_: source: { inherit source; }) ({ "drover/drover.toml" = configFile; } // machine.etc);
-        environment.systemPackages = [ cfg.package ];
+        environment.systemPackages = [ cfg.package ] ++ machine.systemPackages;
+        boot.kernelModules = machine.kernelModules;
 
         systemd.services = machine.services;
         systemd.sockets = machine.sockets;
@@ -360,6 +363,11 @@ in
         system.activationScripts = machine.activationScripts;
         networking.firewall = machine.firewall;
         networking.dhcpcd.denyInterfaces = machine.denyInterfaces;
+        networking.networkmanager.unmanaged = map (link: "interface-name:${link}") machine.networkLinks;
+        systemd.network.networks."10-drover" = lib.mkIf (machine.networkLinks != [ ]) {
+          matchConfig.Name = machine.networkLinks;
+          linkConfig.Unmanaged = true;
+        };
         services.resolved.settings.Resolve = machine.resolver;
 
         # For `drover cluster init` and `drover node join`, when an operator runs them.
@@ -374,6 +382,9 @@ in
           group = "root";
           mode = "0700";
         };
+        # They exist before the cluster network does, so that they are also hidden from tasks that start earlier.
+        systemd.tmpfiles.settings."10-drover"."/run/drover-network".d.mode = "0700";
+        systemd.tmpfiles.settings."10-drover"."/run/wireguard".d.mode = "0700";
       }
 
       (lib.mkIf cfg.master.enable {

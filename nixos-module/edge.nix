@@ -16,7 +16,7 @@ in
     edge = {
       enable = lib.mkEnableOption ''
         the edge role: an HAProxy on this machine that forwards traffic from outside to the apps of the whole cluster. The
-        labels of the apps configure it. The edge role needs the agent role'';
+        routes and labels of the apps configure it. The edge role needs the agent role'';
 
       package = lib.mkPackageOption pkgs "haproxy" { };
 

@@ -326,15 +326,25 @@ let
       reloadTriggers = [ cfg.edge.package ];
     };
 
+  # The cluster network. Packets arrive on the link by which the node routes their source, so a strict reverse-path filter passes them.
+
+  hasNetwork = cfg.agent.enable && cfg.agent.network.enable;
+  networkLinks = optionals hasNetwork [
+    "drover-node"
+    "drover-wg"
+  ];
+  network = settings.master.network;
+  opensTunnel = hasNetwork && cfg.agent.network.openFirewall && network.transport != "routes";
+
   hasPublicApi = settings.master.api_listen != "off" && !isLoopback settings.master.api_listen;
   opensEdge = cfg.edge.enable && cfg.edge.openFirewall;
   taskPorts = optionals (cfg.agent.enable && cfg.agent.openFirewall) (map rangeOf settings.agent.resources.ports);
 in
 {
-  inherit hasBridge hasPublicApi;
+  inherit hasBridge hasPublicApi networkLinks;
 
   # The agent finds the programs of the cluster network in the system's path.
-  systemPackages = optionals cfg.agent.enable (
+  systemPackages = optionals hasNetwork (
     map (name: pkgs.${name}) [
       "conntrack-tools"
       "iproute2"
@@ -343,6 +353,7 @@ in
       "wireguard-go"
     ]
   );
+  kernelModules = optionals hasNetwork [ "wireguard" ];
 
   services =
     optionalAttrs cfg.master.enable { droverd-master = daemon "master"; }
@@ -411,7 +422,8 @@ in
       "drover0"
       "veth*"
     ]
-    ++ optionals resolvesNames [ "drover-dns*" ];
+    ++ optionals resolvesNames [ "drover-dns*" ]
+    ++ networkLinks;
 
   # For networking.firewall.
   firewall = {
@@ -425,12 +437,19 @@ in
         ]
       );
     allowedTCPPortRanges = taskPorts ++ optionals opensEdge (map rangeOf settings.edge.ports);
+    allowedUDPPorts = optionals opensTunnel [ (if network.port == null then 7072 else network.port) ];
     allowedUDPPortRanges = taskPorts;
     interfaces = optionalAttrs resolvesOnBridge {
       drover0.allowedTCPPorts = [ 53 ];
       drover0.allowedUDPPorts = [ 53 ];
     };
-    # Used with networking.firewall.filterForward, which already lets published ports pass.
-    extraForwardRules = if hasBridge then ''iifname "drover0" accept'' else "";
+    # Used with networking.firewall.filterForward, which already lets published ports pass. The router behind drover-node has its own rules.
+    extraForwardRules = concatStringsSep "\n" (
+      optionals hasBridge [ ''iifname "drover0" accept'' ]
+      ++ optionals hasNetwork [
+        ''iifname "drover-node" accept''
+        ''oifname "drover-node" accept''
+      ]
+    );
   };
 }

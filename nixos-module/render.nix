@@ -51,6 +51,8 @@ let
     # A command line for /bin/sh, or a list of a program and its arguments.
     command = null;
     image = null;
+    network = null;
+    reachableFrom = [ ];
     user = null;
     cpus = null;
     mem = null;
@@ -91,6 +93,7 @@ let
     // {
       instances = null;
       ports = null;
+      routes = [ ];
       labels = { };
       healthChecks = [ ];
     }
@@ -245,8 +248,10 @@ let
       gpus
       image
       mem
+      network
       notify
       notifyAfter
+      reachableFrom
       taskKillGracePeriodSeconds
       ;
     resourceLimits = withoutNull declared.resourceLimits;
@@ -265,10 +270,11 @@ let
       args = if isList app.command then app.command else null;
       inherit (app) instances labels user;
       env = environmentOf app;
+      routes = map withoutNull app.routes;
       healthChecks = map checkOf app.healthChecks;
       dependencies = dependenciesOf app;
     })
-    # An empty list means no ports; null means the default, one port.
+    # An empty list means no ports; null means drover's default.
     // (if app.ports == null then { } else { portDefinitions = map withoutEmpty app.ports; })) app.definition;
 
   schedulesOf = job: if job.schedule != null then toList job.schedule else map (event: "OnCalendar=${event}") job.startAt;

@@ -30,6 +30,8 @@ in
     resolveNames = config.services.resolved.enable or false;
     images.enable = false;
     images.bridge.enable = true;
+    network.enable = true;
+    network.openFirewall = true;
     join = if cfg.agent ? join then { master = cfg.masters; } else null;
   };
   edge = {
@@ -52,6 +54,8 @@ in
       api_listen = "127.0.0.1:7070";
       cluster_listen = "0.0.0.0:7071";
       advertise = null;
+      network.transport = null;
+      network.port = null;
     };
     agent.masters = (if cfg.master.enable or false then [ "127.0.0.1:7071" ] else [ ]) ++ cfg.masters or [ ];
     agent.resources.ports = [ "31000-32000" ];

@@ -119,7 +119,7 @@ let
     );
   unitFiles = suffix: units: each units (name: unit: file "/etc/systemd/system/${name}.${suffix}" (unitText unit));
 
-  # The strictest firewall of NixOS: nftables with filterForward.
+  # The strictest firewall of NixOS: nftables with filterForward and a strict reverse-path filter.
   accepted =
     prefix: open:
     let
@@ -129,6 +129,10 @@ let
   firewall = ''
     destroy table inet nixos-fw
     table inet nixos-fw {
+      chain rpfilter {
+        type filter hook prerouting priority mangle + 10; policy drop;
+        fib saddr . mark . iif oif exists accept
+      }
       chain input {
         type filter hook input priority filter; policy drop;
         iifname lo accept
