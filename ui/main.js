@@ -19,6 +19,7 @@ const SCREENS = {
   "new-job": () => import("./screens/job-editor.js"),
   tasks: () => import("./screens/tasks.js"),
   nodes: () => import("./screens/nodes.js"),
+  network: () => import("./screens/network.js"),
   volumes: () => import("./screens/volumes.js"),
   secrets: () => import("./screens/secrets.js"),
   notifiers: () => import("./screens/notifiers.js"),

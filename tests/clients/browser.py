@@ -436,7 +436,7 @@ class Page:
         screens = ["", "apps", "apps/shop/web", "apps/shop/api", "apps/batch/ml", "edit/shop/db", "new", "jobs", "jobs/fetch", "jobs/fetch/edit", "new-job", "graph"]
         screens += ["jobs/backup", "jobs/extract?range=month&result=failed", "jobs?range=hour", "jobs?range=week"]
         screens += ["events", "tasks", f"tasks/{task['id']}", "nodes", f"nodes/{task['node']}", "frameworks", f"frameworks/{framework}", "settings"]
-        screens += ["volumes", f"volumes/{self.cluster.ask('GET', '/drover/v1/volumes')['volumes'][0]['id']}", "secrets", "notifiers"]
+        screens += ["volumes", f"volumes/{self.cluster.ask('GET', '/drover/v1/volumes')['volumes'][0]['id']}", "secrets", "notifiers", "network"]
         problems = []
         for screen in screens:
             page = self.open(screen)

@@ -177,6 +177,26 @@ let
       inherit ((import ../../nixos-module/scenarios/jobs-with-policies.nix).services.drover) jobs;
     };
 
+    network = {
+      jobs.report = {
+        command = "exec report";
+        group = "/reports";
+        network = "cluster";
+      };
+      apps."shop/web" = {
+        image = "shop:42";
+        reachableFrom = [ "/reports" ];
+        routes = [
+          {
+            host = "shop.example.org";
+            path = null;
+            port = 8000;
+            redirect = false;
+          }
+        ];
+      };
+    };
+
     nothing = {
       apps = { };
       jobs = { };

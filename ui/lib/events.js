@@ -54,7 +54,7 @@ export function subjectOf(event) {
   if (event.type === "secret-changed") return ["secret", event.secret];
   if (event.type === "notifier-changed") return ["notifier", event.notifier];
   if (event.type === "task-changed" || event.type === "health-changed") return ["task", event.task];
-  if (event.type === "node-changed" || event.type === "cordon-changed") return ["node", event.node];
+  if (["node-changed", "cordon-changed", "network-changed"].includes(event.type)) return ["node", event.node];
   if (event.type.startsWith("framework-")) return ["framework", event.framework];
   if (event.app) return ["app", event.app];
   return ["settings", event.node ?? ""];
@@ -63,7 +63,7 @@ export function subjectOf(event) {
 const EVENT_TEXTS = /** @type {Record<string, string>} */ ({
   "app-changed": "changed", "app-removed": "was deleted", "deployment-started": "deployment started", "deployment-step-succeeded": "deployment",
   "deployment-succeeded": "deployment succeeded", "deployment-failed": "deployment was replaced or cancelled", "job-changed": "changed", "job-removed": "was deleted",
-  "master-removed": "was removed as a master", "slots-skipped": "skipped", "version-raised": "", "owner-changed": "",
+  "master-removed": "was removed as a master", "slots-skipped": "skipped", "version-raised": "", "owner-changed": "", "network-changed": "cluster network", "certificate-changed": "certificate",
   "framework-subscribed": "subscribed", "framework-disconnected": "was disconnected", "framework-removed": "was removed",
 });
 
@@ -83,7 +83,7 @@ const VOLUME_TEXTS = {
 /** The text of an event, without the name of its subject. @param {Api["Event"]} event */
 export function describe({ type, state = "", message, node, by, app }) {
   const what = isExit({ type, state, app }) ? "exited" : type === "secret-changed" || type === "notifier-changed" ? `was ${state}` : type === "volume-changed" ? VOLUME_TEXTS[state] ?? `volume is ${state}` : EVENT_TEXTS[type] ?? (type === "health-changed" ? `is ${{ failing: "failing its checks", failed: "unhealthy" }[state] ?? state}` : STATE_TEXTS[state] ?? `is ${state}`);
-  const where = node && !["node-changed", "cordon-changed", "master-removed"].includes(type) ? ` on ${node}` : "";
+  const where = node && !["node-changed", "cordon-changed", "network-changed", "master-removed"].includes(type) ? ` on ${node}` : "";
   // Some messages repeat the event, or only contain a version.
   const more = message && state !== "finished" && type !== "cordon-changed" && message !== app && message.replace(/^(told to end: |version \S+, )/, "");
   return `${what}${where}${more ? `${what || where ? ": " : ""}${more}` : ""}${by ? `${more ? "," : ""} by ${by}` : ""}`;

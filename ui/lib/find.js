@@ -44,7 +44,7 @@ const WORDS = {
   roles: { shows: "weights, quotas and shares", to: `${href("frameworks")}#roles` }, quota: { shows: "the quotas of roles", to: `${href("frameworks")}#roles` },
   events: { shows: "what happened", to: href("events") }, masters: { shows: "the masters, and how many the cluster can lose", to: href("settings") },
   access: { shows: "who may do what", to: `${href("settings")}#access` }, token: { shows: "join tokens for machines", to: `${href("settings")}#join` },
-  proxy: { shows: "edges", to: `${href("settings")}#edges` },
+  network: { shows: "subnets and certificates", to: href("network") }, proxy: { shows: "edges", to: `${href("settings")}#edges` },
 };
 
 /** @param {string} typed @returns {Promise<Match[]>} */

@@ -10,6 +10,7 @@ import { now, useLive } from "../lib/live.js";
 import { MARKS, markOf, taskState } from "../lib/marks.js";
 import { href, withQuery } from "../lib/router.js";
 import { ChangeLog, useChanges } from "../lib/changes.js";
+import { Certificates } from "../lib/certificates.js";
 import { limitsOf } from "../lib/limits.js";
 import { Log } from "../lib/log.js";
 import { useStableRows, useHighlight } from "../lib/lists.js";
@@ -50,6 +51,7 @@ export default function App({ id, query }) {
       ${data.rollout && html`<${Rollout} id=${id} data=${data} versions=${versions} undo=${open(Undo)} />`}
       <${Instances} data=${data} versions=${versions} open=${open} />
       <${VolumesOf} of=${{ app: id }} />
+      <${Certificates} app=${id} />
       <${About} app=${data.app} />
       <${Versions} id=${id} data=${data} versions=${versions} changes=${changes} chosen=${query.get("version")} isAll=${query.has("versions")} open=${open} />
       <${ChangeLog} of=${{ app: id }} changes=${changes} />

@@ -223,7 +223,7 @@ const LEADS = { deployment: ["app", "App"], instances: ["app", "App"], node: ["n
 /** @param {{ story: Story, isFirst: boolean }} props */
 function Line({ story, isFirst }) {
   const { kind, names, events, from } = story, sum = sumOf(story);
-  const [target, word] = LEADS[kind] ?? (events[0].job ? LEADS.runs : events[0].app ? LEADS.instances : events[0].secret ? ["secret", "Secret"] : events[0].notifier ? ["notifier", "Notifier"] : ["settings", "Masters"]);
+  const [target, word] = LEADS[kind] ?? (events[0].job ? LEADS.runs : events[0].app ? LEADS.instances : events[0].secret ? ["secret", "Secret"] : events[0].notifier ? ["notifier", "Notifier"] : /^(network|certificate)-/.test(events[0].type) ? ["network", "Network"] : ["settings", "Masters"]);
   const inside = kind === "runs" ? runsOf(story).map(({ last }) => last) : events.filter(isResult).length ? events.filter((event) => isResult(event) || event.by) : events;
   const shown = inside.slice(-INSIDE).reverse();
   const head = html`<${Icon} mark=${markOf(story)} /><time class="dim" dateTime=${new Date(from).toISOString()}>${timeOf(story)}</time>

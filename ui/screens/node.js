@@ -104,11 +104,12 @@ function ResourcesTable({ node: { resources, used, use: measured, reserved } }) 
 
 /** @param {{ node: Api["Node"] }} props */
 function Properties({ node }) {
-  const { id, address, attributes, version, systemd, bootId, enforces, seenAgoMs, unreachableSince } = node;
+  const { id, address, subnet, attributes, version, systemd, bootId, enforces, seenAgoMs, unreachableSince } = node;
   const place = placeOf(node);
   const rest = Object.entries(attributes);
   return html`<dl class="facts">
     ${address && html`<dt>Address</dt><dd>${address}</dd>`}
+    ${subnet && html`<dt>Subnet</dt><dd><code>${subnet}</code> <span class="dim">on the</span> <a href=${href("network")}>cluster network</a></dd>`}
     <dt>Last contact</dt><dd>${unreachableSince ? html`<${Ago} at=${unreachableSince} />` : seenAgoMs === undefined || seenAgoMs === null ? "none since the leader was elected" : `${span(seenAgoMs)} ago`}</dd>
     <dt>Attributes</dt><dd>${rest.length ? rest.map(([key, value]) => html`<code>${key}=${value}</code> `) : html`<span class="dim">none${!place && ", so constraints can only use its name"}</span>`}</dd>
     <dt>drover</dt><dd>${version || "unknown"}</dd>
