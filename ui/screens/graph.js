@@ -118,7 +118,7 @@ function Chosen({ name, graph }) {
       <dl class="facts">
         <dt>State</dt><dd>${job.state === "failed" && job.last ? `${resultText(job.last)}, ${count(job.last.attempt + 1, "attempt")}` : job.reason ?? job.state}</dd>
         ${run && html`<dt>Last run</dt><dd>${moment(startOf(run))}${run.endedAt ? ` to ${clock(run.endedAt)}` : ""}${run.node && `, ${run.node}`}</dd>`}
-        ${job.usualMs && html`<dt>Usually</dt><dd>${span(job.usualMs)}</dd>`}
+        ${!!job.usualMs && html`<dt>Usually</dt><dd>${span(job.usualMs)}</dd>`}
         ${job.owner && html`<dt>Owner</dt><dd>${job.owner}</dd>`}
         ${job.contact && html`<dt>Contact</dt><dd>${job.contact}</dd>`}
         ${run && html`<dt>${count(newest.length, "run")}</dt><dd><${Cells} big=${true} marks=${sums} label=${`the newest ${newest.length}: ${bad || "none"} failed`} /></dd>`}

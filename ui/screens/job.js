@@ -153,9 +153,9 @@ function RunsChart({ job, runs, chosen }) {
   const isOfDays = shown.length > 1 && startOf(shown[shown.length - 1]) - startOf(shown[0]) > 2 * 86_400_000;
   const x = (/** @type {number} */ at) => (COLUMNS - shown.length + at) * width;
   const percent = (/** @type {number} */ ms) => (100 * ms) / highest;
-  const usual = job.usualMs && `${100 - percent(job.usualMs)}%`;
+  const usual = !!job.usualMs && `${100 - percent(job.usualMs)}%`;
   return html`<section>
-    <div class="sec"><h2>Runs</h2><p>${job.usualMs && `usually ${span(job.usualMs)}; `}${failed ? `${failed} of the newest ${shown.length} failed` : `none of the newest ${shown.length} failed`}</p>
+    <div class="sec"><h2>Runs</h2><p>${!!job.usualMs && `usually ${span(job.usualMs)}; `}${failed ? `${failed} of the newest ${shown.length} failed` : `none of the newest ${shown.length} failed`}</p>
       <ul class="key">
         <li><svg class="runs" aria-hidden="true"><rect class="well" width="12" height="12" /></svg>succeeded</li>
         <li><svg class="runs" aria-hidden="true"><rect class="bad" width="12" height="12" /></svg>failed attempt</li>

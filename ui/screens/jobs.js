@@ -177,7 +177,7 @@ function ConcurrentRuns({ day, total, atOnce }) {
 function Last({ job }) {
   const run = job.live?.at(-1), { last } = job;
   // `2 h 30` instead of `2 h 30 min`, because the column is narrow.
-  if (run?.state === "active") return html`<${Ago} at=${run.startedAt ?? run.queuedAt} plain />${job.usualMs && html`<span class="dim">, usually ${span(job.usualMs).replace(/( h \d+) min$/, "$1")}</span>`}`;
+  if (run?.state === "active") return html`<${Ago} at=${run.startedAt ?? run.queuedAt} plain />${!!job.usualMs && html`<span class="dim">, usually ${span(job.usualMs).replace(/( h \d+) min$/, "$1")}</span>`}`;
   if (job.state === "waiting") return job.reason ?? (job.waitsFor?.length ? `waiting for ${list(job.waitsFor)}` : "waiting");
   if (job.disabled) return html`<span class="dim">disabled</span>`;
   if (!last) return html`<span class="dim">has not run yet</span>`;
