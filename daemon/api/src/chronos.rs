@@ -2,7 +2,7 @@
 //! statistics, the graph, and errors. drover is stricter than Chronos: it reports all errors of a job together, and rejects
 //! settings that it does not support instead of ignoring them.
 //!
-//! drover shows `group`, `taskKillGracePeriodSeconds`, `notify`, `notifyAfter`, `ping` and the policies, which only its own API changes.
+//! drover shows `group`, `network`, `reachableFrom`, `taskKillGracePeriodSeconds`, `notify`, `notifyAfter`, `ping` and the policies, which only its own API changes.
 //! It adds four members to a job: `unit`, properties of the systemd units that run it; `retryDelay`, the time before a
 //! retry; `lease`, how long a run continues while its node has no contact with the masters; and `epsilon`, the lateness
 //! allowed, which version 2 had. They are left out if they have their default value, so that a job looks as it does in Chronos.
@@ -12,6 +12,7 @@ mod attempt;
 mod container;
 pub(crate) mod definition;
 mod error;
+mod network;
 mod policies;
 mod report;
 mod shown;
@@ -20,7 +21,7 @@ mod update;
 #[cfg(test)]
 mod tests;
 
-pub use applied::{AppliedJob, read_applied};
+pub use applied::{AppliedJob, read_applied, read_applied_for};
 pub use attempt::{Callback, Progress};
 pub use definition::{Kind, SCHEDULE_WHEN_MISSING, parse, read_job, read_job_with_search};
 pub use error::{Error, ValidationErrors};

@@ -39,6 +39,8 @@ pub(crate) struct Reading {
     dialect: Dialect,
     /// Whether it is in drover's own API, which also has the names that apps and jobs share, and units.
     is_own: bool,
+    /// Whether the cluster's version has the cluster network.
+    has_cluster_network: bool,
     pub(crate) asked: Asked,
     secret_scope: OnceCell<SecretScope>,
 }
@@ -55,12 +57,17 @@ pub(crate) struct SecretScope {
 impl Reading {
     /// For the API of Marathon or Chronos.
     pub(crate) fn original(dialect: Dialect) -> Self {
-        Self { dialect, is_own: false, asked: Asked::default(), secret_scope: OnceCell::new() }
+        Self { dialect, is_own: false, has_cluster_network: true, asked: Asked::default(), secret_scope: OnceCell::new() }
     }
 
     /// For drover's own API.
     pub(crate) fn own(dialect: Dialect) -> Self {
         Self { is_own: true, ..Self::original(dialect) }
+    }
+
+    /// For a cluster whose version has the cluster network, or lacks it.
+    pub(crate) fn with_cluster_network(self, has_cluster_network: bool) -> Self {
+        Self { has_cluster_network, ..self }
     }
 
     /// The definition, at a given path.
@@ -95,6 +102,10 @@ impl<'a> JsonField<'a> {
     /// Whether it is in drover's own API.
     pub(crate) fn is_own(&self) -> bool {
         self.reading.is_own
+    }
+
+    pub(crate) fn has_cluster_network(&self) -> bool {
+        self.reading.has_cluster_network
     }
 
     /// Sets the scope of the definition, before its first secret is read.

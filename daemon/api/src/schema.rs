@@ -49,17 +49,24 @@ pub fn app() -> Value {
         ("expungeAfterSeconds", duration(), "When they are expunged. Default: 0."),
     ]);
     let residency = object([("taskLostBehavior", words("WAIT_FOREVER"), "An instance waits for the node with its volumes.")]);
-    let network = object([("mode", words("host container/bridge"), "The network of the node, or a bridge with port mappings.")]);
+    let network = object([
+        ("mode", words("host container container/bridge"), "The network of the node, the cluster network (the default), or a bridge."),
+        ("name", text(), "With the mode container. Every name means the cluster network."),
+    ]);
+    let discovery = object([("ports", list(object(port("number"))), "Ports of each instance. number is the one on which it listens.")]);
+    let ip_address = object([("networkName", text(), "Every name means the cluster network."), ("discovery", discovery, "Its ports.")]);
     let members = [
         ("id", text(), "A path of lower-case segments, such as /shop/web. The segments above the last are the app's groups."),
         ("container", app_container(), "The options of an image."),
         ("secrets", map(object([("source", text(), "The path of the secret.")])), "Marathon's names for secrets. A path needs none."),
         ("instances", whole(), "How many instances drover keeps running. Default: the current number, or 1."),
         ("labels", map(word()), "Labels. Those that begin with HAPROXY_ configure how edges serve the app."),
-        ("portDefinitions", list(object(port("port"))), "Ports on the node, available as $PORT0 and $PORT_NAME. Default: one."),
+        ("portDefinitions", list(object(port("port"))), "Ports on the node, available as $PORT0 and $PORT_NAME. Default: one; on the cluster network none."),
         ("ports", list(whole()), "Older form of portDefinitions: only the service ports."),
         ("requirePorts", boolean(), "Whether the ports on the node are the service ports."),
-        ("networks", list(unsupported(network, &["name", "labels"])), "The network of an app with an image. Default: host."),
+        ("networks", list(unsupported(network, &["labels"])), "Marathon's spelling of network."),
+        ("ipAddress", unsupported(ip_address, &["groups", "labels"]), "Older form of networks with the mode container."),
+        ("routes", list(route()), "Host names and paths under which edges serve it. A change replaces no instance."),
         ("healthChecks", list(health_check()), "An instance gets traffic while it passes all, and is replaced if it fails too often."),
         ("readinessChecks", list(readiness_check()), "A request that must succeed once before an instance counts as up."),
         ("settlingSeconds", duration(), "How long an instance must have been running to count as up."),
@@ -168,7 +175,7 @@ fn setting() -> Value {
 
 /// The members that [`crate::template`] reads for both apps and jobs.
 #[rustfmt::skip]
-fn template() -> [Member; 19] {
+fn template() -> [Member; 21] {
     let operator = words("UNIQUE CLUSTER GROUP_BY MAX_PER LIKE UNLIKE IS EQUALS");
     let constraint = json!({ "type": "array", "prefixItems": [word(), operator, word()], "minItems": 2, "maxItems": 3 });
     [
@@ -180,6 +187,8 @@ fn template() -> [Member; 19] {
         ("fetch", list(download()), "Files that are downloaded into each task's directory before it starts. Archives are unpacked."),
         ("uris", list(text()), "Older form of fetch: only the addresses."),
         ("image", text(), "An OCI image to run in: [REGISTRY/]NAME[:TAG][@DIGEST]."),
+        ("network", words("cluster host bridge none"), "Default: cluster with image, otherwise host. What exists in host stays there."),
+        ("reachableFrom", list(text()), "Groups, apps and jobs that reach it on the cluster network, besides its top-level group. / means all."),
         ("cpus", amount("^\\s*[0-9.]+m?\\s*$"), "CPUs for placement, and the share of CPU time under load: 0.5 or \"500m\"."),
         ("mem", size(), "Memory that is reserved, and its limit without resourceLimits: \"512M\", \"2G\", or a number of MiB. Default: 128 MiB."),
         ("resourceLimits", resource_limits(), "What a task may use above cpus and mem, while its node has it."),
@@ -192,6 +201,20 @@ fn template() -> [Member; 19] {
         ("taskKillGracePeriodSeconds", duration(), "The time between SIGTERM and SIGKILL. Default: 10 s."),
         ("unit", map(word()), "Properties of the systemd unit, by name."),
     ]
+}
+
+#[rustfmt::skip]
+fn route() -> Value {
+    let route = object([
+        ("host", text(), "A host name, such as shop.example.org."),
+        ("path", text(), "It includes the paths below it. Default: /."),
+        ("port", json!({ "type": ["integer", "string"] }), "The port on which the program listens, or the name of a declared one. Default: the first."),
+        ("portIndex", whole(), "In place of port: the index of a declared port."),
+        ("https", boolean(), "Whether the host name gets a certificate. Default: true."),
+        ("redirect", boolean(), "Whether HTTP is redirected to HTTPS. Default: as https."),
+        ("shared", boolean(), "Whether apps of other top-level groups may use other paths of the host name."),
+    ]);
+    required(route, "host")
 }
 
 fn resource_limits() -> Value {
@@ -239,9 +262,10 @@ fn download() -> Value {
 fn app_container() -> Value {
     let mapping = [
         ("containerPort", whole(), "The port in the container. Default: the same as on the node."),
-        ("hostPort", whole(), "The port on the node. Default: drover assigns one."),
+        ("hostPort", whole(), "The port on the node; 0 means any. Default: on a bridge 0, on the cluster network none."),
+        ("networkNames", list(text()), "At most one. Every name means the cluster network."),
     ];
-    let mappings = list(unsupported(object(port("servicePort").into_iter().chain(mapping)), &["networkNames"]));
+    let mappings = list(object(port("servicePort").into_iter().chain(mapping)));
     let docker = [
         ("privileged", boolean(), "Whether root in the container is root of the node."),
         pull_config(),
@@ -251,7 +275,7 @@ fn app_container() -> Value {
     let container = object([
         ("type", words("DOCKER MESOS"), "Both run in the same way."),
         ("docker", unsupported(object(image().into_iter().chain(docker)), &never), "The image and how it runs."),
-        ("portMappings", mappings, "The ports of an app on a bridge."),
+        ("portMappings", mappings, "The ports of an app on the cluster network or on a bridge."),
         app_volumes(),
     ]);
     unsupported(unsupported(container, &never), &["pullConfig"])
@@ -285,9 +309,16 @@ fn volume() -> Value {
 }
 
 fn job_container() -> Value {
-    let members =
-        [("type", words("DOCKER MESOS docker mesos"), "Both run in the same way."), volumes(&["external"]), pull_config()];
-    unsupported(object(image().into_iter().chain(members)), &["networkInfos", "networkName"])
+    let name = |member| (member, text(), "Every name means the cluster network.");
+    let info = unsupported(object([name("name"), ("protocol", words("IPv4"), "The only one.")]), &["labels", "portMappings"]);
+    let members = [
+        ("type", words("DOCKER MESOS docker mesos"), "Both run in the same way."),
+        name("networkName"),
+        ("networkInfos", list(info), "Chronos' spelling of the cluster network."),
+        volumes(&["external"]),
+        pull_config(),
+    ];
+    object(image().into_iter().chain(members))
 }
 
 fn secret() -> Value {
@@ -303,7 +334,7 @@ fn image() -> [Member; 4] {
     [
         ("image", text(), "Longer form of the image of the app or job."),
         ("forcePullImage", boolean(), "Whether to ask the registry before each start."),
-        ("network", words("HOST BRIDGE NONE"), "The network of the node (the default), a bridge, or none."),
+        ("network", words("HOST BRIDGE USER NONE"), "Older spelling of network. USER is the cluster network."),
         ("parameters", list(parameter), "Some options of docker run, such as shm-size."),
     ]
 }
@@ -491,7 +522,7 @@ mod tests {
         assert!(compare(&app(), &document, &reading, "app") >= 13);
         let (mut document, reading) = (example(&job()), Reading::own(Dialect::Chronos));
         document["env"].take();
-        chronos::definition::read_in(&reading, &document, chronos::Kind::Scheduled, Timestamp(0), &mut Search::default())
+        chronos::definition::read_in(&reading, &document, chronos::Kind::Scheduled, None, Timestamp(0), &mut Search::default())
             .unwrap_err();
         assert!(compare(&job(), &document, &reading, "job") >= 5);
         let (document, reading) = (example(&notifier()), Reading::own(Dialect::Chronos));

@@ -239,9 +239,19 @@ impl App {
         }
     }
 
-    /// The network of its instances.
+    /// The network of its container; the default if it has none, or is on the [cluster network](TaskOptions::network).
     pub fn network(&self) -> &Network {
         self.container.as_ref().map_or(&Network::Host, |container| &container.options.network)
+    }
+
+    /// On a bridge and on the cluster network, the mapping of each of its ports.
+    pub fn mappings(&self) -> &[PortMapping] {
+        self.options.network.as_ref().map_or(self.network().mappings(), |network| &network.mappings)
+    }
+
+    /// Whether its port with this index takes a port of the node.
+    pub fn has_host_port(&self, index: usize) -> bool {
+        self.options.network.as_ref().is_none_or(|network| !network.unpublished.contains(&index))
     }
 
     /// The index of its port that a check reaches; `None`: the check names another number.
@@ -250,15 +260,16 @@ impl App {
             PortRef::Index(index) => return Some(index.into()),
             PortRef::Number(number) => number,
         };
-        // Mesos names a port of the container, Marathon one of the node.
+        // Mesos names a port of the container, Marathon one of the node. On the cluster network, both name the task's own.
+        let is_own = endpoint.address != AddressKind::Node || self.options.network.is_some();
         let is_checked = |mapping: &PortMapping| {
-            let is_inside = endpoint.address != AddressKind::Node && mapping.container_port != 0;
+            let is_inside = is_own && mapping.container_port != 0;
             let port = if is_inside { mapping.container_port } else { mapping.host_port };
             port == number && mapping.protocols().any(|name| name == "tcp")
         };
         match self.network() {
-            Network::Host => self.ports.iter().position(|port| self.require_ports && port.port == number),
-            network => network.mappings().iter().position(is_checked),
+            Network::Host if self.require_ports => self.ports.iter().position(|port| port.port == number),
+            _ => self.mappings().iter().position(is_checked),
         }
     }
 
@@ -276,7 +287,7 @@ impl App {
         *self == copy
     }
 
-    /// Whether an instance of `other` can stay when this definition replaces it: they only differ in fields that masters use.
+    /// Whether an instance of `other` can stay when this definition replaces it: they only differ in fields that masters, edges and routers use.
     pub fn can_keep_instances(&self, other: &App) -> bool {
         if self.program != other.program || self.env != other.env || self.labels != other.labels {
             return false;
@@ -290,6 +301,9 @@ impl App {
         copy.dependencies.clone_from(&self.dependencies);
         copy.notify.clone_from(&self.notify);
         copy.routes.clone_from(&self.routes);
+        if let Some((network, own)) = copy.options.network.as_mut().zip(self.options.network.as_ref()) {
+            network.reachable_from.clone_from(&own.reachable_from);
+        }
         copy.secret_notation.clone_from(&self.secret_notation);
         for (port, own) in copy.ports.iter_mut().zip(&self.ports) {
             port.labels.clone_from(&own.labels);

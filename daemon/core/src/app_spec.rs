@@ -22,7 +22,20 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         network.map_checks(&mut spec.checks);
     }
     let mut env = NamedValues::with_capacity(OWN_VARIABLES + app.env.len() + app.labels.len());
-    port_variables(app, ports, spec.image.as_ref().map_or(&[], |image| image.options.network.mappings()), &mut env);
+    let mut mappings = spec.image.as_ref().map_or(&[][..], |image| image.options.network.mappings());
+    let (mut checked, mut announced) = (Cow::Borrowed(ports), Cow::Borrowed(ports));
+    // Only a task on the cluster network gets options of its own.
+    if spec.options.network.is_some()
+        && let Some(network) = &mut spec.options.network
+    {
+        let published = network.mappings.iter_mut().enumerate().filter(|(index, _)| app.has_host_port(*index));
+        published.zip(ports).for_each(|((_, mapping), port)| mapping.assign(*port));
+        mappings = &network.mappings;
+        checked = mappings.iter().map(|mapping| mapping.container_port).collect();
+        // As in Marathon, the variables of a port that is not published contain the task's own.
+        announced = mappings.iter().map(|to| if to.host_port == 0 { to.container_port } else { to.host_port }).collect();
+    }
+    port_variables(app, &announced, mappings, &mut env);
     app_variables(app, &mut env);
     env.insert("HOST".into(), host.into());
     env.insert("MESOS_TASK_ID".into(), task.as_str().into());
@@ -34,7 +47,7 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         Some(paths) => env.insert(SHARED_VARIABLE.into(), paths.into()),
         None => env.remove(SHARED_VARIABLE),
     };
-    TaskSpec { env: env.into(), checks: spec.checks.of_instance(ports), ..spec }
+    TaskSpec { env: env.into(), checks: spec.checks.of_instance(&checked), ..spec }
 }
 
 /// Whether a label is part of the environment.
@@ -197,6 +210,25 @@ mod tests {
         let env: Vec<_> = spec.env.iter().filter(|(name, _)| name.starts_with("PORT_")).collect();
         assert_eq!(env, [("PORT_31002", "31002"), ("PORT_80", "31005")]);
         assert_eq!(spec.image.unwrap().options.network.mappings(), [mapping(31005, 80), mapping(31002, 31002)]);
+    }
+
+    #[test]
+    fn on_the_cluster_network_only_published_ports_take_a_host_port() {
+        use crate::health::{AddressKind, Endpoint, HealthCheck, PortRef, Probe};
+        use crate::time::Millis;
+        let mapping = |host_port, container_port| PortMapping { host_port, container_port, protocol: "tcp".into() };
+        let mappings = vec![mapping(0, 5432), mapping(0, 80), mapping(0, 0)];
+        let mut web = App { ports: vec![port(10000, None); 3], ..app("/web") };
+        web.options.network = Some(crate::network::ClusterNetwork { mappings, unpublished: vec![0], ..Default::default() });
+        let probe = Probe::Tcp(Endpoint { port: PortRef::Index(1), address: AddressKind::Node });
+        let [grace, interval, timeout, delay] = [Millis(1); 4];
+        web.checks.health.push(HealthCheck { probe, grace, interval, timeout, max_failures: 3, delay });
+        assert_eq!(crate::matcher::port_requests(&web).len(), 2);
+        let spec = task_spec(&web, &TaskId::new("web.1"), &[31005, 31002], "n1");
+        assert_eq!(spec.env.get("PORTS"), Some("5432,31005,31002"));
+        assert_eq!(spec.checks.health[0].endpoint().unwrap().port, PortRef::Number(80));
+        let expect = [mapping(0, 5432), mapping(31005, 80), mapping(31002, 31002)];
+        assert_eq!(spec.options.network.as_ref().unwrap().mappings, expect);
     }
 
     #[test]

@@ -99,12 +99,7 @@ impl Network {
     /// Fills in the ports that an app leaves open. `ports`: the host ports of its instance.
     pub(crate) fn assign(&mut self, ports: &[u16]) {
         let Self::Bridge(mappings) = self else { return };
-        for (mapping, port) in mappings.iter_mut().zip(ports) {
-            mapping.host_port = *port;
-            if mapping.container_port == 0 {
-                mapping.container_port = *port;
-            }
-        }
+        mappings.iter_mut().zip(ports).for_each(|(mapping, port)| mapping.assign(*port));
     }
 
     /// Mesos runs its checks in the container's network, so their port numbers are those of the container. drover checks from
@@ -122,6 +117,14 @@ impl Network {
 }
 
 impl PortMapping {
+    /// Fills in the host port of an instance.
+    pub(crate) fn assign(&mut self, host_port: u16) {
+        self.host_port = host_port;
+        if self.container_port == 0 {
+            self.container_port = host_port;
+        }
+    }
+
     /// `tcp`, `udp` or both.
     pub fn protocols(&self) -> impl Iterator<Item = &str> {
         self.protocol.split(',')
@@ -191,9 +194,11 @@ impl ContainerOptions {
     /// The privileges that its node must grant. `workload` is the [scope](crate::template::Template::scope) of the task.
     pub fn privileges(&self, workload: &str) -> Vec<Privilege> {
         let volumes = self.volumes.iter().filter_map(|volume| volume.privilege(workload));
+        // The container may be on the cluster network, which these options do not show.
+        let options = || RunOptions::parse(&self.parameters, true, false).unwrap_or_default();
         let rights: Vec<Privilege> = match self.is_privileged {
             true => vec![Privilege::Container { workload: workload.to_owned() }],
-            false => self.run_options().unwrap_or_default().capabilities_to_grant().map(Privilege::Capability).collect(),
+            false => options().capabilities_to_grant().map(Privilege::Capability).collect(),
         };
         volumes.chain(rights).collect()
     }
@@ -230,9 +235,10 @@ mod tests {
     #[test]
     fn only_what_reaches_the_node_needs_its_permission() {
         let add = |name: &str| Parameter { key: "cap-add".into(), value: name.into() };
+        let sysctl = Parameter { key: "sysctl".into(), value: "net.a=1".into() };
         let mut options = ContainerOptions {
             volumes: vec![volume("/a", "/srv/a/"), volume("/b", "logs")],
-            parameters: vec![add("CHOWN"), add("ipc_lock"), add("NET_ADMIN")],
+            parameters: vec![add("CHOWN"), add("ipc_lock"), add("NET_ADMIN"), sysctl],
             ..ContainerOptions::default()
         };
         let of_volume = Privilege::Volume { path: "/srv/a".into(), is_writable: true, workload: "/web".into() };

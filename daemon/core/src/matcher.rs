@@ -139,7 +139,7 @@ impl Requirements {
 
 /// The host ports that each instance of an app requests.
 pub fn port_requests(app: &App) -> Vec<PortRequest> {
-    let mappings = app.options.network.as_ref().map_or(app.network().mappings(), |network| &network.mappings);
+    let mappings = app.mappings();
     let request = |(index, port): (usize, &PortDefinition)| {
         let fixed = match mappings.get(index) {
             Some(mapping) => Some(mapping.host_port).filter(|port| *port != 0),
@@ -148,7 +148,7 @@ pub fn port_requests(app: &App) -> Vec<PortRequest> {
         let has = |wanted| port.protocol.split(',').any(|protocol| protocol == wanted);
         fixed.map_or(PortRequest::Dynamic, |port| PortRequest::Fixed { port, tcp: has("tcp"), udp: has("udp") })
     };
-    app.ports.iter().enumerate().map(request).collect()
+    app.ports.iter().enumerate().filter(|(index, _)| app.has_host_port(*index)).map(request).collect()
 }
 
 /// Why a task cannot be placed on an agent (Marathon's `NoOfferMatchReason`).

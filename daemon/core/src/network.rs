@@ -43,6 +43,9 @@ pub struct ClusterNetwork {
     /// with the same protocol.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mappings: Vec<PortMapping>,
+    /// The indexes of the mappings that only name a port of the task. They take no host port, and theirs stays 0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unpublished: Vec<usize>,
 }
 
 /// What an agent reports that has the programs for the cluster network, and on which it is enabled.

@@ -37,6 +37,8 @@ pub enum RoutePort {
     Number(u16),
     /// The name of a declared port.
     Name(String),
+    /// The index of a declared port.
+    Index(u16),
 }
 
 impl Route {

@@ -147,6 +147,11 @@ pub fn check_env<'a>(env: impl IntoIterator<Item = (&'a str, &'a str)>) -> Vec<P
 /// Linux' `MAX_ARG_STRLEN`, including the terminating null byte.
 const ENV_STRING_BYTES_MAX: usize = 128 * 1024;
 
+/// Whether the properties give the unit a network with only a loopback interface.
+pub fn has_private_network(properties: &BTreeMap<String, String>) -> bool {
+    properties.get("PrivateNetwork").is_some_and(|text| value::parse_bool(text.trim()) == Some(true))
+}
+
 /// The oldest systemd that supports all `properties`. Unknown ones are ignored; [`check`] reports them.
 pub fn systemd_needed(properties: &BTreeMap<String, String>) -> u32 {
     properties.keys().filter_map(|name| known(name)).map(|known| known.since).max().unwrap_or(0)

@@ -96,7 +96,7 @@ impl App {
             Operator::MaxPer => constraint.value.as_deref().and_then(|most| most.parse().ok()) == Some(1_u32),
             _ => false,
         };
-        let has_fixed_port = || match self.network().mappings() {
+        let has_fixed_port = || match self.mappings() {
             [] => self.require_ports && !self.ports.is_empty(),
             mappings => mappings.iter().any(|mapping| mapping.host_port != 0),
         };

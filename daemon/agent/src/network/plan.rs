@@ -64,7 +64,8 @@ pub(super) fn plan(
             plan.control_groups.entry(control_group(&slice_of(task_slice, &spec.workload))).or_default().extend(audiences);
             continue;
         };
-        let ports: Vec<PublishedPort> = network.mappings.iter().flat_map(published).collect();
+        let ports: Vec<PublishedPort> =
+            network.mappings.iter().filter(|mapping| mapping.host_port != 0).flat_map(published).collect();
         let keys = || ports.iter().map(|port| (port.protocol, port.host_port));
         let address = network.address.filter(|address| subnet.task_index(*address).is_some());
         if let Some(address) =

@@ -4,6 +4,7 @@ use super::definition::{Kind, read_in};
 use super::error::{Error, ValidationErrors};
 use crate::members::Search;
 use crate::read::{Dialect, Reading};
+use crate::template::network::NetworkMode;
 use drover_core::ids::JobName;
 use drover_core::job::Job;
 use drover_core::time::Timestamp;
@@ -22,6 +23,16 @@ pub struct AppliedJob {
 /// Reads the jobs of a `drover apply` request. Unknown members are errors. Returns the valid jobs, and all errors of the others
 /// (`/jobs/1/schedule`).
 pub fn read_applied(documents: &[Value], now: Timestamp) -> (Vec<AppliedJob>, ValidationErrors) {
+    read_applied_for(documents, &|_| None, true, now)
+}
+
+/// As [`read_applied`], for a cluster whose version may lack the cluster network. `current` returns the existing job of a name.
+pub fn read_applied_for<'a>(
+    documents: &[Value],
+    current: &dyn Fn(&str) -> Option<&'a Job>,
+    has_cluster_network: bool,
+    now: Timestamp,
+) -> (Vec<AppliedJob>, ValidationErrors) {
     let mut errors = ValidationErrors::default();
     let mut jobs = Vec::new();
     let mut names: BTreeSet<JobName> = BTreeSet::new();
@@ -39,7 +50,11 @@ pub fn read_applied(documents: &[Value], now: Timestamp) -> (Vec<AppliedJob>, Va
             Some(_) if !has_schedule => Kind::OnRequest,
             _ => Kind::Scheduled,
         };
-        let read = read_in(&Reading::own(Dialect::Chronos), document, kind, now, &mut search);
+        // A name may be a number.
+        let before = document["name"].as_str().map_or_else(|| current(&document["name"].to_string()), current);
+        let before = before.map(|job| NetworkMode::of(job.container.as_deref(), &job.options));
+        let reading = Reading::own(Dialect::Chronos).with_cluster_network(has_cluster_network);
+        let read = read_in(&reading, document, kind, before, now, &mut search);
         for unknown in search.ignored.drain(..) {
             errors.push(&format!("{path}{}", unknown.path), unknown.why());
         }

@@ -1,41 +1,28 @@
 //! The `container` of a job, in requests and in responses.
 
 use super::error::ValidationErrors;
-use crate::container::{HOST_VOLUMES_ONLY, ParameterView, VolumeView, check, is_writable, read_parameter, read_reference};
+use crate::container::{HOST_VOLUMES_ONLY, ParameterView, VolumeView, is_writable, read_parameter, read_reference};
 use crate::read::JsonField;
+use crate::template::network::{CLUSTER_NETWORK, NetworkMode};
 use crate::template::secrets::RefView;
 use drover_core::container::{ContainerOptions, HostVolume, Network};
 use drover_core::image::{Container, ContainerKind, ImageSource};
-use drover_core::secret::SecretRef;
+use drover_core::task_options::TaskOptions;
 use serde::Serialize;
 
-const NO_NAMED_NETWORKS: &str = "a job has no ports and no address that other nodes reach";
-
-/// Reads a container.
+/// Reads a container, without its network.
 pub(super) fn read<'a>(at: &JsonField<'a>, image: Option<JsonField<'a>>, errors: &mut ValidationErrors) -> Option<Container> {
     if !at.is_object(errors) {
         return None;
     }
     let get = |name| at.get(name).filter(|value| !value.is_blank());
-    for value in ["networkInfos", "networkName"].into_iter().filter_map(get) {
-        value.error(errors, format!("is not supported: {NO_NAMED_NETWORKS}; use the network HOST or BRIDGE"));
-    }
-    let [kind, network] = ["type", "network"].map(|name| get(name).and_then(|at| at.text(errors)));
+    let kind = get("type").and_then(|at| at.text(errors));
     let kind = match kind.map(|kind| kind.to_ascii_uppercase()).as_deref() {
         None | Some("DOCKER") => ContainerKind::Docker,
         Some("MESOS") => ContainerKind::Mesos,
         Some(_) => {
             errors.push("/container/type", "must be DOCKER or MESOS");
             ContainerKind::Docker
-        }
-    };
-    let network = match network.map(|network| network.to_ascii_uppercase()).as_deref() {
-        None | Some("HOST") => Network::Host,
-        Some("BRIDGE") => Network::Bridge(Vec::new()),
-        Some("NONE") => Network::None,
-        Some(_) => {
-            errors.push("/container/network", format!("must be HOST, BRIDGE or NONE: {NO_NAMED_NETWORKS}"));
-            Network::None
         }
     };
     let force_pull = get("forcePullImage").and_then(|at| at.boolean(errors)).unwrap_or(false);
@@ -46,8 +33,7 @@ pub(super) fn read<'a>(at: &JsonField<'a>, image: Option<JsonField<'a>>, errors:
         ["volumes", "parameters"].map(|name| get(name).and_then(|at| at.list(errors)).unwrap_or_default());
     let volumes = volumes.iter().map(|item| read_volume(item, errors)).collect();
     let parameters = parameters.iter().map(|item| read_parameter(item, errors)).collect();
-    let options = ContainerOptions { network, volumes, is_privileged: false, parameters };
-    check(&options, at.dialect(), &at.path, "/container/networkInfos", errors);
+    let options = ContainerOptions { network: Network::Host, volumes, is_privileged: false, parameters };
     Some(Container { source: ImageSource { reference, force_pull }, kind, options })
 }
 
@@ -78,6 +64,8 @@ pub(super) struct ContainerView<'a> {
     r#type: ContainerKind,
     image: &'a str,
     network: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    network_name: Option<&'static str>,
     network_infos: [(); 0],
     volumes: Vec<VolumeView<'a>>,
     force_pull_image: bool,
@@ -87,20 +75,23 @@ pub(super) struct ContainerView<'a> {
 }
 
 impl<'a> ContainerView<'a> {
-    pub(super) fn of(Container { source, kind, options }: &'a Container, pull_secret: Option<&'a SecretRef>) -> Self {
+    pub(super) fn of(container: &'a Container, of_task: &'a TaskOptions) -> Self {
+        let (Container { source, kind, options }, mode) = (container, NetworkMode::of(Some(container), of_task));
         Self {
             r#type: *kind,
             image: &source.reference,
-            network: match options.network {
-                Network::Host => "HOST",
-                Network::None => "NONE",
-                Network::Bridge(_) => "BRIDGE",
+            network: match mode {
+                NetworkMode::Cluster => "USER",
+                NetworkMode::Host => "HOST",
+                NetworkMode::None => "NONE",
+                NetworkMode::Bridge => "BRIDGE",
             },
+            network_name: (mode == NetworkMode::Cluster).then_some(CLUSTER_NETWORK),
             network_infos: [],
             volumes: options.volumes.iter().map(VolumeView::of).collect(),
             force_pull_image: source.force_pull,
             parameters: options.parameters.iter().map(ParameterView::of).collect(),
-            pull_config: pull_secret.map(|secret| RefView { secret: secret.name.as_str() }),
+            pull_config: of_task.pull_secret.as_ref().map(|secret| RefView { secret: secret.name.as_str() }),
         }
     }
 }

@@ -2,10 +2,11 @@
 
 use super::container;
 use super::error::{Error, ValidationErrors};
-use super::policies;
+use super::{network, policies};
 use crate::members::Search;
 use crate::notifier::read_notify;
 use crate::read::{Dialect, JsonField, Reading};
+use crate::template::network::NetworkMode;
 use crate::template::{SECONDS_MAX, SharedMembers};
 use drover_core::ids::{GroupId, JobName};
 use drover_core::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger};
@@ -69,14 +70,15 @@ pub fn read_job(document: &Value, kind: Kind, now: Timestamp) -> Result<Job, Err
 /// # Errors
 /// As [`read_job`].
 pub fn read_job_with_search(document: &Value, kind: Kind, now: Timestamp, search: &mut Search) -> Result<Job, Error> {
-    read_in(&Reading::original(Dialect::Chronos), document, kind, now, search)
+    read_in(&Reading::original(Dialect::Chronos), document, kind, None, now, search)
 }
 
-/// As [`read_job_with_search`], also for drover's own API.
+/// As [`read_job_with_search`], also for drover's own API. `before`: the network of the job that it replaces.
 pub(crate) fn read_in(
     reading: &Reading,
     document: &Value,
     kind: Kind,
+    before: Option<NetworkMode>,
     now: Timestamp,
     search: &mut Search,
 ) -> Result<Job, Error> {
@@ -84,7 +86,7 @@ pub(crate) fn read_in(
         return Err(Error::NotJson("it is another type of JSON".into()));
     }
     let mut errors = ValidationErrors::default();
-    let job = Reader { document: reading.root(document, String::new()), errors: &mut errors }.job(kind, now);
+    let job = Reader { document: reading.root(document, String::new()), errors: &mut errors }.job(kind, before, now);
     let unknown = reading.unknown_in(document, search);
     search.ignored.extend(unknown);
     match job {
@@ -99,7 +101,7 @@ struct Reader<'a, 'f> {
 }
 
 impl<'a> Reader<'a, '_> {
-    fn job(&mut self, kind: Kind, now: Timestamp) -> Option<Job> {
+    fn job(&mut self, kind: Kind, before: Option<NetworkMode>, now: Timestamp) -> Option<Job> {
         self.document.ignore(&READ_ONLY);
         for (name, why) in UNSUPPORTED {
             if let Some(at) = self.member(name).filter(|at| !at.is_blank()) {
@@ -141,7 +143,7 @@ impl<'a> Reader<'a, '_> {
             properties,
             options,
         } = SharedMembers::read(&self.document, container::read, self.errors);
-        let (container, properties) = (container.flatten().map(Box::new), properties.unwrap_or_default());
+        let (mut container, properties) = (container.flatten().map(Box::new), properties.unwrap_or_default());
         self.check_sandbox(&properties, user.as_deref(), container.is_some());
         let mut options = TaskOptions {
             volumes: volumes.unwrap_or_default(),
@@ -152,6 +154,7 @@ impl<'a> Reader<'a, '_> {
             is_disk_enforced: is_disk_enforced.unwrap_or_default(),
             ..options.unwrap_or_default()
         };
+        network::read(&self.document, before, container.as_deref_mut(), &mut options, &properties, self.errors);
         crate::template::check_disk(&options, disk_bytes.unwrap_or(JOB_RESOURCES_DEFAULT.disk_bytes), "", self.errors);
         crate::template::downloads::check(&options, container.is_some(), "", self.errors);
         crate::template::files::check(&options, container.as_deref(), &properties, "", self.errors);

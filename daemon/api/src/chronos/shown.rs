@@ -5,6 +5,7 @@ use super::policies::PoliciesView;
 use crate::notifier::NotifyView;
 use crate::secret::Secret;
 use crate::template::downloads::DownloadView;
+use crate::template::network::CLUSTER_NETWORK;
 use crate::template::options::OptionsView;
 use crate::template::secrets::RefView;
 use crate::units::period;
@@ -69,6 +70,9 @@ pub struct JobView<'a> {
     max_completion_time: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     container: Option<ContainerView<'a>>,
+    /// `cluster`, for a job without an image that is on that network.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    network: Option<&'static str>,
     constraints: Vec<[&'a str; 3]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     epsilon: Option<String>,
@@ -151,7 +155,8 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
         run_as_user: job.user.as_deref().unwrap_or_default(),
         concurrent: job.concurrent,
         max_completion_time: job.run_time_max.map_or(0, |limit| limit.0 / 1000),
-        container: job.container.as_deref().map(|container| ContainerView::of(container, job.options.pull_secret.as_ref())),
+        container: job.container.as_deref().map(|container| ContainerView::of(container, &job.options)),
+        network: (job.options.network.is_some() && job.container.is_none()).then_some(CLUSTER_NETWORK),
         constraints: job
             .constraints
             .iter()

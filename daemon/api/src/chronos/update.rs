@@ -4,7 +4,7 @@ use super::definition::{Kind, read_job};
 use super::error::{Error, ValidationErrors};
 use super::policies;
 use super::shown::{self, Version};
-use crate::template::volumes;
+use crate::template::{network, volumes};
 use drover_core::job::{Job, Trigger};
 use drover_core::schedule;
 use drover_core::state::JobEntry;
@@ -13,6 +13,7 @@ use serde_json::Value;
 
 /// Completes a job that was `read` from a `document` in Chronos' API with what clients of Chronos do not know. The group, the
 /// notifications and the time to stop stay as they are in `before`, and so do the files, the volumes, the limits and the devices unless the document has those members.
+/// A job stays on the cluster network, unless its container names another one.
 /// The policies stay, except those that the new trigger or `concurrent` contradict.
 /// Secrets stay, except that of a variable which gets a plain value, and that of an image which is removed.
 /// A job that runs on request stays one, unless the document has a schedule or parents.
@@ -63,6 +64,10 @@ pub fn keep_own_members(
     options.secret_env.retain(|name, _| !job.env.contains_key(name));
     options.pull_secret = options.pull_secret.filter(|_| job.container.is_some());
     let mut errors = ValidationErrors::default();
+    if job.options.network.is_some() || document["container"]["network"].as_str().is_some_and(|name| !name.trim().is_empty()) {
+        options.network = job.options.network.clone().map(|new| options.network.take().unwrap_or(new));
+    }
+    network::complete(options.network.as_mut(), None, &job.properties, "", &mut errors);
     volumes::check_job(&job.name, options.group.as_ref(), &options.volumes, job.container.as_deref(), &mut errors);
     crate::template::files::check(&options, job.container.as_deref(), &job.properties, "", &mut errors);
     crate::template::resources::check(&options.limits, &job.resources, &job.properties, "", &mut errors);

@@ -153,6 +153,7 @@ struct DefinedRoute {
 enum DefinedRoutePort {
     Number(u16),
     Name(String),
+    Index(u16),
 }
 
 /// The index of a declared port, or a number in the instance's network.

@@ -9,6 +9,7 @@ use crate::read::JsonField;
 use crate::validation::ValidationErrors;
 use drover_core::app::App;
 use drover_core::ids::GroupId;
+use drover_core::network::Scope;
 use drover_core::task_options::TaskOptions;
 use serde::Serialize;
 
@@ -42,10 +43,15 @@ pub(crate) struct OptionsView<'a> {
     /// The files, without their contents.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     files: Vec<FileView<'a>>,
+    /// Who may reach it on the cluster network, besides its top-level group.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    reachable_from: Vec<&'a str>,
 }
 
 impl<'a> OptionsView<'a> {
-    pub(crate) fn of(TaskOptions { group, limits, devices, volumes, is_disk_enforced, files, .. }: &'a TaskOptions) -> Self {
+    pub(crate) fn of(
+        TaskOptions { group, limits, devices, volumes, is_disk_enforced, files, network, .. }: &'a TaskOptions,
+    ) -> Self {
         Self {
             group: group.as_ref().map(GroupId::as_str),
             resource_limits: ResourceLimits::of(limits),
@@ -53,6 +59,7 @@ impl<'a> OptionsView<'a> {
             enforce_disk: *is_disk_enforced,
             volumes: RequestView::of(volumes),
             files: files.iter().map(FileView::of).collect(),
+            reachable_from: network.iter().flat_map(|network| &network.reachable_from).map(Scope::as_str).collect(),
         }
     }
 

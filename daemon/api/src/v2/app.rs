@@ -5,15 +5,16 @@ use super::container::ContainerView;
 use super::embed::Embed;
 use super::network::NetworkView;
 use super::persistent::ResidencyView;
+use super::routes::RouteView;
 use super::secrets::{self, SourceView};
 use super::task::Task;
 use super::{Decimal, Time};
 use crate::notifier::NotifyView;
 use crate::template::downloads::DownloadView;
+use crate::template::network::NetworkMode;
 use crate::template::options::OptionsView;
 use crate::template::secrets::ValueView;
 use drover_core::app::{self, KillSelection};
-use drover_core::container::Network;
 use drover_core::ids::{AgentId, AppId, DeploymentId, Role, TaskId};
 use drover_core::instance::Instance;
 use drover_core::settling::{self, Settling};
@@ -164,6 +165,8 @@ struct Definition<'a> {
     kill_selection: KillSelection,
     labels: &'a BTreeMap<String, String>,
     networks: &'static [NetworkView],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    routes: Vec<RouteView<'a>>,
     require_ports: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     port_definitions: Option<Vec<PortDefinition<'a>>>,
@@ -234,6 +237,7 @@ impl<'a> Definition<'a> {
             name: port.name.as_deref(),
             labels: &port.labels,
         };
+        let mode = NetworkMode::of(app.container.as_deref(), &app.options);
         Self {
             id: &app.id,
             cmd,
@@ -259,9 +263,10 @@ impl<'a> Definition<'a> {
             readiness_checks: app.checks.readiness.as_deref().into_iter().map(ReadinessCheckView::of).collect(),
             kill_selection: app.kill_selection,
             labels: &app.labels,
-            networks: NetworkView::of(app.network()),
+            networks: NetworkView::of(mode),
+            routes: app.routes.iter().map(RouteView::of).collect(),
             require_ports: app.require_ports,
-            port_definitions: (*app.network() == Network::Host).then(|| app.ports.iter().map(port).collect()),
+            port_definitions: (mode == NetworkMode::Host).then(|| app.ports.iter().map(port).collect()),
             upgrade_strategy: UpgradeStrategy {
                 minimum_health_capacity: Decimal::milli(app.upgrade.min_health_milli.into()),
                 maximum_over_capacity: Decimal::milli(app.upgrade.max_over_milli.into()),

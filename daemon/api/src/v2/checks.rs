@@ -287,6 +287,9 @@ pub(super) fn resolve_ports(app: &mut App, path: &str, errors: &mut ValidationEr
 /// The member of a check that keeps the node from reaching a container with a network of its own, and what to do.
 fn check_reachable(app: &App, endpoint: Endpoint) -> Option<(&'static str, &'static str)> {
     match (app.network(), endpoint.address, endpoint.port) {
+        (_, AddressKind::LoopbackV6, _) if app.options.network.is_some() => {
+            Some(("ipProtocol", "must be IPv4: the cluster network has no IPv6"))
+        }
         (Network::None, ..) => Some(("protocol", "must be COMMAND: the container has no network")),
         (Network::Bridge(_), AddressKind::LoopbackV6, _) => Some(("ipProtocol", "must be IPv4: the bridge has no IPv6")),
         (Network::Bridge(_), AddressKind::Loopback, PortRef::Number(_)) if app.checked_port(endpoint).is_none() => {

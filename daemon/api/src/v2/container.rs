@@ -132,8 +132,9 @@ impl<'a> ContainerView<'a> {
         let persistent = PersistentView::of(app).into_iter().map(EntryView::Persistent);
         let others: Vec<EntryView<'a>> = persistent.chain(secrets::volumes(app).map(EntryView::Secret)).collect();
         let Some(Container { source, kind, options }) = app.container.as_deref() else {
-            let without_image = |volumes| Self { r#type: ContainerKind::Mesos, docker: None, volumes, port_mappings: None };
-            return (!others.is_empty()).then(|| without_image(others));
+            let port_mappings = MappingView::of(app);
+            let is_needed = !others.is_empty() || port_mappings.is_some();
+            return is_needed.then_some(Self { r#type: ContainerKind::Mesos, docker: None, volumes: others, port_mappings });
         };
         let docker = Docker {
             force_pull_image: source.force_pull,

@@ -4,18 +4,18 @@
 use super::error::{Error, ValidationErrors};
 use super::network::NetworkMembers;
 use super::secrets::{self, SecretMembers};
-use super::{checks, container, fields, persistent};
+use super::{checks, container, fields, persistent, routes};
 use crate::members::Search;
 use crate::notifier::read_notify;
 use crate::read::{Dialect, JsonField, Reading};
 use crate::template::{SharedMembers, is_configurable, read_seconds, volumes};
 use crate::validation::NO_PROGRAM;
 use drover_core::app::{App, Backoff, KillSelection, UnreachableStrategy, UpgradeStrategy};
-use drover_core::container::Network;
 use drover_core::health::{HealthCheck, ReadinessCheck};
 use drover_core::ids::{AppId, GroupId, Role};
 use drover_core::kernel_limits::TooLarge;
 use drover_core::notifier::Notify;
+use drover_core::route::Route;
 use drover_core::services::ServiceDefinition;
 use drover_core::services::labels::{self, Labels};
 use drover_core::task::Program;
@@ -73,7 +73,7 @@ pub fn read_app<'a>(
     search: &mut Search,
 ) -> Result<AppUpdate, Error> {
     let mut errors = ValidationErrors::default();
-    let mut updates = read_all(vec![(String::new(), document)], url, mode, &current, search, &mut errors);
+    let mut updates = read_all(vec![(String::new(), document)], url, mode, &current, true, search, &mut errors);
     if !document.is_object() {
         return Err(Error::WrongType(errors));
     }
@@ -98,10 +98,10 @@ pub fn read_apps<'a>(
     };
     let documents = items.iter().enumerate().map(|(index, item)| (Dialect::Marathon.item_path("/", index), item));
     if !items.iter().all(Value::is_object) {
-        read_all(documents.filter(|(_, item)| !item.is_object()).collect(), None, mode, &current, search, &mut errors);
+        read_all(documents.filter(|(_, item)| !item.is_object()).collect(), None, mode, &current, true, search, &mut errors);
         return Err(Error::WrongType(errors));
     }
-    let updates = read_all(documents.collect(), None, mode, &current, search, &mut errors);
+    let updates = read_all(documents.collect(), None, mode, &current, true, search, &mut errors);
     errors.check()?;
     Ok(updates)
 }
@@ -109,9 +109,19 @@ pub fn read_apps<'a>(
 /// Reads the apps of a `drover apply` request; the paths of errors start with `/apps/0`. If there are no errors, the result has
 /// an update for each app.
 pub fn read_applied<'a>(apps: &[Value], current: impl Fn(&AppId) -> Option<&'a App>) -> (Vec<AppUpdate>, ValidationErrors) {
+    read_applied_for(apps, &current, true)
+}
+
+/// As [`read_applied`], for a cluster whose version may lack the cluster network.
+pub fn read_applied_for<'a>(
+    apps: &[Value],
+    current: &dyn Fn(&AppId) -> Option<&'a App>,
+    has_cluster_network: bool,
+) -> (Vec<AppUpdate>, ValidationErrors) {
     let mut errors = ValidationErrors::default();
     let documents = apps.iter().enumerate().map(|(index, app)| (format!("/apps/{index}"), app));
-    let updates = read_all(documents.collect(), None, Mode::Apply, &current, &mut Search::default(), &mut errors);
+    let updates =
+        read_all(documents.collect(), None, Mode::Apply, current, has_cluster_network, &mut Search::default(), &mut errors);
     (updates, errors)
 }
 
@@ -121,6 +131,7 @@ fn read_all<'a>(
     url: Option<&AppId>,
     mode: Mode,
     current: &dyn Fn(&AppId) -> Option<&'a App>,
+    has_cluster_network: bool,
     search: &mut Search,
     errors: &mut ValidationErrors,
 ) -> Vec<AppUpdate> {
@@ -132,6 +143,7 @@ fn read_all<'a>(
             break;
         }
         let reading = if mode == Mode::Apply { Reading::own(Dialect::Marathon) } else { Reading::original(Dialect::Marathon) };
+        let reading = reading.with_cluster_network(has_cluster_network);
         let at = reading.root(document, path);
         if !at.is_object(errors) {
             continue;
@@ -164,7 +176,7 @@ pub(crate) fn read<'a>(
     let id = read_id(at, url, errors);
     let existing = id.as_ref().and_then(current);
     let kept = existing.filter(|_| mode == Mode::Partial);
-    let members = AppMembers::read(at, id.as_ref(), kept, errors);
+    let members = AppMembers::read(at, id.as_ref(), existing, kept, errors);
     at.ignore(&READ_ONLY);
     if let Some(mem) = at.get_own("mem").filter(|mem| mem.as_number() == Some(0.0)) {
         mem.error(errors, "must be greater than 0: a task needs memory");
@@ -239,6 +251,7 @@ struct AppMembers {
     instances: Option<u32>,
     labels: Option<BTreeMap<String, String>>,
     network: NetworkMembers,
+    routes: Option<Vec<Route>>,
     persistent: Option<Vec<VolumeRequest>>,
     has_residency: bool,
     require_ports: Option<bool>,
@@ -282,8 +295,14 @@ pub(crate) const READ_ONLY: [&str; 13] = [
 const MEM_BYTES_WITHOUT_LIMIT: u64 = 32 << 20;
 
 impl AppMembers {
-    /// `kept`: the app whose members stay if they are left out.
-    fn read(at: &JsonField<'_>, id: Option<&AppId>, kept: Option<&App>, errors: &mut ValidationErrors) -> Self {
+    /// `kept`: the `existing` app, if its members stay that are left out.
+    fn read(
+        at: &JsonField<'_>,
+        id: Option<&AppId>,
+        existing: Option<&App>,
+        kept: Option<&App>,
+        errors: &mut ValidationErrors,
+    ) -> Self {
         fields::reject_unsupported(at, errors);
         OBSOLETE.into_iter().for_each(|member| drop(at.get(member)));
         let seconds = |key: &'static str, errors: &mut ValidationErrors| read_seconds(&at.get(key)?, errors);
@@ -297,7 +316,8 @@ impl AppMembers {
                 .filter(|value| is_configurable(value, INSTANCES_MAX.into(), "instances", errors))
                 .and_then(|value| value.whole(errors, 0..=INSTANCES_MAX)),
             labels: at.get("labels").and_then(|labels| labels.texts(errors)),
-            network: NetworkMembers::read(at, errors),
+            network: NetworkMembers::read(at, id, existing, errors),
+            routes: at.get("routes").and_then(|list| routes::read(&list, errors)),
             persistent: persistent::read(at, errors),
             has_residency: persistent::read_residency(at, errors),
             require_ports: at.get("requirePorts").and_then(|value| value.boolean(errors)),
@@ -394,6 +414,7 @@ impl AppMembers {
         set(&mut app.resources.disk_bytes, disk_bytes);
         set(&mut app.env, env);
         set(&mut app.labels, self.labels);
+        set(&mut app.routes, self.routes);
         set(&mut app.require_ports, self.require_ports);
         set(&mut app.constraints, constraints);
         set(&mut app.kill_selection, self.kill_selection);
@@ -417,21 +438,12 @@ impl AppMembers {
         set(&mut app.options.secret_env, secret_env);
         set(&mut app.options.pull_secret, pull_secret);
         crate::template::files::check(&app.options, app.container.as_deref(), &app.properties, path, errors);
-        let mappings_path = self.network.mappings_path();
-        self.network.apply(&mut app, current.map_or(&Network::Host, App::network), path, errors);
-        if let Some(container) = &app.container {
-            crate::container::check(
-                &container.options,
-                Dialect::Marathon,
-                &format!("{path}/container"),
-                &format!("{path}{mappings_path}"),
-                errors,
-            );
-        }
+        self.network.apply(&mut app, current, path, errors);
         persistent::remove_entries(&mut app);
         secrets::remove_entries(&mut app);
         check_volumes(&app, self.has_residency, path, errors);
         checks::resolve_ports(&mut app, path, errors);
+        routes::check(&app, path, errors);
         check_combinations(&app, path, errors);
         check_labels(&app, before, path, errors);
         is_app.then_some(app)

@@ -10,7 +10,7 @@ use drover_core::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Members that drover does not support yet. They are accepted if they are blank.
-pub(crate) const UNSUPPORTED: [&str; 4] = ["check", "executorResources", "ipAddress", "tty"];
+pub(crate) const UNSUPPORTED: [&str; 3] = ["check", "executorResources", "tty"];
 
 const NOT_YET: &str = "is not supported by this version of drover yet";
 

@@ -13,6 +13,7 @@ pub mod definition;
 pub(crate) mod fields;
 mod network;
 pub(crate) mod persistent;
+mod routes;
 mod secrets;
 
 pub mod app;

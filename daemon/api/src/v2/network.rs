@@ -1,39 +1,47 @@
-//! The network of an app, and its ports there. Several members describe them (`networks`, `portDefinitions`, and in `container`
-//! the older `docker.network` and two lists of port mappings), and a partial update may have any of them.
+//! The network of an app, and its ports there. Several members describe them (`network`, `networks`, `portDefinitions`, the older
+//! `ipAddress`, and in `container` the older `docker.network` and two lists of port mappings), and a partial update may have any of them.
 
 use super::error::ValidationErrors;
 use super::fields;
-use crate::read::JsonField;
+use crate::read::{Dialect, JsonField};
+use crate::template::network::{self, CLUSTER_NETWORK, NEEDS_IMAGE, NetworkMode};
 use drover_core::app::{App, PortDefinition};
-use drover_core::container::{Network, PortMapping};
+use drover_core::container::{Network, PORT_MAPPINGS_MAX, PortMapping};
+use drover_core::ids::{AppId, GroupId};
+use drover_core::network::{ClusterNetwork, Scope};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-const NO_NAMED_NETWORKS: &str = "a container cannot have an address that other nodes reach; use a bridge with `portMappings`";
+/// A mapping that has neither of its ports gets this number plus its index. Marathon chooses a random one.
+const FIRST_UNNUMBERED_PORT: u16 = 30_000;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Mode {
-    Host,
-    Bridge,
-    None,
+/// The ports of an app with a network of its own.
+#[derive(Default)]
+struct Mapped {
+    ports: Vec<PortDefinition>,
+    /// One for each port.
+    mappings: Vec<PortMapping>,
+    /// The indexes of those without `hostPort`. A bridge publishes them nevertheless.
+    unpublished: Vec<usize>,
 }
 
-/// Port mappings, and the port of the app for each.
-type Mappings = (Vec<PortMapping>, Vec<PortDefinition>);
-
 /// What a document says about the network and the ports.
-#[derive(Default)]
 pub(super) struct NetworkMembers {
-    mode: Option<Mode>,
+    mode: Option<NetworkMode>,
+    default_mode: NetworkMode,
+    /// Whether it has drover's own `network`.
+    is_short: bool,
+    reachable_from: Option<Vec<Scope>>,
     definitions: Option<Vec<PortDefinition>>,
     has_container: bool,
-    mappings: Option<Mappings>,
-    has_mappings_in_docker: bool,
+    mapped: Option<Mapped>,
+    /// The path of `mapped` within the app.
+    mappings_path: &'static str,
 }
 
 impl NetworkMembers {
-    /// `at` is the app.
-    pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Self {
+    /// `at` is the app, and `existing` the one that it replaces.
+    pub(super) fn read(at: &JsonField<'_>, id: Option<&AppId>, existing: Option<&App>, errors: &mut ValidationErrors) -> Self {
         let container = at.get("container");
         let docker = container.as_ref().and_then(|container| container.get("docker"));
         let mut mode = at.get("networks").and_then(|networks| read_networks(&networks, errors));
@@ -49,79 +57,151 @@ impl NetworkMembers {
         if let Some(older) = older.as_ref().filter(|_| newer.as_ref().is_some_and(|newer| !newer.is_blank())) {
             older.error(errors, "must not be combined with 'container.portMappings'");
         }
+        let mut mappings_path = if older.is_some() { "/container/docker/portMappings" } else { "/container/portMappings" };
+        let mut mapped = older.or(newer).and_then(|list| read_mappings(&list, errors));
+        if let Some(address) = at.get("ipAddress").filter(|address| !address.is_blank()) {
+            if mode.replace(NetworkMode::Cluster).is_some_and(|mode| mode != NetworkMode::Cluster) {
+                address.error(errors, "means the cluster network: remove it, or the other network");
+            }
+            if let Some(discovered) = read_ip_address(&address, errors).filter(|discovered| !discovered.ports.is_empty()) {
+                mappings_path = "/ipAddress/discovery/ports";
+                if mapped.replace(discovered).is_some_and(|mapped| !mapped.ports.is_empty()) {
+                    errors.push(&format!("{}{mappings_path}", at.path), "must not be combined with 'portMappings'");
+                }
+            }
+        }
+        let group = id.map_or_else(GroupId::root, AppId::group);
         Self {
-            mode,
+            mode: NetworkMode::read(at, mode, "'networks' or 'container'", errors),
+            default_mode: NetworkMode::default_of(at, existing.map(mode_of)),
+            is_short: at.get_own("network").is_some(),
+            reachable_from: at.get("reachableFrom").and_then(|list| network::read_reachable_from(&list, &group, errors)),
             definitions: fields::ports(at, errors),
             has_container: container.is_some() || at.get_own("image").is_some(),
-            has_mappings_in_docker: older.is_some(),
-            mappings: older.or(newer).and_then(|list| read_mappings(&list, errors)),
+            mapped,
+            mappings_path,
         }
     }
 
-    /// The path of the port mappings within the app.
-    pub(super) fn mappings_path(&self) -> &'static str {
-        if self.has_mappings_in_docker { "/container/docker/portMappings" } else { "/container/portMappings" }
-    }
-
-    /// Sets the network and the ports of an app that has its new container. `before` is the network of the app that the
-    /// document updates.
-    pub(super) fn apply(self, app: &mut App, before: &Network, path: &str, errors: &mut ValidationErrors) {
-        let mappings_path = self.mappings_path();
-        let mode = self.mode.unwrap_or(match before {
-            Network::Host => Mode::Host,
-            Network::None => Mode::None,
-            Network::Bridge(_) => Mode::Bridge,
-        });
-        // Port mappings are part of `container`, and are replaced with it.
-        let mappings = match before {
-            Network::Bridge(mappings) if !self.has_container => Some((mappings.clone(), app.ports.clone())),
-            _ => self.mappings,
+    /// Sets the network and the ports of an app that has its new container, and validates the container. `current` is the app that a
+    /// partial update changes.
+    pub(super) fn apply(mut self, app: &mut App, current: Option<&App>, path: &str, errors: &mut ValidationErrors) {
+        let mode = self.mode.or(current.map(mode_of)).unwrap_or(self.default_mode);
+        let mapped = match mode {
+            NetworkMode::Cluster => self.ports_on_cluster_network(current, app.require_ports),
+            _ => self.other_ports(mode, app, current, path, errors),
         };
-        if mode != Mode::Bridge && mappings.as_ref().is_some_and(|(mappings, _)| !mappings.is_empty()) {
-            errors.push(
-                &format!("{path}{mappings_path}"),
-                "must be empty, unless 'networks' is [{\"mode\": \"container/bridge\"}]",
-            );
-        }
-        let (network, ports) = match mode {
-            Mode::Host => (Network::Host, self.definitions.clone().unwrap_or_else(|| std::mem::take(&mut app.ports))),
-            Mode::None => (Network::None, Vec::new()),
-            Mode::Bridge => {
-                let (mappings, ports) = mappings.unwrap_or_else(|| match self.has_container {
-                    true => map_to_same(vec![fields::default_port()], false),
-                    false => map_to_same(app.ports.clone(), app.require_ports),
-                });
-                (Network::Bridge(mappings), ports)
-            }
-        };
-        if mode != Mode::Host {
+        let Mapped { ports, mut mappings, unpublished } = mapped;
+        if mode != NetworkMode::Host {
             // `hostPort` has this purpose.
             app.require_ports = false;
             if !adds_nothing(&self.definitions.unwrap_or_default(), &ports) {
-                let why = "must be left out: only the host network has them, and a bridge has 'container.portMappings'";
+                let why = match mode {
+                    NetworkMode::Cluster => "must not be combined with 'portMappings'",
+                    _ => "must be left out: only the host network has them, and a bridge has 'container.portMappings'",
+                };
                 errors.push(&format!("{path}/portDefinitions"), why);
             }
         }
         app.ports = ports;
+        let network = match mode {
+            NetworkMode::Bridge => Network::Bridge(std::mem::take(&mut mappings)),
+            NetworkMode::None => Network::None,
+            NetworkMode::Host | NetworkMode::Cluster => Network::Host,
+        };
         match &mut app.container {
             Some(container) => container.options.network = network,
-            None if mode == Mode::Host => {}
+            None if network == Network::Host => {}
+            None if self.is_short => errors.push(&format!("{path}/network"), NEEDS_IMAGE),
             None => errors.push(
                 &format!("{path}/networks"),
-                "must be [{\"mode\": \"host\"}]: only an app with an image in 'container.docker' has a network of its own",
+                "must have the mode 'host' or 'container': only an app with an image has a bridge, or no network",
             ),
+        }
+        let before = current.and_then(|current| current.options.network.clone()).unwrap_or_default();
+        app.options.network = (mode == NetworkMode::Cluster).then_some(ClusterNetwork { mappings, unpublished, ..before });
+        network::complete(app.options.network.as_mut(), self.reachable_from, &app.properties, path, errors);
+        let options = app.container.as_ref().map(|container| &container.options);
+        let on_bridge = app.options.network.as_ref().map(|cluster| network::as_on_bridge(options, &cluster.mappings));
+        if let Some(options) = on_bridge.as_ref().or(options) {
+            let mappings = format!("{path}{}", self.mappings_path);
+            crate::container::check(options, Dialect::Marathon, &format!("{path}/container"), &mappings, errors);
+        }
+    }
+
+    /// The app has only the ports that it declares, in either form. Those of `portDefinitions` are published.
+    fn ports_on_cluster_network(&mut self, current: Option<&App>, are_required: bool) -> Mapped {
+        let kept = current.map(|app| mapped_of(app).unwrap_or_else(|| map_to_same(app.ports.clone(), app.require_ports)));
+        let is_new = |definitions: &[PortDefinition]| {
+            !definitions.is_empty() && kept.as_ref().is_none_or(|kept| !adds_nothing(definitions, &kept.ports))
+        };
+        let mut mapped = match self.mapped.take() {
+            Some(mapped) if !mapped.ports.is_empty() => mapped,
+            given => match self.definitions.take_if(|definitions| is_new(definitions)) {
+                Some(definitions) => {
+                    self.mappings_path = "/portDefinitions";
+                    map_to_same(definitions, are_required)
+                }
+                None => given.or(kept).unwrap_or_default(),
+            },
+        };
+        for index in mapped.unpublished.iter().filter(|index| **index < PORT_MAPPINGS_MAX) {
+            let port = &mut mapped.mappings[*index].container_port;
+            if *port == 0 {
+                *port = FIRST_UNNUMBERED_PORT + *index as u16;
+            }
+        }
+        mapped
+    }
+
+    fn other_ports(
+        &mut self,
+        mode: NetworkMode,
+        app: &App,
+        current: Option<&App>,
+        path: &str,
+        errors: &mut ValidationErrors,
+    ) -> Mapped {
+        // Port mappings are part of `container`, and are replaced with it.
+        let is_kept = |current: &&App| !self.has_container && [mode, mode_of(current)].contains(&NetworkMode::Bridge);
+        let kept = current.filter(is_kept).and_then(mapped_of);
+        let mapped = kept.or(self.mapped.take());
+        if mode != NetworkMode::Bridge && mapped.as_ref().is_some_and(|mapped| !mapped.ports.is_empty()) {
+            let why = "must be empty, unless the app is on the cluster network or on a bridge: set 'networks'";
+            errors.push(&format!("{path}{}", self.mappings_path), why);
+        }
+        match mode {
+            NetworkMode::Bridge => mapped.unwrap_or_else(|| match self.has_container {
+                true => map_to_same(vec![fields::default_port()], false),
+                false => map_to_same(app.ports.clone(), app.require_ports),
+            }),
+            NetworkMode::None => Mapped::default(),
+            _ => Mapped { ports: self.definitions.take().unwrap_or_else(|| app.ports.clone()), ..Mapped::default() },
         }
     }
 }
 
+fn mode_of(app: &App) -> NetworkMode {
+    NetworkMode::of(app.container.as_deref(), &app.options)
+}
+
+/// The ports of an app on a bridge or on the cluster network.
+fn mapped_of(app: &App) -> Option<Mapped> {
+    matches!(mode_of(app), NetworkMode::Bridge | NetworkMode::Cluster).then(|| Mapped {
+        ports: app.ports.clone(),
+        mappings: app.mappings().to_vec(),
+        unpublished: app.options.network.as_ref().map(|network| network.unpublished.clone()).unwrap_or_default(),
+    })
+}
+
 /// Maps each port to the same number in the container, so that a program which listens on `$PORT0` is reached.
-fn map_to_same(ports: Vec<PortDefinition>, are_required: bool) -> Mappings {
+fn map_to_same(ports: Vec<PortDefinition>, are_required: bool) -> Mapped {
     let mapping = |port: &PortDefinition| PortMapping {
         host_port: if are_required { port.port } else { 0 },
         container_port: 0,
         protocol: port.protocol.clone(),
     };
-    (ports.iter().map(mapping).collect(), ports)
+    Mapped { mappings: ports.iter().map(mapping).collect(), ports, unpublished: Vec::new() }
 }
 
 /// Whether `portDefinitions` can be ignored. Clients send the default, and Marathon up to 1.4 repeats the service ports there.
@@ -137,64 +217,82 @@ fn adds_nothing(definitions: &[PortDefinition], ports: &[PortDefinition]) -> boo
 }
 
 /// `None` also for an empty list, which clients send in place of none.
-fn read_networks(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Mode> {
+fn read_networks(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<NetworkMode> {
     let networks = at.list(errors)?;
     if networks.len() > 1 {
         at.error(errors, "must have at most one network");
     }
     let network = networks.first().filter(|network| network.is_object(errors))?;
-    let of_named_network = ["name", "labels"].map(|member| network.get(member));
+    let [name, labels] = ["name", "labels"].map(|member| network.get(member).filter(|value| !value.is_blank()));
     // Marathon's default mode of a network is `container`.
-    let mode = match network.get("mode").map_or(Some("container"), |mode| mode.text(errors))? {
-        "host" => Mode::Host,
-        "container/bridge" => Mode::Bridge,
+    let (mode, word) = match network.get("mode").map_or(Some("container"), |mode| mode.text(errors))? {
+        "host" => (NetworkMode::Host, "host"),
+        "container/bridge" => (NetworkMode::Bridge, "bridge"),
+        "container" => (NetworkMode::Cluster, CLUSTER_NETWORK),
         _ => {
-            errors
-                .push(&format!("{}/mode", network.path), format!("must be 'host' or 'container/bridge': {NO_NAMED_NETWORKS}"));
+            errors.push(&format!("{}/mode", network.path), "must be 'host', 'container' or 'container/bridge'");
             return None;
         }
     };
-    for value in of_named_network.into_iter().flatten().filter(|value| !value.is_blank()) {
-        value
-            .error(errors, format!("must not be given for the {} network", if mode == Mode::Host { "host" } else { "bridge" }));
+    let name = name.filter(|name| name.text(errors).is_some() && mode != NetworkMode::Cluster);
+    for value in name.into_iter().chain(labels) {
+        value.error(errors, format!("must not be given for the {word} network"));
     }
     Some(mode)
 }
 
-fn read_docker_network(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Mode> {
+fn read_docker_network(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<NetworkMode> {
     match at.text(errors)? {
-        "HOST" => Some(Mode::Host),
-        "BRIDGE" => Some(Mode::Bridge),
-        "NONE" => Some(Mode::None),
+        "HOST" => Some(NetworkMode::Host),
+        "BRIDGE" => Some(NetworkMode::Bridge),
+        "USER" => Some(NetworkMode::Cluster),
+        "NONE" => Some(NetworkMode::None),
         _ => {
-            at.error(errors, format!("must be HOST, BRIDGE or NONE: {NO_NAMED_NETWORKS}"));
+            at.error(errors, "must be HOST, BRIDGE, USER or NONE");
             None
         }
     }
 }
 
+/// Reads `ipAddress` of Marathon up to 1.4. Returns the ports that it announces, which are not published.
+fn read_ip_address(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Mapped> {
+    at.is_object(errors);
+    at.get("networkName").and_then(|name| name.text(errors));
+    for value in ["groups", "labels"].into_iter().filter_map(|member| at.get(member)).filter(|value| !value.is_blank()) {
+        value.error(errors, "is not supported: 'reachableFrom' says who reaches the app");
+    }
+    let list = at.get("discovery").filter(|discovery| discovery.is_object(errors))?.get("ports")?;
+    let items = list.list(errors)?;
+    let read = |item: &JsonField<'_>| fields::port_definition(item, "number", errors).unwrap_or_else(|| fields::port(0));
+    let mut mapped = map_to_same(items.iter().map(read).collect(), false);
+    for (mapping, port) in mapped.mappings.iter_mut().zip(&mut mapped.ports) {
+        mapping.container_port = std::mem::take(&mut port.port);
+    }
+    fields::check_ports_are_unique(&list, &mapped.ports, errors);
+    Some(Mapped { unpublished: (0..items.len()).collect(), ..mapped })
+}
+
 /// A mapping with errors is replaced by the default, so that the positions of the others stay correct.
-fn read_mappings(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Mappings> {
-    let (mut mappings, mut ports) = (Vec::new(), Vec::new());
-    let mut protocols = BTreeMap::new();
-    for item in at.list(errors)? {
+fn read_mappings(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Mapped> {
+    let (mut mapped, mut protocols) = (Mapped::default(), BTreeMap::new());
+    for (index, item) in at.list(errors)?.into_iter().enumerate() {
         let port = fields::port_definition(&item, "servicePort", errors).unwrap_or_else(|| fields::port(0));
         item.reject_unknown();
-        if let Some(names) = item.get("networkNames").filter(|names| !names.is_blank()) {
-            names.error(errors, format!("is not supported: {NO_NAMED_NETWORKS}"));
-        }
-        let [host_port, container_port] = ["hostPort", "containerPort"]
-            .map(|name| item.get(name).and_then(|at| fields::port_number(&at, errors)).unwrap_or(0));
+        item.get("networkNames").and_then(|names| names.list_up_to(1, errors));
+        let [host_port, container_port] =
+            ["hostPort", "containerPort"].map(|name| item.get(name).map(|at| fields::port_number(&at, errors).unwrap_or(0)));
+        mapped.unpublished.extend(host_port.is_none().then_some(index));
+        let (host_port, container_port) = (host_port.unwrap_or(0), container_port.unwrap_or(0));
         // An instance gets a host port only once. `ContainerOptions::check` reports those with the same protocol.
         let other = protocols.insert(host_port, port.protocol.clone()).filter(|_| host_port != 0);
         if matches!((other.as_deref(), port.protocol.as_str()), (Some("tcp"), "udp") | (Some("udp"), "tcp")) {
             item.error(errors, "must not have the host port of another mapping: use one with the protocol udp,tcp");
         }
-        mappings.push(PortMapping { host_port, container_port, protocol: port.protocol.clone() });
-        ports.push(port);
+        mapped.mappings.push(PortMapping { host_port, container_port, protocol: port.protocol.clone() });
+        mapped.ports.push(port);
     }
-    fields::check_ports_are_unique(at, &ports, errors);
-    Some((mappings, ports))
+    fields::check_ports_are_unique(at, &mapped.ports, errors);
+    Some(mapped)
 }
 
 /// An item of `networks` as it is returned.
@@ -202,15 +300,18 @@ fn read_mappings(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Ma
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonNetwork"))]
 pub(super) struct NetworkView {
     mode: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<&'static str>,
 }
 
 impl NetworkView {
     /// There is no mode for a container without a network: that is `NONE` in `docker.network`.
-    pub(super) fn of(network: &Network) -> &'static [Self] {
-        match network {
-            Network::Host => &[Self { mode: "host" }],
-            Network::Bridge(_) => &[Self { mode: "container/bridge" }],
-            Network::None => &[],
+    pub(super) fn of(mode: NetworkMode) -> &'static [Self] {
+        match mode {
+            NetworkMode::Cluster => &[Self { mode: "container", name: Some(CLUSTER_NETWORK) }],
+            NetworkMode::Host => &[Self { mode: "host", name: None }],
+            NetworkMode::Bridge => &[Self { mode: "container/bridge", name: None }],
+            NetworkMode::None => &[],
         }
     }
 }
@@ -221,7 +322,8 @@ impl NetworkView {
 #[serde(rename_all = "camelCase")]
 pub(super) struct MappingView<'a> {
     container_port: u16,
-    host_port: u16,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    host_port: Option<u16>,
     labels: &'a BTreeMap<String, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<&'a str>,
@@ -230,17 +332,17 @@ pub(super) struct MappingView<'a> {
 }
 
 impl<'a> MappingView<'a> {
-    /// `None`: the app is not on a bridge.
+    /// `None`: the app is neither on a bridge nor on the cluster network.
     pub(super) fn of(app: &'a App) -> Option<Vec<Self>> {
-        let Network::Bridge(mappings) = app.network() else { return None };
-        let view = |(mapping, port): (&PortMapping, &'a PortDefinition)| Self {
+        let view = |(index, (mapping, port)): (usize, (&PortMapping, &'a PortDefinition))| Self {
             container_port: mapping.container_port,
-            host_port: mapping.host_port,
+            host_port: app.has_host_port(index).then_some(mapping.host_port),
             labels: &port.labels,
             name: port.name.as_deref(),
             protocol: &port.protocol,
             service_port: port.port,
         };
-        Some(mappings.iter().zip(&app.ports).map(view).collect())
+        let has_mappings = matches!(mode_of(app), NetworkMode::Bridge | NetworkMode::Cluster);
+        has_mappings.then(|| app.mappings().iter().zip(&app.ports).enumerate().map(view).collect())
     }
 }

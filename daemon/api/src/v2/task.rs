@@ -119,9 +119,9 @@ pub fn app_and_version(task: &drover_core::task::Task) -> Option<(&AppId, Timest
     }
 }
 
-/// The address of the node, because tasks use the host network.
+/// Its address on the cluster network, or else that of its node.
 pub(super) fn addresses(task: &drover_core::task::Task) -> Vec<IpAddress> {
-    let address = task.address.or_else(|| task.host.parse().ok());
+    let address = task.spec.cluster_address().map(IpAddr::V4).or(task.address).or_else(|| task.host.parse().ok());
     let named = |ip_address: IpAddr| {
         let protocol = if ip_address.is_ipv4() { "IPv4" } else { "IPv6" };
         IpAddress { ip_address, protocol }

@@ -129,7 +129,7 @@ impl RunOptions {
                 }
                 "cap-add" if is_privileged => Ok(()),
                 "cap-drop" if is_privileged => Err("has no effect in a privileged container: remove one of them".to_owned()),
-                "sysctl" if !has_own_network => Err("would change the node: use a bridge network".to_owned()),
+                "sysctl" if !has_own_network => Err("would change the node: use the cluster network or a bridge".to_owned()),
                 key => options.set(key, value),
             };
             errors.extend(result.err().map(|why| (index, why)));

@@ -3,7 +3,7 @@
 
 use super::fits::{Fits, distance};
 use super::other_writers::Writers;
-use crate::app::{App, PortDefinition};
+use crate::app::{App, PortDefinition, Program};
 use crate::data_nodes::{allowed_by_name, names, warn_if_shared, with_data};
 use crate::feature::Feature;
 use crate::ids::AppId;
@@ -32,6 +32,7 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
         let Some(app) = to else { continue };
         warnings.extend(before.and_then(|before| not_found_again(state, before, app)));
         warnings.extend(unprotected(state, app));
+        warnings.extend(without_port_variable(app));
         if let Some(before) = before {
             warnings.extend(
                 [path_dropped(state, before, app), without_instances(before, app), labels_moved(before, app)]
@@ -59,6 +60,17 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
         }
     }
     warnings
+}
+
+/// A command that expects the default port, which only the node's network and a bridge have.
+fn without_port_variable(app: &App) -> Option<String> {
+    let is_used = matches!(&app.program, Program::Shell(line) if line.contains("$PORT0") || line.contains("${PORT0}"));
+    (is_used && app.options.network.is_some() && app.ports.is_empty() && !app.env.contains_key("PORT0")).then(|| {
+        format!(
+            "{} uses $PORT0, which is not set, because it declares no port: on the cluster network it can listen on any fixed port",
+            app.id
+        )
+    })
 }
 
 /// Data that the app no longer finds after the change. `after`: `None` if the app is removed.

@@ -3,7 +3,6 @@
 
 use crate::app::App;
 use crate::ids::AppId;
-use crate::matcher::{PortRequest, port_requests};
 use crate::ordered::Collect;
 use crate::services::ServiceDefinition;
 use crate::services::labels::Labels;
@@ -58,7 +57,7 @@ fn conflict(port: Port<'_>, other: Port<'_>) -> Option<String> {
     let have =
         |protocol: &str| both.iter().all(|(app, index)| app.ports[*index].protocol.split(',').any(|has| has == protocol));
     let is_on_node =
-        |(app, index): &Port<'_>| matches!(port_requests(app)[*index], PortRequest::Fixed { port, .. } if port == number);
+        |(app, index): &Port<'_>| app.mappings().get(*index).map_or(app.require_ports, |mapping| mapping.host_port == number);
     if both.iter().all(is_on_node) {
         return Some(format!("{id} and {holder} both need port {number} of their node, so they cannot run on the same one"));
     }

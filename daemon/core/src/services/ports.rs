@@ -22,13 +22,21 @@ struct Pairs {
 /// A port is identified by its name. A port that lacks a name in one of the two versions is identified by its service port. The
 /// only port of an app is always the same one.
 pub fn host_ports(record: &AppRecord, task: &Task) -> Vec<u16> {
-    let (ports, now) = (&task.allocation.ports, &record.app.ports);
+    match &task.spec.options.network {
+        Some(network) => in_present_order(record, task, network.mappings.iter().map(|mapping| mapping.host_port).collect()),
+        None => in_present_order(record, task, task.allocation.ports.clone()),
+    }
+}
+
+/// Reorders `ports`, which has a number for each port of the definition that the instance was launched from.
+pub(super) fn in_present_order(record: &AppRecord, task: &Task, ports: Vec<u16>) -> Vec<u16> {
+    let now = &record.app.ports;
     let launched_from = match &task.spec.workload {
         // The history drops a version that was only scaled first. The next one has the same ports.
         Workload::App { version, .. } => record.versions.range(*version..).next().map(|(_, app)| &app.ports),
         Workload::Run { .. } | Workload::Framework { .. } => None,
     };
-    let Some(pairs) = launched_from.and_then(|before| Pairs::of_instances(before, now)) else { return ports.clone() };
+    let Some(pairs) = launched_from.and_then(|before| Pairs::of_instances(before, now)) else { return ports };
     pairs.earlier.into_iter().map(|index| index.and_then(|index| ports.get(index)).copied().unwrap_or(0)).collect()
 }
 
@@ -108,6 +116,6 @@ fn numbers(ports: &[PortDefinition]) -> impl Iterator<Item = (usize, u16)> {
 }
 
 fn container_ports(app: &App) -> impl Iterator<Item = (usize, (u16, &str))> {
-    let mappings = app.container.iter().flat_map(|container| container.options.network.mappings()).take(app.ports.len());
+    let mappings = app.mappings().iter().take(app.ports.len());
     mappings.map(|mapping| (mapping.container_port, mapping.protocol.as_str())).enumerate().filter(|(_, (port, _))| *port != 0)
 }

@@ -43,6 +43,10 @@ pub(super) fn target(app: &App, route: &Route) -> Result<Target, (String, &'stat
             return Err(("is required, because the app declares no port".to_owned(), "name the port on which it listens"));
         }
         (None, _) => 0,
+        (Some(RoutePort::Index(index)), _) if usize::from(*index) < app.ports.len() => usize::from(*index),
+        (Some(RoutePort::Index(index)), _) => {
+            return Err((format!("the app declares no port with the index {index}"), "count from 0, or use a number in port"));
+        }
         (Some(RoutePort::Name(name)), _) => app
             .ports
             .iter()

@@ -1,6 +1,6 @@
 //! Derives the services from the cluster's state, and updates them by examining only what has changed.
 
-use super::ports::host_ports;
+use super::ports::{host_ports, in_present_order};
 use super::routes::target;
 use super::{
     InstanceState, NetworkPeer, OwnNetwork, Service, ServiceChange, ServiceDefinition, ServiceInstance, ServiceNode,
@@ -269,7 +269,12 @@ fn service_of(state: &ClusterState, record: &AppRecord, now: Timestamp) -> (Serv
             }
             _ => InstanceState::NotReady,
         };
-        service.instances.insert(instance.id().clone(), instance_of(task, address, host_ports(record, task), state));
+        let mut entry = instance_of(task, address, host_ports(record, task), state);
+        // No host port leads to a port that is not published.
+        if let Some((own, network)) = entry.own.as_mut().zip(task.spec.options.network.as_ref()) {
+            own.ports = in_present_order(record, task, network.mappings.iter().map(|mapping| mapping.container_port).collect());
+        }
+        service.instances.insert(instance.id().clone(), entry);
     }
     // If masters cannot reach any instance, they themselves are more likely to be disconnected. Traffic then goes to
     // the instances that were healthy last.

@@ -6,11 +6,12 @@ use crate::http::v2::CurrentApps;
 use drover_api::drover::{ApplyRequest, ValidationError};
 use drover_api::files::Given;
 use drover_api::v2::ValidationErrors;
-use drover_api::v2::definition::{AppUpdate, read_applied};
+use drover_api::v2::definition::{AppUpdate, read_applied_for};
 use drover_api::{chronos, notifier};
 use drover_core::change::ChangeError;
 use drover_core::declaration::Declaration;
 use drover_core::definition_change::Request;
+use drover_core::feature::Feature;
 use drover_core::ids::{AppId, JobName, NotifierName, OwnerName};
 use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
@@ -48,8 +49,10 @@ impl Definitions {
             return Err(ProblemResponse::invalid(vec![validation_error("/jobs", &why)]));
         }
         let current = CurrentApps::copy(state, request.apps.iter().filter_map(id_of));
-        let (updates, app_errors) = read_applied(&request.apps, |id| current.get(id));
-        let (jobs, job_errors) = chronos::read_applied(&request.jobs, now);
+        let has_network = state.has(Feature::ClusterNetwork);
+        let (updates, app_errors) = read_applied_for(&request.apps, &|id| current.get(id), has_network);
+        let current_job = |name: &str| state.jobs.get(name).map(|entry| &entry.job);
+        let (jobs, job_errors) = chronos::read_applied_for(&request.jobs, &current_job, has_network, now);
         let (notifiers, notifier_errors) = notifier::read_applied(&request.notifiers);
         let errors = app_errors.iter().chain(job_errors.iter()).chain(notifier_errors.iter());
         let mut errors: Vec<ValidationError> = errors.map(|(path, message)| validation_error(path, message)).collect();

@@ -11,6 +11,7 @@ use drover_core::resources::Scalars;
 use drover_core::scaling::ReplacementLimits;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::Task;
+use drover_core::task_options::TaskOptions;
 use drover_core::written_paths::WrittenPaths;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -84,8 +85,16 @@ impl<'a> Effects<'a> {
                 ));
             }
         } else if is_restart && instances > 0 {
-            effect.push("no instance is replaced: the changed settings only affect how drover schedules the app".to_owned());
+            let why = match before {
+                Some(before) if before.routes != app.routes => "the edges change their routes while it runs",
+                Some(before) if before.options.network != app.options.network => {
+                    "the nodes change who reaches it while it runs"
+                }
+                _ => "the changed settings only affect how drover schedules the app",
+            };
+            effect.push(format!("no instance is replaced: {why}"));
         }
+        effect.extend(network_change(before.map(|before| &before.options), &app.options));
         let (had, has) = (before.map_or(0, |before| before.instances as usize), app.instances as usize);
         match before {
             Some(_) if has > had => effect.push(instances_are(has - had, "more ", "started")),
@@ -150,6 +159,7 @@ impl<'a> Effects<'a> {
         }) {
             effect.push(format!("it runs {}", in_words(job)));
         }
+        effect.extend(network_change(before.map(|before| &*before.options), &job.options));
         if self.state.runs_of_job(&job.name).next().is_some() {
             effect.push("its current runs continue unchanged".to_owned());
         }
@@ -174,6 +184,15 @@ impl<'a> Effects<'a> {
         }
         let reason = placement_preview::quota_reason(self.state, role, each, count, released)?;
         Some(format!("it will wait for a quota: {reason}"))
+    }
+}
+
+/// That an app or a job joins or leaves the cluster network, which its file may not say.
+fn network_change(before: Option<&TaskOptions>, after: &TaskOptions) -> Option<String> {
+    match (before.is_some_and(|before| before.network.is_some()), after.network.is_some()) {
+        (false, true) => Some("it runs on the cluster network".to_owned()),
+        (true, false) => Some("it leaves the cluster network".to_owned()),
+        _ => None,
     }
 }
 
