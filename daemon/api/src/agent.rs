@@ -108,6 +108,9 @@ pub struct NoSharedProtocol {
 /// Path of the session request.
 pub const SESSION_PATH: &str = "/agent/v1/session";
 
+/// Where an edge posts a host name to get its newest certificate: the chain and then the key, as PEM.
+pub const CERTIFICATE_PATH: &str = "/agent/v1/certificate";
+
 /// Path prefix of the streams that an agent opens on request.
 pub const STREAMS_PATH: &str = "/agent/v1/streams/";
 

@@ -22,6 +22,7 @@
 mod access;
 mod app;
 mod apply;
+mod certificate;
 mod cluster;
 mod drain;
 mod event;
@@ -56,6 +57,7 @@ pub use app::{
     AppCells, AppDetail, AppItem, AppState, Apps, Instance, Replacement, Rollout, RolloutStep, StepAction, StepApp, StepState,
 };
 pub use apply::{APPLY_BYTES_DEFAULT, Applied, ApplyRequest, Change, OwnerChange};
+pub use certificate::{CertificateItem, CertificateState, Certificates};
 pub use cluster::{
     AgentCounts, AppCounts, AppProgress, Capacity, Cell, CustomAmount, HeldState, InstanceCounts, JobCounts, Leader, LogEnd,
     Master, MasterRole, Masters, MostFree, NextRun, Node, NodeRemoval, NodeRole, NodeState, Nodes, RaiseRequest, Resources,

@@ -111,6 +111,13 @@ pub enum EventKind {
         /// What has changed, as text.
         message: String,
     },
+    /// The ACME account has changed, or the record of a host name.
+    CertificateChanged {
+        /// The host name. `None`: the account.
+        host: Option<String>,
+        /// What has changed, as text.
+        message: String,
+    },
     /// An operator has deleted a volume, or its move or import has made a step.
     VolumeChanged {
         /// The volume afterwards; after its deletion, as it was.

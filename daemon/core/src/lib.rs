@@ -19,6 +19,7 @@ pub mod time;
 pub mod ability;
 pub mod agent;
 pub mod app;
+pub mod certificate;
 pub mod container;
 pub mod device;
 pub mod download;

@@ -81,6 +81,10 @@ pub enum Cause {
     Up,
     /// An app has returned to an earlier version.
     RolledBack,
+    /// The certificate of one of an app's host names expires soon.
+    Expiring,
+    /// That certificate has been replaced.
+    Renewed,
     /// A node is unreachable, or was shut down without a cordon.
     Lost,
     /// A lost node has connected again.
@@ -198,6 +202,8 @@ impl Notice {
             Cause::Down => "is down",
             Cause::Up => "is up again",
             Cause::RolledBack => "was rolled back",
+            Cause::Expiring => "has a certificate that expires",
+            Cause::Renewed => "has a new certificate",
             Cause::Lost => "is lost",
             Cause::Back => "is back",
             Cause::Started => "started",
@@ -246,6 +252,8 @@ impl Cause {
             Self::Down => "down",
             Self::Up => "up",
             Self::RolledBack => "rolled_back",
+            Self::Expiring => "expiring",
+            Self::Renewed => "renewed",
             Self::Lost => "lost",
             Self::Back => "back",
             Self::Started => "started",
@@ -256,7 +264,7 @@ impl Cause {
 
     /// Whether an operator should act.
     pub fn is_problem(self) -> bool {
-        matches!(self, Self::Failed | Self::Late | Self::Skipped | Self::Down | Self::RolledBack | Self::Lost)
+        matches!(self, Self::Failed | Self::Late | Self::Skipped | Self::Down | Self::RolledBack | Self::Expiring | Self::Lost)
     }
 }
 

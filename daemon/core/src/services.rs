@@ -11,6 +11,7 @@
 //! Agents and clients of earlier releases ignore what concerns the cluster network. They see each instance at its node's address,
 //! with its published ports.
 
+use crate::certificate::CertificateReport;
 use crate::ids::{AgentId, AppId, TaskId};
 use crate::network::{NetworkSettings, Scope, Subnet};
 use crate::ordered::Collect;
@@ -334,6 +335,9 @@ pub struct EdgeReport {
     /// Why it is stuck: a reload has failed, or it has not applied the newest services for long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// The challenges to which it responds, and the certificates of its operator. `None`: it is of a release without ACME.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificates: Option<CertificateReport>,
 }
 
 /// Maximum number of apps whose errors an edge reports, in the order of their ids.

@@ -103,6 +103,7 @@ impl CommandLog {
             | Command::SetRoleWeight { .. }
             | Command::SetQuotas { .. }
             | Command::SetNetwork { .. }
+            | Command::ChangeCertificates { .. }
             | Command::SetBounds { .. }
             | Command::RaiseVersion { .. }
             | Command::RevokeNode { .. }
@@ -257,6 +258,7 @@ fn describe(command: &Command) -> String {
         Command::AcknowledgeNotices { receipt, .. } => format!("{} notices leave the outbox", receipt.numbers.len()),
         Command::SetNetwork { settings, .. } => format!("the cluster network has {settings}"),
         Command::AssignSubnet { subnet, .. } => format!("the node gets the subnet {subnet}"),
+        Command::ChangeCertificates { change, .. } => change.to_string(),
         Command::SetBounds { bounds, .. } => format!("{bounds:?}"),
         Command::RaiseVersion { to, .. } => format!("the cluster is at version {}", to.0),
         Command::Atomic(commands) => format!("{} commands, all or none", commands.len()),

@@ -92,6 +92,7 @@ pub enum EventType {
     MasterRemoved,
     VersionRaised,
     NetworkChanged,
+    CertificateChanged,
     /// A type that only later versions have.
     #[serde(other)]
     Unknown,
@@ -99,7 +100,7 @@ pub enum EventType {
 
 impl EventType {
     /// All types that this release sends.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 25] = [
         Self::AppChanged,
         Self::AppRemoved,
         Self::DeploymentStarted,
@@ -124,6 +125,7 @@ impl EventType {
         Self::MasterRemoved,
         Self::VersionRaised,
         Self::NetworkChanged,
+        Self::CertificateChanged,
     ];
 
     /// Text in JSON, in the output of commands, and in the `event:` line of the SSE stream.
@@ -153,6 +155,7 @@ impl EventType {
             Self::MasterRemoved => "master-removed",
             Self::VersionRaised => "version-raised",
             Self::NetworkChanged => "network-changed",
+            Self::CertificateChanged => "certificate-changed",
             Self::Unknown => "unknown",
         }
     }
@@ -316,6 +319,10 @@ impl Event {
                     1 => format!("the slot {}", skipped.first),
                     count => format!("{count} slots from {} to {}", skipped.first, skipped.last),
                 };
+            }
+            EventKind::CertificateChanged { message, .. } => {
+                view.kind = EventType::CertificateChanged;
+                view.message.clone_from(message);
             }
             EventKind::NetworkChanged { node, message } => {
                 view.kind = EventType::NetworkChanged;

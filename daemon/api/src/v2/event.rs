@@ -82,6 +82,7 @@ pub fn render(event: &Event) -> Vec<(&'static str, Value)> {
         | EventKind::NotifierChanged { .. }
         | EventKind::MasterRemoved(_)
         | EventKind::NetworkChanged { .. }
+        | EventKind::CertificateChanged { .. }
         | EventKind::VersionRaised(_) => Vec::new(),
     }
 }

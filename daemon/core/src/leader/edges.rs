@@ -157,6 +157,7 @@ fn limit(report: &mut EdgeReport) {
         report.routing_errors.clear();
     }
     report.haproxy_groups = report.haproxy_groups.take().filter(|names| json_bytes(names) <= TEXT_BYTES_MAX);
+    report.certificates = report.certificates.take().filter(|names| json_bytes(names) <= 2 * TEXT_BYTES_MAX);
     if let Some(error) = &mut report.error {
         error.truncate(error.floor_char_boundary(ERROR_BYTES_MAX));
     }

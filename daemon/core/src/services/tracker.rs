@@ -192,6 +192,7 @@ impl ChangedObjects {
             | EventKind::RunChanged(_)
             | EventKind::SlotsSkipped(_)
             | EventKind::SecretChanged { .. }
+            | EventKind::CertificateChanged { .. }
             | EventKind::NotifierChanged { .. }
             | EventKind::MasterRemoved(_)
             | EventKind::VersionRaised(_) => {}

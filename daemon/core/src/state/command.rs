@@ -5,6 +5,7 @@
 use super::{Bounds, ClusterVersion};
 use crate::agent::{AgentInfo, Cordon};
 use crate::app::App;
+use crate::certificate::CertificateChange;
 use crate::deployment::Deployment;
 use crate::file::Contents;
 use crate::framework::{FrameworkInfo, Launch};
@@ -69,6 +70,8 @@ pub enum Command {
     SetNetwork { settings: NetworkSettings, at: Timestamp },
     /// Gives an agent a subnet of the cluster network. Rejected if it has one, or if the subnet is not free.
     AssignSubnet { agent: AgentId, subnet: Subnet, at: Timestamp },
+    /// Changes the ACME account, or the record of a host name.
+    ChangeCertificates { change: CertificateChange, at: Timestamp },
     /// Sets the replicated limits.
     SetBounds { bounds: Bounds, at: Timestamp },
     /// Masters write the log and snapshots in the format of a newer version from now on. Rejected unless it is newer.
@@ -272,6 +275,7 @@ impl Command {
             | Self::ChangeVolumes { at, .. }
             | Self::SetNetwork { at, .. }
             | Self::AssignSubnet { at, .. }
+            | Self::ChangeCertificates { at, .. }
             | Self::SetBounds { at, .. }
             | Self::RaiseVersion { at, .. }
             | Self::ChangeApps { at, .. }

@@ -51,6 +51,7 @@ impl Command {
             }
             Self::ChangeVolumes { .. } => used.add(Feature::Volumes),
             Self::SetNetwork { .. } | Self::AssignSubnet { .. } => used.add(Feature::ClusterNetwork),
+            Self::ChangeCertificates { .. } => used.add(Feature::Certificates),
             Self::SetBounds { bounds, .. } => used.add_if(bounds.state_bytes.is_some(), Feature::StateSizeLimit),
             Self::ChangeApps { changes, .. } => {
                 used.add_if(changes.iter().any(|change| change.ownership.is_some()), Feature::Owners);

@@ -8,6 +8,7 @@ mod apps;
 mod atomic;
 mod bounds;
 mod byte_counts;
+mod certificates;
 mod command;
 mod consumption;
 mod content_counts;
@@ -83,6 +84,7 @@ pub use volume_sites::{VolumeSite, VolumeWait};
 
 use crate::agent::Agent;
 use crate::app::{App, Failures};
+use crate::certificate::Certificates;
 use crate::deployment::Deployment;
 use crate::event::{Event, EventKind};
 use crate::failures_by_agent::FailuresByAgent;
@@ -238,6 +240,9 @@ pub struct ClusterState {
     /// Which [subnets](NetworkSettings::subnet) of its range are free.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub subnet_numbers: Arc<Numbers>,
+    /// The ACME account and the certificates of routed host names.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub certificates: Certificates,
     /// An index of the [subnets of agents](Agent::addresses). Unlike their records, it does not change with each launch.
     #[serde(skip)]
     pub subnets: Table<AgentId, Subnet>,
@@ -368,6 +373,7 @@ impl ClusterState {
             Command::ChangeVolumes { change, at: _ } => self.change_volumes(change, events),
             Command::SetNetwork { settings, at: _ } => self.set_network(*settings, events),
             Command::AssignSubnet { agent, subnet, at: _ } => self.assign_subnet(agent, *subnet, events),
+            Command::ChangeCertificates { change, at: _ } => self.change_certificates(change, events),
             Command::SetBounds { bounds, at: _ } => {
                 self.set_bounds(*bounds);
                 Ok(())

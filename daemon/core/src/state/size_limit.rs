@@ -77,6 +77,8 @@ impl ClusterState {
             Command::PutContents { .. } => 0,
             // Notifiers and the outbox have limits of their own.
             Command::ChangeNotifier { .. } | Command::SetAlarm { .. } | Command::AcknowledgeNotices { .. } => 0,
+            // So have certificates, which must be renewed even if the state is full.
+            Command::ChangeCertificates { .. } => 0,
             // `members` has unpacked these. Inside a list they are rejected.
             Command::Atomic(_) | Command::By { .. } => 0,
             // These add nothing that is counted, or are applied even if the state is full.

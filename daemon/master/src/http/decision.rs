@@ -228,6 +228,7 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::ChangeVolumes { .. }
         | Command::SetNetwork { .. }
         | Command::AssignSubnet { .. }
+        | Command::ChangeCertificates { .. }
         | Command::SetBounds { .. }
         | Command::RaiseVersion { .. }
         | Command::PutContents { .. }
@@ -285,6 +286,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::ChangeVolumes { .. }
         | Command::SetNetwork { .. }
         | Command::AssignSubnet { .. }
+        | Command::ChangeCertificates { .. }
         | Command::SetBounds { .. }
         | Command::RaiseVersion { .. }
         | Command::ChangeApps { .. }

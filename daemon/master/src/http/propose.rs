@@ -146,6 +146,7 @@ fn is_always_logged(command: &Command) -> bool {
             | Command::RemoveAgent { .. }
             | Command::CordonAgent { .. }
             | Command::ChangeVolumes { .. }
+            | Command::ChangeCertificates { .. }
             | Command::SetQuotas { .. }
             | Command::SubscribeFramework { .. }
             | Command::RemoveFramework { .. }
