@@ -88,13 +88,6 @@ pub fn path(text: &str) -> Result<String, (String, &'static str)> {
     Ok(if path.is_empty() { "/" } else { path }.to_owned())
 }
 
-/// Whether an authority can issue a certificate for a host name. None does for an address, a name without a domain or with `_`,
-/// and names below `localhost`.
-pub fn can_be_certified(host: &str) -> bool {
-    let is_domain = |(_, last): (&str, &str)| last != "localhost" && !last.bytes().all(|byte| byte.is_ascii_digit());
-    host.rsplit_once('.').is_some_and(is_domain) && !host.contains('_')
-}
-
 /// Characters that are allowed in a path. Space, quotes, backslash, `#`, `$` and `%` are special to HAProxy.
 pub(crate) fn is_of_path(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"/._~:@+=-".contains(&byte)
@@ -115,14 +108,6 @@ mod tests {
         }
         for text in ["", "api", "//", "/a//b", "/a/../b", "/a/*", "/a?b", "/a b", "/%41", "/a\n", &"/a".repeat(501)] {
             assert!(path(text).is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn only_names_with_a_domain_are_certified() {
-        assert!(can_be_certified("shop.example.org") && can_be_certified("1.example"));
-        for name in ["shop", "10.0.0.1", "shop.localhost", "a_b.example.org"] {
-            assert!(!can_be_certified(name), "{name}");
         }
     }
 }

@@ -3,11 +3,12 @@
 //!
 //! | Client | Order |
 //! |---|---|
-//! | with a name that certificates have | valid before invalid; the exact name before a wildcard; the name of the file |
-//! | without | valid before invalid; `default.pem`; the name of the file |
+//! | with a name that certificates have | valid before invalid; the operator's before the cluster's; the exact name before a wildcard; the name of the file |
+//! | without | valid before invalid; `default.pem`; the operator's before the cluster's; the name of the file |
 //!
 //! If an ECDSA and an RSA certificate only differ in the last step, both are listed, and HAProxy takes one that the client supports.
 
+use drover_core::certificate::Validity;
 use drover_core::ordered::{Collect, Order};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -20,7 +21,7 @@ const LINE_NAMES_MAX: usize = 250;
 /// A certificate with its key.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Certificate {
-    /// Name of its file in the operator's directory.
+    /// Name of its file in its directory.
     pub file: String,
     /// Path of the file that HAProxy reads. It changes with the content.
     pub path: String,
@@ -30,17 +31,44 @@ pub struct Certificate {
     pub is_ecdsa: bool,
     /// Whether its period of validity has started and has not ended.
     pub is_valid: bool,
+    /// That period; `None` if the file cannot be parsed.
+    pub validity: Option<Validity>,
+    /// Whether the cluster has ordered it. Otherwise it is the operator's.
+    pub is_managed: bool,
+    /// Whether it is the cluster's first for its name, and so new that other edges may still lack it.
+    pub is_new: bool,
+}
+
+/// The first of some certificates for each name and wildcard.
+pub(crate) struct Coverage<'a>(BTreeMap<&'a str, &'a Certificate>);
+
+impl<'a> Coverage<'a> {
+    /// Of the certificates that `counts` selects.
+    pub(crate) fn of(certificates: &'a [Certificate], counts: fn(&Certificate) -> bool) -> Self {
+        let counted = certificates.iter().rev().filter(|certificate| counts(certificate));
+        Self(counted.flat_map(|one| one.names.iter().map(move |name| (name.as_str(), one))).collect_map())
+    }
+
+    /// Of the operator's valid certificates.
+    pub(crate) fn supplied(certificates: &'a [Certificate]) -> Self {
+        Self::of(certificates, |certificate| certificate.is_valid && !certificate.is_managed)
+    }
+
+    /// The certificate for a host name.
+    pub(crate) fn get(&self, host: &str) -> Option<&'a Certificate> {
+        self.0.get(host).or_else(|| self.0.get(wildcard_of(host)?.as_str())).copied()
+    }
 }
 
 /// The content of HAProxy's `crt-list`. Each certificate is listed with the names for which it was chosen.
 pub(crate) fn list(certificates: &[Certificate]) -> String {
     let mut sorted: Vec<&Certificate> = certificates.iter().collect();
-    sorted.order_by_key(|&certificate| (!certificate.is_valid, &certificate.file));
-    let chosen = choose(&sorted);
+    sorted.order_by_key(|&certificate| (!certificate.is_valid, certificate.is_managed, &certificate.file));
+    let chosen = choose(&sorted, &Coverage::supplied(certificates));
     let mut names: HashMap<&str, Vec<&str>> = HashMap::new();
     let mut excluded: HashMap<String, Vec<String>> = HashMap::new();
     for (name, holders) in &chosen {
-        holders.iter().for_each(|holder| names.entry(&holder.file).or_default().push(name));
+        holders.iter().for_each(|holder| names.entry(&holder.path).or_default().push(name));
         // HAProxy may prefer a wildcard with ECDSA to the exact name with RSA.
         if let Some(wildcard) = wildcard_of(name).filter(|_| !holders.iter().any(|holder| holder.is_ecdsa)) {
             excluded.entry(wildcard).or_default().push(format!(" !{name}"));
@@ -51,7 +79,7 @@ pub(crate) fn list(certificates: &[Certificate]) -> String {
     let mut lines: Vec<String> = default.iter().map(|default| format!("{} !*\n", default.path)).collect();
     for certificate in &sorted {
         let path = &certificate.path;
-        let Some(names) = names.get(certificate.file.as_str()) else {
+        let Some(names) = names.get(path.as_str()) else {
             if !certificate.names.is_empty() && Some(certificate) != default {
                 lines.push(format!("{path} !*\n"));
             }
@@ -70,10 +98,10 @@ pub(crate) fn list(certificates: &[Certificate]) -> String {
 }
 
 /// The certificates of each name and wildcard, at most one for each type of key. Omits names that a wildcard serves better.
-fn choose<'a>(sorted: &[&'a Certificate]) -> BTreeMap<&'a str, Vec<&'a Certificate>> {
+fn choose<'a>(sorted: &[&'a Certificate], supplied: &Coverage<'_>) -> BTreeMap<&'a str, Vec<&'a Certificate>> {
     let mut chosen: BTreeMap<&str, Vec<&Certificate>> = BTreeMap::new();
     for certificate in sorted {
-        for name in &certificate.names {
+        for name in certificate.names.iter().filter(|name| !certificate.is_managed || supplied.get(name).is_none()) {
             let holders = chosen.entry(name).or_default();
             if holders.iter().all(|holder| holder.is_valid == certificate.is_valid && holder.is_ecdsa != certificate.is_ecdsa) {
                 holders.push(certificate);
@@ -103,9 +131,19 @@ mod tests {
             path: (*file).to_owned(),
             names: [(*name).to_owned()].into(),
             is_ecdsa: file.starts_with("ec"),
-            is_valid: true,
+            is_valid: !file.ends_with("expired"),
+            is_managed: file.ends_with("managed"),
+            ..Certificate::default()
         };
         assert_eq!(list(&certificates.iter().map(certificate).collect::<Vec<_>>()).lines().collect::<Vec<_>>(), expect);
+    }
+
+    #[test]
+    fn a_valid_certificate_of_the_operator_comes_before_that_of_the_cluster() {
+        let managed = ("ec-managed", "www.a.org");
+        check(&[managed, ("rsa", "www.a.org")], &["rsa !*", "rsa www.a.org", "ec-managed !*"]);
+        check(&[managed, ("rsa", "*.a.org")], &["rsa !*", "rsa *.a.org", "ec-managed !*"]);
+        check(&[managed, ("expired", "www.a.org")], &["ec-managed !*", "ec-managed www.a.org", "expired !*"]);
     }
 
     #[test]

@@ -1,10 +1,12 @@
-//! Loads the certificates in the operator's directory, and notices when they change.
+//! Loads the certificates in a directory, the operator's or the agent's, and notices when they change.
 //!
 //! HAProxy reads copies of them. A certificate and its key are renewed one after the other. A reload between the two steps must
 //! not close the TLS port, so the copy of the old pair is used until the new pair is complete.
 
 use crate::certificate_list::Certificate;
 use crate::files;
+use drover_core::certificate::Validity;
+use drover_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io;
 use std::ops::Range;
@@ -18,25 +20,34 @@ use x509_parser::pem::Pem;
 /// Prefix of the names of copies.
 pub(crate) const COPY_PREFIX: &str = "certificate-";
 
+/// For this many seconds, the cluster's first certificate for a name [is new](Certificate::is_new).
+const NEW_FOR_S: i64 = 10;
+
 /// Identifies the content of a file without reading it: inode, size, and seconds and nanoseconds of the last change.
 type Stamp = (u64, u64, i64, i64);
 
 /// State of the directory at the last refresh.
 #[derive(Debug, Default)]
 pub(crate) struct Certificates {
+    /// Whether the directory has the certificates that the cluster has ordered.
+    is_managed: bool,
+    /// Whether the directory has been read before.
+    is_known: bool,
     stamps: HashMap<PathBuf, Stamp>,
-    /// By the path in the operator's directory.
+    /// By the path in the directory.
     found: BTreeMap<PathBuf, Versions>,
     /// Digests of certificates that HAProxy has rejected.
     rejected: BTreeSet<String>,
 }
 
-/// The versions of a file in the operator's directory.
+/// The versions of a file in the directory.
 #[derive(Debug, Default)]
 struct Versions {
     newest: Option<Version>,
     /// The last one that HAProxy has accepted.
     accepted: Option<Version>,
+    /// Until when the file is new, in seconds since 1970.
+    new_until: i64,
 }
 
 /// A certificate with its key.
@@ -56,6 +67,11 @@ impl Versions {
 }
 
 impl Certificates {
+    /// For the directory of the certificates that the cluster has ordered.
+    pub(crate) fn managed() -> Self {
+        Self { is_managed: true, ..Self::default() }
+    }
+
     /// Copies each `*.pem` of `directory`, together with its `*.pem.key`, to `copies`. Returns the copies, with their validity at
     /// `now`, in seconds since 1970. For files that cannot be read, or that HAProxy has rejected, the previous copy is used.
     /// Returns nothing if the directory does not exist.
@@ -67,7 +83,12 @@ impl Certificates {
         if stamps != self.stamps {
             self.found.retain(|path, _| stamps.contains_key(path));
             for path in stamps.keys().filter(|path| path.extension().is_some_and(|end| end == "pem")) {
-                let found = self.found.entry(path.clone()).or_default();
+                let new_until = if self.is_managed && self.is_known { now + NEW_FOR_S } else { 0 };
+                let found = self.found.entry(path.clone()).or_insert_with(|| Versions { new_until, ..Versions::default() });
+                // Each of up to 1,000 files would otherwise be read whenever one is renewed.
+                if self.is_managed && found.newest.is_some() && stamps.get(path) == self.stamps.get(path) {
+                    continue;
+                }
                 match read(path, &stamps) {
                     Ok(content) => {
                         found.newest = Some(Version { digest: copy(&content, copies)?, ..parse(&content).unwrap_or_default() })
@@ -77,6 +98,7 @@ impl Certificates {
             }
             self.stamps = stamps;
         }
+        self.is_known = true;
         let certificate = |(path, found): (&PathBuf, &Versions)| {
             let Version { digest, names, is_ecdsa, validity } = found.current(&self.rejected)?;
             Some(Certificate {
@@ -85,6 +107,12 @@ impl Certificates {
                 names: names.clone(),
                 is_ecdsa: *is_ecdsa,
                 is_valid: validity.contains(&now),
+                validity: (!validity.is_empty()).then(|| Validity {
+                    not_before: Timestamp(validity.start * 1000),
+                    not_after: Timestamp(validity.end * 1000),
+                }),
+                is_managed: self.is_managed,
+                is_new: now < found.new_until,
             })
         };
         Ok(self.found.iter().filter_map(certificate).collect())
@@ -198,6 +226,19 @@ mod tests {
             let found = certificates.refresh(directory.path(), &directory.path().join("copies"), now).unwrap().remove(0);
             assert_eq!((found.file.as_str(), found.is_ecdsa, found.is_valid), ("shop.pem", true, is_valid));
             assert_eq!(Vec::from_iter(found.names), ["*.shop.example", "common.example", "shop.example"]);
+        }
+    }
+
+    #[test]
+    fn only_the_first_certificate_of_a_name_is_new_and_not_after_a_restart() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut certificates = Certificates::managed();
+        for (file, now, expect) in [("a", 100, &[false][..]), ("b", 101, &[false, true]), ("b", 111, &[false, false])] {
+            let content = "x".repeat(usize::try_from(now).unwrap());
+            std::fs::write(directory.path().join(format!("{file}.pem")), &content).unwrap();
+            let found = certificates.refresh(directory.path(), &directory.path().join("copies"), now).unwrap();
+            assert_eq!(found.iter().map(|found| found.is_new).collect::<Vec<_>>(), expect);
+            assert_eq!(std::fs::read_to_string(&found.last().unwrap().path).unwrap(), content);
         }
     }
 

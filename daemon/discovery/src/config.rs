@@ -19,6 +19,8 @@ pub struct EdgeConfig {
     /// Directory with a PEM file for each certificate of `https_port`, including its key. Changed files are loaded
     /// automatically.
     pub certificates: PathBuf,
+    /// Directory in which the agent stores the certificates that the cluster has ordered.
+    pub managed_certificates: Option<PathBuf>,
     /// Addresses of this node on which HAProxy listens.
     pub listen: Vec<IpAddr>,
     /// Port for all apps with a host name. `None` if there is no such port.
@@ -34,7 +36,8 @@ pub struct EdgeConfig {
     /// Networks of load balancers whose `X-Forwarded-…` and `Forwarded` headers reach the apps. `None` means private networks
     /// and `proxies`.
     pub trusted_balancers: Option<BTreeSet<String>>,
-    /// Target of `/.well-known/acme-challenge/` on `http_port`, for all host names: an ACME client.
+    /// Target of `/.well-known/acme-challenge/` on `http_port`, for host names whose certificates the cluster does not order: an ACME
+    /// client.
     pub acme_challenges: Option<SocketAddr>,
     /// Log each request and connection in HAProxy's journal.
     pub log_requests: bool,
@@ -65,6 +68,7 @@ impl Default for EdgeConfig {
             program: PathBuf::from("haproxy"),
             unit: Some("droverd-haproxy.service".to_owned()),
             certificates: PathBuf::from("/etc/drover/certificates"),
+            managed_certificates: None,
             listen: vec![IpAddr::V4(Ipv4Addr::UNSPECIFIED)],
             http_port: Some(80),
             https_port: Some(443),

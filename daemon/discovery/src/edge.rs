@@ -16,6 +16,7 @@
 //! An edge is *stuck* if a reload has failed, or if it has been behind the services for long. Its report then contains the reason.
 
 use crate::certificates::{COPY_PREFIX, Certificates};
+use crate::challenges::Challenges;
 use crate::check::{CANDIDATE, Check, affected_apps, alerts};
 use crate::cli::{Cli, Processes, RELOAD_TIMEOUT};
 use crate::config::EdgeConfig;
@@ -25,10 +26,11 @@ use crate::ports;
 use crate::render::{Configuration, NodeConditions, digest_in, render};
 use crate::worker::Worker;
 use anyhow::{Context, bail};
+use draining::draining;
 use drover_core::ids::{AppId, TaskId};
 use drover_core::ordered::Collect;
 use drover_core::sandbox::Manager;
-use drover_core::services::{APPS_WITH_ERRORS_MAX, EdgeReport, InstanceState, ServiceDefinition, Services, ServicesRevision};
+use drover_core::services::{APPS_WITH_ERRORS_MAX, EdgeReport, RoutingError, ServiceDefinition, Services, ServicesRevision};
 use drover_systemd::Systemd;
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -41,6 +43,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use x509_parser::time::ASN1Time;
 
+mod draining;
 #[cfg(test)]
 mod tests;
 
@@ -147,7 +150,10 @@ struct Edge {
     rejected: HashMap<AppId, (ServiceDefinition, String)>,
     rendered: Option<Rendered>,
     saved: Saved,
-    certificates: Certificates,
+    /// The operator's certificates, and the cluster's.
+    certificates: [Certificates; 2],
+    /// The challenges to which HAProxy responded when it last had the desired structure.
+    challenges: Arc<Challenges>,
     /// Whether HAProxy has been running, or its unit has been started. From then on systemd restarts it after a failure. This
     /// process does not start it again, because an operator may have stopped it. Always true if there is no unit.
     is_started: bool,
@@ -219,7 +225,8 @@ impl Edge {
             rejected: HashMap::new(),
             rendered: None,
             saved: Saved { digest, ..Saved::default() },
-            certificates: Certificates::default(),
+            certificates: [Certificates::default(), Certificates::managed()],
+            challenges: Arc::default(),
             started_at: Instant::now(),
             down_since: None,
             workers: BTreeMap::new(),
@@ -328,11 +335,14 @@ impl Edge {
         self.workers.retain(|known, _| *known == pid || processes.old.contains(known));
         let own_ports = self.worker(pid).await?.ports.clone();
         let configuration = self.configuration(&current.services, &own_ports)?;
+        self.worker(pid).await?.refresh_servers().await?;
+        let addresses: BTreeSet<SocketAddr> = draining(&current.services, &self.workers).into_values().flatten().collect_set();
         let worker = self.worker(pid).await?;
-        let draining = draining(&current.services);
-        let addresses: BTreeSet<SocketAddr> = draining.values().flatten().copied().collect_set();
         let lacks_servers = worker.update_instances(&configuration, &addresses).await?;
         let has_changed_structure = worker.digest != configuration.digest;
+        if !has_changed_structure {
+            self.challenges = Arc::clone(&configuration.challenges);
+        }
         for old in &processes.old {
             let refreshed = match self.worker(*old).await {
                 Ok(worker) => worker.refresh_servers().await,
@@ -347,8 +357,8 @@ impl Edge {
             }
         }
         // From now on, only ready instances get new connections. New apps are only served after the reload.
-        let (drained, are_all_drained) = self.drained(draining, &addresses).await?;
-        let report = report(current, drained, &configuration, &self.config);
+        let (drained, are_all_drained) = self.drained(&current.services).await?;
+        let report = self.report(current, drained, &configuration);
         if self.is_reloading() {
             return Ok(Iteration::wait(SHORT_INTERVAL));
         }
@@ -420,8 +430,8 @@ impl Edge {
         if is_usable {
             self.behind = None;
         }
-        let drained = draining(&current.services).into_keys().collect_set();
-        let report = EdgeReport { is_down: true, ..report(current, drained, &configuration, &self.config) };
+        let drained = draining(&current.services, &self.workers).into_keys().collect_set();
+        let report = EdgeReport { is_down: true, ..self.report(current, drained, &configuration) };
         Ok(Iteration { report: is_usable.then_some(report), pause })
     }
 
@@ -456,10 +466,13 @@ impl Edge {
         self.conditions.rejected_apps =
             self.rejected.iter().map(|(app, (_, message))| (app.clone(), message.clone())).collect_map();
         if self.config.https_port.is_some() {
-            let directory = &self.config.certificates;
-            let found = self.certificates.refresh(directory, &self.config.directory, ASN1Time::now().timestamp());
-            self.conditions.certificates =
-                found.with_context(|| format!("cannot copy certificates from {}", directory.display()))?;
+            let (mut all, directories) =
+                (Vec::new(), [Some(&self.config.certificates), self.config.managed_certificates.as_ref()]);
+            for (certificates, directory) in self.certificates.iter_mut().zip(directories.into_iter().flatten()) {
+                let found = certificates.refresh(directory, &self.config.directory, ASN1Time::now().timestamp());
+                all.extend(found.with_context(|| format!("cannot copy certificates from {}", directory.display()))?);
+            }
+            self.conditions.certificates = all;
         }
         let configuration = self.render(services);
         let wanted: BTreeSet<u16> = configuration.ports.difference(own_ports).copied().collect_set();
@@ -502,14 +515,12 @@ impl Edge {
     }
 
     /// The draining instances without connections in any process, and whether these are all draining instances.
-    async fn drained(
-        &self,
-        draining: BTreeMap<TaskId, BTreeSet<SocketAddr>>,
-        addresses: &BTreeSet<SocketAddr>,
-    ) -> anyhow::Result<(BTreeSet<TaskId>, bool)> {
+    async fn drained(&self, services: &Services) -> anyhow::Result<(BTreeSet<TaskId>, bool)> {
+        let draining = draining(services, &self.workers);
+        let addresses: BTreeSet<SocketAddr> = draining.values().flatten().copied().collect_set();
         let mut busy = BTreeSet::new();
         for worker in self.workers.values() {
-            busy.extend(worker.busy(addresses).await.context("HAProxy's worker does not respond")?);
+            busy.extend(worker.busy(&addresses).await.context("HAProxy's worker does not respond")?);
         }
         let all = draining.len();
         let is_drained = |addresses: &BTreeSet<SocketAddr>| addresses.is_disjoint(&busy);
@@ -517,6 +528,28 @@ impl Edge {
             draining.into_iter().filter(|(_, at)| is_drained(at)).map(|(task, _)| task).collect_set();
         let are_all_drained = drained.len() == all;
         Ok((drained, are_all_drained))
+    }
+
+    fn report(&self, current: &ServicesRevision, drained: BTreeSet<TaskId>, configuration: &Configuration) -> EdgeReport {
+        let errors = configuration.routing_errors.iter().take(APPS_WITH_ERRORS_MAX);
+        let mut routing_errors = errors.map(|(app, errors)| (app.clone(), errors.clone())).collect_map();
+        for app in out_of_reach(&current.services, configuration).into_iter().take(APPS_WITH_ERRORS_MAX - routing_errors.len())
+        {
+            routing_errors.entry(app.clone()).or_default().push(RoutingError {
+                path: "/network".to_owned(),
+                label: None,
+                reason: "the edge is not on the cluster network, and the app publishes no port for it".to_owned(),
+                remedy: "drover network shows why the node is not".to_owned(),
+            });
+        }
+        EdgeReport {
+            revision: current.number,
+            drained,
+            routing_errors,
+            haproxy_groups: self.config.haproxy_groups.clone(),
+            certificates: Some(self.challenges.report(&current.services, &self.conditions.certificates)),
+            ..EdgeReport::default()
+        }
     }
 
     /// Starts to validate a new structure.
@@ -612,12 +645,12 @@ impl Edge {
             self.saved = Saved { digest: configuration.digest.clone(), services, at: Some(Instant::now()) };
             // Certificates that were found after the start of the validation are accepted by the next one.
             if is_newest {
-                self.certificates.mark_accepted();
+                self.certificates.iter_mut().for_each(Certificates::mark_accepted);
             }
             return Ok(true);
         };
         RELOADS.add(["refused"], 1);
-        let certificates = self.certificates.reject(&errors);
+        let certificates: Vec<String> = self.certificates.iter_mut().flat_map(|found| found.reject(&errors)).collect();
         for path in &certificates {
             warn!("HAProxy rejects the certificate {path}, ignoring it until it changes: {}", errors.trim());
         }
@@ -671,7 +704,8 @@ impl Edge {
         let entries = std::fs::read_dir(&self.config.directory).into_iter().flatten().flatten();
         for entry in entries {
             let name = entry.file_name().to_string_lossy().into_owned();
-            let is_ours = ["hosts-", "timeouts-", "certificates-", COPY_PREFIX].iter().any(|stem| name.starts_with(stem));
+            let is_ours =
+                ["hosts-", "timeouts-", "certificates-", "challenges-", COPY_PREFIX].iter().any(|stem| name.starts_with(stem));
             let mut files = used.iter().flatten().flat_map(|configuration| &configuration.files);
             let mut is_used = || files.any(|(file, content)| *file == name || content.contains(&name));
             if is_ours && !is_used() {
@@ -695,34 +729,12 @@ impl Rendered {
     }
 }
 
-fn report(
-    current: &ServicesRevision,
-    drained: BTreeSet<TaskId>,
-    configuration: &Configuration,
-    config: &EdgeConfig,
-) -> EdgeReport {
-    let routing_errors = configuration
-        .routing_errors
-        .iter()
-        .take(APPS_WITH_ERRORS_MAX)
-        .map(|(app, errors)| (app.clone(), errors.clone()))
-        .collect_map();
-    EdgeReport {
-        revision: current.number,
-        drained,
-        routing_errors,
-        haproxy_groups: config.haproxy_groups.clone(),
-        ..EdgeReport::default()
-    }
-}
-
-/// Draining instances with all their addresses.
-fn draining(services: &Services) -> BTreeMap<TaskId, BTreeSet<SocketAddr>> {
-    let instances = services.apps.values().flat_map(|service| &service.instances);
-    let draining = instances.filter(|(_, instance)| instance.state == InstanceState::Draining);
-    draining
-        .map(|(task, instance)| {
-            (task.clone(), instance.ports.iter().map(|port| SocketAddr::new(instance.address, *port)).collect_set())
-        })
-        .collect_map()
+/// The apps with an instance that only the cluster network leads to, if this node is not on it.
+fn out_of_reach<'a>(services: &Services, configuration: &'a Configuration) -> BTreeSet<&'a AppId> {
+    let backends = configuration.backends.values().filter(|_| services.network.is_some() && services.subnet.is_none());
+    let ports = backends.flat_map(|backend| &backend.apps).filter(|(app, target)| {
+        let mut instances = services.apps.get(app).into_iter().flat_map(|service| service.instances.values());
+        instances.any(|instance| instance.socket(*target, false).is_none() && instance.socket(*target, true).is_some())
+    });
+    ports.map(|(app, _)| app).collect_set()
 }

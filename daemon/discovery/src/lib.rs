@@ -6,6 +6,7 @@
 
 mod certificate_list;
 mod certificates;
+mod challenges;
 mod check;
 mod cli;
 mod config;

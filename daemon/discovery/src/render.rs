@@ -9,13 +9,14 @@
 //! Instances are assigned to existing servers without a reload: [`Configuration::update_instances`] updates them, and only
 //! considers apps whose instances have changed. If [`Configuration::digest`] changes, a reload is needed.
 
-use crate::certificate_list::{self, Certificate};
+use crate::certificate_list::{self, Certificate, Coverage};
+use crate::challenges::Challenges;
 use crate::config::EdgeConfig;
 use crate::files::digest_of;
 use drover_core::ids::AppId;
 use drover_core::ordered::{Collect, Order};
-use drover_core::services::labels::{Claim, Labels, Mode, Route};
-use drover_core::services::{InstanceState, RoutingError, ServicePort, Services};
+use drover_core::services::labels::{Claim, Labels, Mode, Origin, Rule};
+use drover_core::services::{InstanceState, RoutingError, ServicePort, Services, Target};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt::Display;
 use std::net::SocketAddr;
@@ -39,9 +40,12 @@ const SERVERS_MIN: usize = 8;
 /// lost.
 const IDLE_CLOSE: &str = "option idle-close-on-response";
 
-/// Name of the backend for ACME challenges. The names of apps' backends end with `_` or `:` and a number, so they cannot be the
+/// Name of the backend for ACME challenges. The names of apps' backends end with `_` and a number or contain `:`, so they cannot be the
 /// same.
 pub(crate) const ACME: &str = "acme_challenges";
+
+/// Follows the path of a request when it is looked up, so that a line of the map can match a whole path. No path contains it.
+const END_OF_PATH: char = '?';
 
 /// Precedes the digest in the file.
 const DESCRIPTION: &str = "    description drover ";
@@ -73,18 +77,20 @@ pub struct Configuration {
     pub backends: BTreeMap<String, Backend>,
     /// Ports on which HAProxy listens, or would if no other program did.
     pub ports: BTreeSet<u16>,
-    /// Errors of apps that are not served as their labels require.
+    /// Errors of apps that are not served as their routes and labels require.
     pub routing_errors: BTreeMap<AppId, Vec<RoutingError>>,
+    /// The challenges to which HAProxy responds.
+    pub(crate) challenges: Arc<Challenges>,
 }
 
 /// The instances of one port of an app.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backend {
-    /// Apps, each with the index of the port in its definition. The first app defines how requests are handled. Further ones
+    /// Apps, each with its port. The first app defines how requests are handled. Further ones
     /// belong to the same deployment group.
-    pub apps: Vec<(AppId, usize)>,
+    pub apps: Vec<(AppId, Target)>,
     /// Identifies the port across changes of the backend's name, which has its service port or its index: the app or the
-    /// deployment group, and the port's name. `None` for an unnamed port among several.
+    /// deployment group, and the port's name or the routes' host names with paths. `None` for an unnamed port among several.
     pub(crate) identity: Option<String>,
     /// Port of the edge for this backend alone.
     pub port: Option<u16>,
@@ -108,17 +114,34 @@ pub struct Instances {
 /// A port of an app while the configuration is rendered.
 struct Entry<'a> {
     app: &'a AppId,
-    /// Further apps of the same deployment group, with the index of the port.
-    group: Vec<(&'a AppId, usize)>,
-    index: usize,
-    route: Route,
+    /// Further apps of the same deployment group, with their ports.
+    group: Vec<(&'a AppId, Target)>,
+    rule: Rule,
+    /// Further routes of the app that only differ from `rule` in host name and path.
+    similar: Vec<Rule>,
     name: String,
     identity: Option<String>,
     port: Option<u16>,
     hosts: Vec<String>,
 }
 
+impl Entry<'_> {
+    fn rules(&self) -> impl Iterator<Item = &Rule> {
+        std::iter::once(&self.rule).chain(&self.similar)
+    }
+}
+
 type RoutingErrors = BTreeMap<AppId, Vec<RoutingError>>;
+
+/// What the ports for host names have in common.
+struct SharedRouting {
+    /// Path of the map from host names with paths to backends.
+    map: String,
+    /// See [`client_timeouts`].
+    timeouts: Vec<String>,
+    /// The rule that responds to the cluster's ACME challenges.
+    response: Option<String>,
+}
 
 /// Renders the configuration.
 pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -> Configuration {
@@ -145,26 +168,34 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
     }
     let map = add_file(&mut files, config, "hosts", "map", hosts);
     let timeouts = client_timeouts(&entries, &mut files, config);
+    let challenges = match config.http_port.iter().all(is_free) {
+        true => Challenges::new(services, config, &node.certificates),
+        false => Challenges::default(),
+    };
+    let response = challenges.rule(|hosts| add_file(&mut files, config, "challenges", "list", hosts));
+    let routing = SharedRouting { map, timeouts, response };
     if let Some(port) = config.http_port.filter(is_free) {
-        body.shared_frontend("http", port, config, "", &map, &timeouts);
+        body.shared_frontend("http", port, config, "", &routing);
     }
     if let Some(port) = https.filter(is_free) {
         let list = add_file(&mut files, config, "certificates", "list", certificate_list::list(&node.certificates));
-        body.shared_frontend("https", port, config, &format!(" ssl crt-list {list} alpn h2,http/1.1"), &map, &timeouts);
+        body.shared_frontend("https", port, config, &format!(" ssl crt-list {list} alpn h2,http/1.1"), &routing);
     }
     if let Some(taken) = shared.iter().find(|port| !is_free(port)) {
         for entry in entries.iter().filter(|entry| !entry.hosts.is_empty()) {
             let reason = format!("another program on this node uses port {taken}, so host names do not lead here");
-            let label = format!("HAPROXY_{}_VHOST", entry.index);
             let remedy = "stop that program, or have the operator choose another port ([edge] http_port, https_port)";
-            errors.entry(entry.app.clone()).or_default().push(RoutingError::of_label(&label, reason, remedy));
+            errors.entry(entry.app.clone()).or_default().push(entry.rule.error("VHOST", reason, remedy));
         }
     }
-    let backend = |entry: Entry<'_>| {
+    let certified = Coverage::of(&node.certificates, |certificate| !certificate.is_new);
+    let backend = |mut entry: Entry<'_>| {
+        entry.rule.hosts.extend(entry.similar.drain(..).flat_map(|rule| rule.hosts));
         let mut text = Text::default();
-        text.entry(&entry, config, https.filter(is_free));
-        let Entry { app, group, index, name, identity, port, hosts, .. } = entry;
-        let apps: Vec<_> = std::iter::once((app, index)).chain(group).map(|(app, index)| (app.clone(), index)).collect();
+        text.entry(&entry, config, https.filter(is_free), &certified);
+        let Entry { app, group, rule, name, identity, port, hosts, .. } = entry;
+        let identity = if rule.is_route() { Some(format!("{app} {}", hosts.join(" "))) } else { identity };
+        let apps: Vec<_> = std::iter::once((app, rule.target)).chain(group).map(|(app, port)| (app.clone(), port)).collect();
         let instances = Arc::new(Instances::of(services, &apps));
         (name, Backend { apps, identity, port, hosts, instances, text: text.0 })
     };
@@ -180,7 +211,7 @@ pub fn render(services: &Services, config: &EdgeConfig, node: &NodeConditions) -
     let relevant: String = texts.flat_map(|text| text.lines()).filter(|line| !line.starts_with("# app ")).collect();
     let digest = digest_of(relevant.as_bytes());
     let head = format!("{}{DESCRIPTION}{digest}\n{}", global.0, body.0);
-    Configuration { head, digest, files, backends, ports, routing_errors: errors }
+    Configuration { head, digest, files, backends, ports, routing_errors: errors, challenges: Arc::new(challenges) }
 }
 
 /// The digest in a configuration file.
@@ -202,7 +233,10 @@ impl Configuration {
     /// Updates the instances to those of `services`, if nothing else has changed since `before`, from which this was rendered.
     /// Returns whether that is the case. The result is the same as with [`render`].
     pub fn update_instances(&mut self, before: &Services, services: &Services) -> bool {
-        if !before.apps.keys().eq(services.apps.keys()) {
+        let is_same = before.subnet == services.subnet
+            && before.thumbprint == services.thumbprint
+            && before.certificates.keys().eq(services.certificates.keys());
+        if !is_same || !before.apps.keys().eq(services.apps.keys()) {
             return false;
         }
         let apps = before.apps.iter().zip(services.apps.values());
@@ -244,15 +278,15 @@ pub(crate) fn successor<'a>(
 }
 
 impl Instances {
-    fn of(services: &Services, apps: &[(AppId, usize)]) -> Self {
+    fn of(services: &Services, apps: &[(AppId, Target)]) -> Self {
         let mut instances = Self::default();
-        let services = apps.iter().filter_map(|(app, index)| Some((services.apps.get(app)?, *index)));
-        for (instance, index) in services.flat_map(|(service, index)| service.instances.values().map(move |one| (one, index))) {
-            // Port 0 means that the instance is of a version without this port.
-            let Some(port) = instance.ports.get(index).filter(|port| **port > 0) else { continue };
+        let found = apps.iter().filter_map(|(app, target)| Some((services.apps.get(app)?, *target)));
+        for (instance, target) in found.flat_map(|(service, target)| service.instances.values().map(move |one| (one, target))) {
+            // The instance may be of a version without this port.
+            let Some(address) = instance.socket(target, services.subnet.is_some()) else { continue };
             let is_ready = instance.state == InstanceState::Ready;
             let addresses = if is_ready { &mut instances.ready } else { &mut instances.not_ready };
-            addresses.insert(SocketAddr::new(instance.address, *port));
+            addresses.insert(address);
         }
         instances
     }
@@ -293,41 +327,66 @@ fn entries<'a>(
             errors.insert(app.clone(), vec![error]);
             continue;
         }
-        let Labels { mut routes, deployment, errors: mut found } = Labels::read(&service.definition);
-        routes.retain(|index, route| {
-            let rejected = operator_only(*index, route, config);
+        let Labels { mut rules, deployment, errors: mut found } = Labels::read(&service.definition);
+        rules.retain(|rule| {
+            let rejected = operator_only(rule, config);
             let is_served = rejected.is_empty();
             found.extend(rejected);
-            is_served && config.haproxy_groups.as_ref().is_none_or(|groups| !groups.is_disjoint(&route.groups))
+            is_served && config.haproxy_groups.as_ref().is_none_or(|groups| !groups.is_disjoint(&rule.groups))
         });
         if !found.is_empty() {
             errors.insert(app.clone(), found);
         }
-        apps.push((app, &service.definition.ports, routes, deployment));
+        apps.push((app, &service.definition.ports, rules, deployment));
     }
     // The oldest app of a deployment group defines the settings and the names of the backends, and all provide instances.
     apps.order_by_key(|(.., deployment)| deployment.as_ref().map(|group| group.started_at.clone()));
     let mut oldest: HashMap<String, &Vec<ServicePort>> = HashMap::new();
     let mut entries: Vec<Entry<'_>> = Vec::new();
     let mut positions: HashMap<String, usize> = HashMap::new();
-    for (app, ports, routes, deployment) in apps.into_iter().filter(|(_, _, routes, _)| !routes.is_empty()) {
+    for (app, ports, rules, deployment) in apps.into_iter().filter(|(_, _, rules, _)| !rules.is_empty()) {
         let key = deployment.map(|group| group.key(app));
-        let group = key.as_ref().map(|key| (haproxy_name(key), *oldest.entry(key.clone()).or_insert(ports)));
-        for (index, route) in routes {
-            let shared = group.as_ref().and_then(|(key, oldest)| Some(format!("{key}:{}", index_in(oldest, ports, index)?)));
-            let name = shared.unwrap_or_else(|| backend_name(app, route.service_port, config));
-            let port = ports[index].name.as_deref().or((ports.len() == 1).then_some(""));
-            let identity = port.map(|port| format!("{} {port}", key.as_deref().unwrap_or(app.as_str())));
+        let group = key.as_ref().map(|key| *oldest.entry(key.clone()).or_insert(ports));
+        for rule in rules {
+            let owner = key.as_deref().unwrap_or(app.as_str());
+            let shared = |index| group.and_then(|oldest| index_in(oldest, ports, index));
+            let (name, identity) = match rule.origin {
+                Origin::Labels(index) => {
+                    let shared = shared(index).map(|index| format!("{}:{index}", haproxy_name(owner)));
+                    let port = ports[index].name.as_deref().or((ports.len() == 1).then_some(""));
+                    (
+                        shared.unwrap_or_else(|| backend_name(app, rule.service_port, config)),
+                        port.map(|port| format!("{owner} {port}")),
+                    )
+                }
+                Origin::Route(_) => {
+                    let (owner, port) = match rule.target {
+                        Target::Number(number) => (owner, number.to_string()),
+                        Target::Declared(index) => match shared(index) {
+                            Some(index) => (owner, format!("port{index}")),
+                            None => (app.as_str(), format!("port{index}")),
+                        },
+                    };
+                    (format!("{}{port}{}", routes_prefix(owner), if rule.redirects_to_https { "" } else { "-plain" }), None)
+                }
+            };
             let position = *positions.entry(name.clone()).or_insert(entries.len());
             match entries.get_mut(position) {
-                Some(first) => first.group.push((app, index)),
+                Some(first) if first.app == app && rule.is_route() => first.similar.push(rule),
+                Some(first) => first.group.push((app, rule.target)),
                 None => {
-                    entries.push(Entry { app, group: Vec::new(), index, route, name, identity, port: None, hosts: Vec::new() })
+                    let (group, similar, hosts) = Default::default();
+                    entries.push(Entry { app, group, rule, similar, name, identity, port: None, hosts });
                 }
             }
         }
     }
     entries
+}
+
+/// The start of the names of the backends for the routes of an app or a deployment group.
+pub(crate) fn routes_prefix(owner: &str) -> String {
+    format!("{}:route-", haproxy_name(owner))
 }
 
 /// The index that the port `index` of `ports` has in the oldest app of its deployment group: that of the same name, or else the
@@ -359,19 +418,19 @@ fn haproxy_name(id: &str) -> String {
     id.trim_start_matches('/').chars().map(plain).collect()
 }
 
-/// Settings of a route that only the operator may make on this edge.
-fn operator_only(index: usize, route: &Route, config: &EdgeConfig) -> Vec<RoutingError> {
+/// Settings of a rule that only the operator may make on this edge.
+fn operator_only(rule: &Rule, config: &EdgeConfig) -> Vec<RoutingError> {
     let mut errors = Vec::new();
-    if route.certificate.is_some() && !config.permissions.certificate_paths {
-        errors.push(RoutingError::of_label(
-            &format!("HAPROXY_{index}_SSL_CERT"),
+    if rule.certificate.is_some() && !config.permissions.certificate_paths {
+        errors.push(rule.error(
+            "SSL_CERT",
             "only the operator can choose certificates",
             "give the app a host name (HAPROXY_n_VHOST), and its certificate to the edge's directory of certificates",
         ));
     }
-    if route.bind_options.is_some() && !config.permissions.bind_options {
-        errors.push(RoutingError::of_label(
-            &format!("HAPROXY_{index}_BIND_OPTIONS"),
+    if rule.bind_options.is_some() && !config.permissions.bind_options {
+        errors.push(rule.error(
+            "BIND_OPTIONS",
             "only the operator can set options of ports",
             "leave it out, or see [edge] in docs/traffic.md",
         ));
@@ -392,20 +451,20 @@ fn claim_ports(
 ) -> BTreeSet<u16> {
     let mut holders: BTreeMap<u16, &AppId> = BTreeMap::new();
     let mut wanted = BTreeSet::new();
-    for entry in entries.iter_mut() {
-        let port = entry.route.port();
+    for entry in entries.iter_mut().filter(|entry| !entry.rule.is_route()) {
+        let port = entry.rule.port();
         let error = if edge_ports.contains(&port) {
             let reason = format!("port {port} is used by the edge itself");
-            entry.route.port_error(entry.index, reason, open_ports(config))
+            entry.rule.port_error(reason, open_ports(config))
         } else if !config.ports.contains(port) {
             // An app with a host name does not need a port.
-            if !entry.route.hosts.is_empty() && entry.route.other_port.is_none() {
+            if !entry.rule.hosts.is_empty() && entry.rule.other_port.is_none() {
                 continue;
             }
             let reason = format!("port {port} is not among those that this edge may listen on");
-            entry.route.port_error(entry.index, reason, open_ports(config))
+            entry.rule.port_error(reason, open_ports(config))
         } else if let Some(holder) = holders.get(&port) {
-            entry.route.claim_error(entry.index, Claim::Port(port), holder)
+            entry.rule.claim_error(Claim::Port(port), holder)
         } else {
             holders.insert(port, entry.app);
             wanted.insert(port);
@@ -414,7 +473,7 @@ fn claim_ports(
                 continue;
             }
             let reason = format!("another program on this node uses port {port}");
-            entry.route.port_error(entry.index, reason, "stop that program, or choose another port")
+            entry.rule.port_error(reason, "stop that program, or choose another port")
         };
         errors.entry(entry.app.clone()).or_default().push(error);
     }
@@ -435,16 +494,21 @@ fn open_ports(config: &EdgeConfig) -> String {
 fn claim_hosts(entries: &mut [Entry<'_>], errors: &mut RoutingErrors) -> String {
     let mut holders: BTreeMap<String, (&AppId, String)> = BTreeMap::new();
     for entry in entries.iter_mut() {
-        for claim in entry.route.claims().filter(|claim| matches!(claim, Claim::Host(..))) {
-            let host = claim.to_string();
+        let mut hosts = Vec::new();
+        for (rule, claim) in entry.rules().flat_map(|rule| rule.claims().into_iter().map(move |claim| (rule, claim))) {
+            let host = match claim {
+                Claim::Port(_) => continue,
+                Claim::Host(..) => claim.to_string(),
+                Claim::Exact(..) => format!("{claim}{END_OF_PATH}"),
+            };
             if let Some((holder, _)) = holders.get(&host) {
-                let error = entry.route.claim_error(entry.index, claim, holder);
-                errors.entry(entry.app.clone()).or_default().push(error);
+                errors.entry(entry.app.clone()).or_default().push(rule.claim_error(claim, holder));
                 continue;
             }
             holders.insert(host.clone(), (entry.app, entry.name.clone()));
-            entry.hosts.push(host);
+            hosts.push(host);
         }
+        entry.hosts = hosts;
     }
     holders.iter().map(|(host, (_, backend))| format!("{host} {backend}\n")).collect()
 }
@@ -452,8 +516,7 @@ fn claim_hosts(entries: &mut [Entry<'_>], errors: &mut RoutingErrors) -> String 
 /// The lines with which the ports for host names allow clients the timeouts of their apps, if these are longer than the default.
 fn client_timeouts(entries: &[Entry<'_>], files: &mut BTreeMap<String, String>, config: &EdgeConfig) -> Vec<String> {
     let with_hosts = entries.iter().filter(|entry| !entry.hosts.is_empty());
-    let longer =
-        with_hosts.filter_map(|entry| Some((&entry.name, entry.route.timeout.filter(|seconds| *seconds > TIMEOUT_S)?)));
+    let longer = with_hosts.filter_map(|entry| Some((&entry.name, entry.rule.timeout.filter(|seconds| *seconds > TIMEOUT_S)?)));
     let Some(longest) = longer.clone().map(|(_, seconds)| seconds).max() else { return Vec::new() };
     let map =
         add_file(files, config, "timeouts", "map", longer.map(|(name, seconds)| format!("{name} {seconds}000\n")).collect());
@@ -478,7 +541,7 @@ fn add_file(files: &mut BTreeMap<String, String>, config: &EdgeConfig, stem: &st
 fn global(config: &EdgeConfig) -> Text {
     let mut text = Text::default();
     text.section(
-        "# Written by drover: what is changed here is lost. Apps are served as their labels say (docs/traffic.md).\nglobal",
+        "# Written by drover: what is changed here is lost. Apps are served as their routes and labels say (docs/traffic.md).\nglobal",
     );
     text.line(format_args!("log stdout format raw daemon {}", if config.log_requests { "info" } else { "notice" }));
     // Limits connections that survive a reload, such as WebSockets.
@@ -562,14 +625,18 @@ impl Text {
     }
 
     /// Adds a frontend for host names and paths.
-    fn shared_frontend(&mut self, name: &str, port: u16, config: &EdgeConfig, options: &str, map: &str, timeouts: &[String]) {
+    fn shared_frontend(&mut self, name: &str, port: u16, config: &EdgeConfig, options: &str, routing: &SharedRouting) {
+        let SharedRouting { map, timeouts, response } = routing;
         self.section(format_args!("\nfrontend {name}_{port}"));
         self.line("mode http");
         self.binds(port, config, options, Mode::Http);
         // Uses the header and not the TLS server name, because browsers use one connection for all names of a certificate.
         self.line("http-request set-var(txn.host) req.hdr(host),host_only,lower,rtrim(.)");
+        self.lines(response);
         self.line("http-request set-var(txn.path) path");
-        self.line(format_args!("http-request set-var(txn.backend) var(txn.host),concat(,txn.path),map_beg({map})"));
+        self.line(format_args!(
+            "http-request set-var(txn.backend) var(txn.host),concat(,txn.path,{END_OF_PATH}),map_beg({map})"
+        ));
         // ACME validates host names over plain HTTP.
         let challenges = config.acme_challenges.filter(|_| name == "http");
         if challenges.is_some() {
@@ -591,48 +658,46 @@ impl Text {
     }
 
     /// Adds the frontend and backend of an entry. `https` is the TLS port for host names, if it is open.
-    fn entry(&mut self, entry: &Entry<'_>, config: &EdgeConfig, https: Option<u16>) {
-        let Entry { route, name, .. } = entry;
-        self.section(format_args!("\n# app {} port {}", entry.app, entry.index));
-        if let Some(auth) = &route.auth {
+    fn entry(&mut self, entry: &Entry<'_>, config: &EdgeConfig, https: Option<u16>, certified: &Coverage<'_>) {
+        let Entry { rule, name, .. } = entry;
+        self.section(format_args!("\n# app {} {}", entry.app, rule.origin));
+        if let Some(auth) = &rule.auth {
             self.section(format_args!("userlist {name}"));
             self.line(format_args!("user {} password {}", auth.user, auth.password));
         }
-        let mode = match route.mode {
+        let mode = match rule.mode {
             Mode::Http => "http",
             Mode::Tcp => "tcp",
         };
         if let Some(port) = entry.port {
-            let certificate = route.certificate.iter().map(|path| format!(" ssl crt {path} alpn h2,http/1.1"));
-            let options: String = certificate.chain(route.bind_options.iter().map(|options| format!(" {options}"))).collect();
+            let certificate = rule.certificate.iter().map(|path| format!(" ssl crt {path} alpn h2,http/1.1"));
+            let options: String = certificate.chain(rule.bind_options.iter().map(|options| format!(" {options}"))).collect();
             self.section(format_args!("frontend port_{port}"));
             self.line(format_args!("mode {mode}"));
-            self.binds(port, config, &options, route.mode);
-            self.lines(
-                route.timeout.filter(|seconds| *seconds > TIMEOUT_S).map(|seconds| format!("timeout client {seconds}s")),
-            );
+            self.binds(port, config, &options, rule.mode);
+            self.lines(rule.timeout.filter(|seconds| *seconds > TIMEOUT_S).map(|seconds| format!("timeout client {seconds}s")));
             self.line(format_args!("default_backend {name}"));
         }
-        let defaults = if route.mode == Mode::Http { format!(" from {HTTP_DEFAULTS}") } else { String::new() };
+        let defaults = if rule.mode == Mode::Http { format!(" from {HTTP_DEFAULTS}") } else { String::new() };
         self.section(format_args!("backend {name}{defaults}"));
         // Logs changes of servers. Frontends only log requests if configured, because that costs a fifth of HAProxy's CPU time.
         self.line("log global");
         self.line(format_args!("mode {mode}"));
-        self.line(format_args!("balance {}", route.balance));
-        for network in &route.networks {
+        self.line(format_args!("balance {}", rule.balance));
+        for network in &rule.networks {
             self.line(format_args!("acl allowed src {network}"));
         }
-        match route.mode {
+        match rule.mode {
             Mode::Http => {
-                self.lines(route.timeout.map(|seconds| format!("timeout server {seconds}s")));
+                self.lines(rule.timeout.map(|seconds| format!("timeout server {seconds}s")));
                 // A timeout for responses must not close a quiet WebSocket earlier than the default does.
-                let tunnel = route.timeout.filter(|seconds| *seconds > TUNNEL_TIMEOUT_S);
+                let tunnel = rule.timeout.filter(|seconds| *seconds > TUNNEL_TIMEOUT_S);
                 self.lines(tunnel.map(|seconds| format!("timeout tunnel {seconds}s")));
-                self.lines(http::rules(name, route, config, https));
+                self.lines(http::rules(name, rule, config, https, certified));
             }
             Mode::Tcp => {
-                self.lines(route.timeout.map(|seconds| format!("timeout tunnel {seconds}s")));
-                self.lines((!route.networks.is_empty()).then_some("tcp-request content reject unless allowed"));
+                self.lines(rule.timeout.map(|seconds| format!("timeout tunnel {seconds}s")));
+                self.lines((!rule.networks.is_empty()).then_some("tcp-request content reject unless allowed"));
             }
         }
     }

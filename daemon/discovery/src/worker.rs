@@ -146,6 +146,13 @@ impl Worker {
         (commands, backends, lacks_servers)
     }
 
+    /// The addresses of all servers, each with the name of its backend.
+    pub(crate) fn addresses(&self) -> impl Iterator<Item = (&str, SocketAddr)> {
+        self.backends
+            .iter()
+            .flat_map(|(name, loaded)| loaded.servers.iter().filter_map(|server| Some((name.as_str(), server.address?))))
+    }
+
     /// Returns the addresses that have connections.
     pub(crate) async fn busy(&self, addresses: &BTreeSet<SocketAddr>) -> io::Result<BTreeSet<SocketAddr>> {
         let mut servers = Vec::new();

@@ -67,6 +67,7 @@ fn certificate(directory: &Path, file: &str, names: &[&str], is_valid: bool) -> 
         names: names.into_iter().collect(),
         is_ecdsa: true,
         is_valid,
+        ..Certificate::default()
     }
 }
 

@@ -1,11 +1,12 @@
 //! Checks that apps do not request the routes of other apps. A host name with a path prefix, and a port on which edges listen,
-//! belong to the app that requested them first.
+//! belong to the app that requested them first. Several top-level groups only use a host name if all its routes are shared.
 
 use super::overlay::Overlay;
 use crate::app::App;
 use crate::ids::AppId;
+use crate::network::Scope;
 use crate::ordered::Collect;
-use crate::services::labels::{Claim, Labels};
+use crate::services::labels::{Claim, Labels, Rule};
 use crate::services::{RoutingError, ServiceDefinition};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,17 +19,19 @@ pub(super) fn errors(apps: &Overlay<'_>) -> BTreeMap<AppId, Vec<RoutingError>> {
     let before = |id: &AppId| apps.state.apps.get(id).map(|record| read(&record.app)).unwrap_or_default();
     let changed = apps.after.iter().filter_map(|(id, to)| Some((id, read(to.as_ref()?), before(id))));
     let changed: Vec<(&AppId, Labels, Labels)> = changed.collect();
-    let (mut kept, mut requested) = (Vec::new(), Vec::new());
+    let (mut kept, mut requested, mut new_hosts) = (Vec::new(), Vec::new(), Vec::new());
     for (id, now, before) in &changed {
-        let before: BTreeSet<Claim<'_>> = before.claims().map(|(_, claim)| claim).collect_set();
-        for (index, claim) in now.claims() {
-            match before.contains(&claim) {
-                true => kept.push((claim, *id, now)),
-                false => requested.push((*id, now, index, claim)),
+        let had: BTreeSet<Claim<'_>> = before.claims().map(|(_, claim)| claim.key()).collect_set();
+        for (rule, claim) in now.claims() {
+            match had.contains(&claim.key()) {
+                true => kept.push((claim.key(), *id, now)),
+                false => requested.push((*id, now, rule, claim.key())),
             }
         }
+        let had: BTreeSet<(&str, bool)> = hosts(before).map(|(rule, host)| (host, rule.is_shared)).collect_set();
+        new_hosts.extend(hosts(now).filter(|(rule, host)| !had.contains(&(*host, rule.is_shared))).map(|new| (*id, new)));
     }
-    if requested.is_empty() {
+    if requested.is_empty() && new_hosts.is_empty() {
         return BTreeMap::new();
     }
     let positions: BTreeMap<Claim<'_>, usize> =
@@ -41,21 +44,54 @@ pub(super) fn errors(apps: &Overlay<'_>) -> BTreeMap<AppId, Vec<RoutingError>> {
     for (claim, id, labels) in kept {
         holder_of(claim, id, labels);
     }
+    let mut users: Users<'_> = new_hosts.iter().map(|(_, (_, host))| (*host, Vec::new())).collect_map();
     for record in apps.state.apps.values().filter(|record| !apps.after.contains_key(&record.app.id)) {
         let labels = read(&record.app);
         for (_, claim) in labels.claims() {
-            holder_of(claim, &record.app.id, &labels);
+            holder_of(claim.key(), &record.app.id, &labels);
         }
+        add_user(&mut users, &record.app.id, &labels);
+    }
+    for (id, now, _) in &changed {
+        add_user(&mut users, id, now);
     }
     let mut errors: BTreeMap<AppId, Vec<RoutingError>> = BTreeMap::new();
-    for (id, labels, index, claim) in requested {
+    for (id, labels, rule, claim) in requested {
         let holder =
             holder_of(claim, id, labels).filter(|(holder, of)| *holder != id && (of.is_none() || *of != group(id, labels)));
         if let Some((holder, _)) = holder {
-            errors.entry(id.clone()).or_default().push(labels.routes[&index].claim_error(index, claim, holder));
+            errors.entry(id.clone()).or_default().push(rule.claim_error(claim, holder));
         }
     }
+    for (id, (rule, host)) in new_hosts {
+        let zone = Scope::of_app(id);
+        let is_excluded =
+            |(user, is_shared): &&(&AppId, bool)| !(*is_shared && rule.is_shared) && Scope::of_app(user).zone() != zone.zone();
+        if let Some((user, _)) = users[host].iter().find(is_excluded) {
+            let reason = format!("{host} is used by {user}, of another top-level group");
+            let error =
+                rule.error("VHOST", reason, "choose another host name, or set shared = true in all routes with this one");
+            errors.entry(id.clone()).or_default().push(error);
+        }
+    }
+    errors.values_mut().for_each(Vec::dedup);
     errors
+}
+
+/// The apps that have a host name, and whether they share it with other top-level groups.
+type Users<'a> = BTreeMap<&'a str, Vec<(&'a AppId, bool)>>;
+
+/// Adds an app to those of its host names that `users` has.
+fn add_user<'a>(users: &mut Users<'a>, id: &'a AppId, labels: &Labels) {
+    for (rule, host) in hosts(labels) {
+        if let Some(users) = users.get_mut(host) {
+            users.push((id, rule.is_shared));
+        }
+    }
+}
+
+fn hosts(labels: &Labels) -> impl Iterator<Item = (&Rule, &str)> {
+    labels.rules.iter().flat_map(|rule| rule.hosts.iter().map(move |host| (rule, host.as_str())))
 }
 
 fn group(id: &AppId, labels: &Labels) -> Option<String> {

@@ -366,6 +366,39 @@ fn host_names_and_ports_belong_to_the_first_app() {
 }
 
 #[test]
+fn routes_and_labels_compete_for_host_names_and_only_shared_ones_cross_groups() {
+    use crate::route::Route;
+    let routed = |id: &str, host: &str, path: &str, shared| App {
+        routes: vec![Route { path: path.into(), shared, ..Route::new(host.into()) }],
+        ..with_ports(app(id), &[0])
+    };
+    let state = state_with([
+        routed("/shop/web", "shop.org", "/api", false),
+        routed("/wiki/web", "all.org", "/wiki", true),
+        routed("/blog/web", "all.org", "/blog", true),
+        served("/old/web old.org/a"),
+    ]);
+    for (app, expect) in [
+        (routed("/shop/new", "shop.org", "/", false), ""),
+        (routed("/shop/new", "shop.org", "/api", false), "/routes/0/host: shop.org/api belongs to /shop/web"),
+        (served("/shop/new shop.org/api/"), "/labels/HAPROXY_0_VHOST: shop.org/api/ belongs to /shop/web"),
+        (routed("/old/new", "old.org", "/a", false), "/routes/0/host: old.org/a belongs to /old/web"),
+        (routed("/x/new", "shop.org", "/api/login", true), "/routes/0/host: shop.org is used by /shop/web, of another"),
+        (served("/x/new shop.org/x"), "/labels/HAPROXY_0_VHOST: shop.org is used by /shop/web"),
+        (routed("/x/new", "all.org", "/x", true), ""),
+        (routed("/x/new", "old.org", "/x", true), ""),
+        (routed("/x/new", "old.org", "/x", false), "old.org is used by /old/web"),
+        (routed("/wiki/web", "all.org", "/wiki", false), "all.org is used by /blog/web"),
+    ] {
+        let errors = match plan(&state, request([put(app)], "d")) {
+            Err(ChangeError::Taken(errors)) => errors.values().flatten().map(ToString::to_string).collect(),
+            other => other.map(|_| Vec::new()).unwrap(),
+        };
+        assert!(errors.concat().contains(expect) && errors.len() == usize::from(!expect.is_empty()), "{expect}: {errors:?}");
+    }
+}
+
+#[test]
 fn of_two_concurrent_requests_one_must_be_planned_again() {
     let mut state = state_with([]);
     let [first, second] = ["/b x.org", "/a x.org"].map(|text| plan(&state, request([put(served(text))], text)).unwrap());

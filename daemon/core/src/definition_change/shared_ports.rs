@@ -5,7 +5,7 @@ use crate::app::App;
 use crate::ids::AppId;
 use crate::ordered::Collect;
 use crate::services::ServiceDefinition;
-use crate::services::labels::Labels;
+use crate::services::labels::{Labels, Origin};
 use crate::state::{AppChange, ClusterState};
 use std::collections::BTreeMap;
 
@@ -63,7 +63,7 @@ fn conflict(port: Port<'_>, other: Port<'_>) -> Option<String> {
     }
     let [(is_moved, group), (is_other_moved, other_group)] = both.map(|(app, index)| {
         let labels = Labels::read(&ServiceDefinition::of(app));
-        let is_moved = labels.routes.get(&index).is_some_and(|route| route.port() != number);
+        let is_moved = labels.rules.iter().any(|rule| rule.origin == Origin::Labels(index) && rule.port() != number);
         (is_moved, labels.deployment.map(|group| group.key(&app.id)))
     });
     let is_intended = is_moved || is_other_moved || (group.is_some() && group == other_group);

@@ -1,5 +1,5 @@
 //! marathon-lb's labels: `HAPROXY_GROUP`, and `HAPROXY_n_…` for the app's nth port, counted from 0. They are parsed when an app
-//! is written, and by each edge.
+//! is written, and by each edge. The result are [rules](Rule), also for the app's routes, which take the settings of their port.
 //!
 //! Each value may only contain the characters that it needs, so that no value can become a directive of HAProxy. A port
 //! whose labels have an error is not served at all, because the invalid label may be an access restriction.
@@ -7,18 +7,18 @@
 //! Settings of an edge are not known here: the groups (`HAPROXY_GROUP`) that it serves, the ports that it may open, and the
 //! labels that its operator allows.
 
-use super::{RoutingError, ServiceDefinition, ServicePort};
+use super::{RoutingError, ServiceDefinition, ServicePort, Target};
 use crate::ids::AppId;
 use crate::ordered::Collect;
 use crate::route::is_of_path;
-use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::ops::Bound;
 use values::{ValueError, auth, boolean, host, list, path, port, prefix, seconds};
 
+pub use rule::{Claim, InstanceProtocol, Mode, Origin, Rule};
 pub use values::{Auth, network};
 
+mod rule;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -44,8 +44,8 @@ const OF_SCRIPTS: [&str; 5] =
 /// The parsed labels of an app.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Labels {
-    /// Routes of the ports that are served, by index.
-    pub routes: BTreeMap<usize, Route>,
+    /// The rules of its routes, and then those of the ports that are served.
+    pub rules: Vec<Rule>,
     /// The blue-green deployment to which it belongs.
     pub deployment: Option<DeploymentGroup>,
     /// All errors.
@@ -59,79 +59,6 @@ pub struct DeploymentGroup {
     pub name: String,
     /// When this app was deployed, as text that sorts by time. The oldest app determines how all are served.
     pub started_at: String,
-}
-
-/// HAProxy's mode.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mode {
-    /// HTTP.
-    Http,
-    /// Plain TCP.
-    Tcp,
-}
-
-/// Protocol of an instance.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum InstanceProtocol {
-    /// HTTP/1.1.
-    #[default]
-    Http,
-    /// HTTP/1.1 or HTTP/2 over TLS. The certificate is not verified, because instances are reached by address.
-    Https,
-    /// HTTP/2 without TLS, as is common for gRPC within a cluster.
-    H2,
-}
-
-/// How a port is served.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Route {
-    /// The service port. 0 if none is assigned yet.
-    pub service_port: u16,
-    /// Port to listen on instead of the service port.
-    pub other_port: Option<u16>,
-    /// Its groups (`HAPROXY_GROUP`). An edge serves it if the edge serves one of them, or all groups.
-    pub groups: BTreeSet<String>,
-    /// HTTP or TCP.
-    pub mode: Mode,
-    /// Host names, in lower case.
-    pub hosts: BTreeSet<String>,
-    /// Path prefixes on the hosts. Never empty: `/` matches all paths.
-    pub paths: BTreeSet<String>,
-    /// Load balancing algorithm.
-    pub balance: &'static str,
-    /// Protocol of its instances.
-    pub protocol: InstanceProtocol,
-    /// Seconds without data after which a response times out. `None`: the edge's default.
-    pub timeout: Option<u32>,
-    /// Whether a client stays with one instance.
-    pub is_sticky: bool,
-    /// Whether plain HTTP is redirected to HTTPS.
-    pub redirects_to_https: bool,
-    /// Whether responses have an HSTS header.
-    pub has_hsts: bool,
-    /// Basic authentication.
-    pub auth: Option<Auth>,
-    /// Networks that may connect. Empty: all.
-    pub networks: BTreeSet<String>,
-    /// Prefix that is removed from request paths.
-    pub strip: Option<String>,
-    /// Prefix that is added to the paths of the app's redirects.
-    pub prepend: Option<String>,
-    /// Target of a redirect from `/`.
-    pub home: Option<String>,
-    /// File with key and certificates. The edge's operator must allow this label.
-    pub certificate: Option<String>,
-    /// Options of HAProxy's `bind`. The edge's operator must allow this label.
-    pub bind_options: Option<String>,
-}
-
-/// Something that only one app may use.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Claim<'a> {
-    /// A port of the edges.
-    Port(u16),
-    /// A host name with a path prefix.
-    Host(&'a str, &'a str),
 }
 
 /// The labels of a port: full names and values, by the part after the port's index.
@@ -170,33 +97,50 @@ impl Labels {
                 }
             }
         }
-        let mut routes = BTreeMap::new();
+        let groups = groups(group.unwrap_or_default());
+        let (mut of_ports, mut settings) = (Vec::new(), Vec::new());
         for (index, (port, labels)) in service.ports.iter().zip(labels_by_port).enumerate() {
+            let is_routed = service.routes.iter().any(|route| route.target == Target::Declared(index));
             // Without a group for the whole app, only ports with a label are served.
-            if group.is_none() && labels.is_empty() {
+            let is_served = group.is_some() || !labels.is_empty();
+            if !is_served && !is_routed {
                 continue;
             }
-            match route(port, group, &labels) {
+            let read =
+                rule(Rule::new(Origin::Labels(index), Target::Declared(index), groups.clone()), port, is_routed, &labels);
+            settings.extend(read.as_ref().ok().filter(|_| is_routed).map(|(rule, _)| rule.clone()));
+            match read {
                 // The port is disabled.
-                Ok(None) => {}
+                Ok((_, false)) => {}
                 _ if !port.tcp => errors.extend(
                     labels
                         .values()
                         .map(|(label, _)| RoutingError::of_label(label, IS_UDP, "leave it out, or change the port's protocol")),
                 ),
-                Ok(Some(route)) if !affects_all_ports => drop(routes.insert(index, route)),
-                Ok(_) => {}
+                Ok((rule, true)) => of_ports.extend(is_served.then_some(rule)),
                 Err(found) => errors.extend(found),
             }
         }
-        remove_conflicts(&mut routes, &mut errors);
+        let mut rules = Vec::new();
+        for (index, route) in service.routes.iter().enumerate() {
+            let settings = match route.target {
+                Target::Declared(_) => settings.iter().find(|rule| rule.target == route.target).cloned(),
+                Target::Number(_) => Some(Rule::new(Origin::Route(index), route.target, groups.clone())),
+            };
+            rules.extend(settings.map(|settings| settings.for_route(index, &route.route)));
+        }
+        rules.append(&mut of_ports);
+        if affects_all_ports {
+            rules.clear();
+        }
+        remove_conflicts(&mut rules, &mut errors);
         let deployment = deployment.map(|name| DeploymentGroup { name, started_at: started_at.to_owned() });
-        Self { routes, deployment, errors }
+        Self { rules, deployment, errors }
     }
 
-    /// What this app claims for itself, with the index of the port.
-    pub fn claims(&self) -> impl Iterator<Item = (usize, Claim<'_>)> {
-        self.routes.iter().flat_map(|(index, route)| route.claims().map(move |claim| (*index, claim)))
+    /// What this app claims for itself.
+    pub fn claims(&self) -> impl Iterator<Item = (&Rule, Claim<'_>)> {
+        self.rules.iter().flat_map(|rule| rule.claims().into_iter().map(move |claim| (rule, claim)))
     }
 }
 
@@ -207,49 +151,6 @@ impl DeploymentGroup {
     pub fn key(&self, app: &AppId) -> String {
         let (folder, name) = app.as_str().rsplit_once('/').unwrap_or_default();
         format!("{folder}/{}:{}", name.split('-').next().unwrap_or_default(), self.name)
-    }
-}
-
-impl Route {
-    /// The port of the edges that only this app uses.
-    pub fn port(&self) -> u16 {
-        self.other_port.unwrap_or(self.service_port)
-    }
-
-    /// What this route claims for itself.
-    pub fn claims(&self) -> impl Iterator<Item = Claim<'_>> {
-        let hosts = self.hosts.iter().flat_map(|host| self.paths.iter().map(move |path| Claim::Host(host, path)));
-        let port = Some(self.port()).filter(|port| *port > 0);
-        port.map(Claim::Port).into_iter().chain(hosts)
-    }
-
-    /// The error that the app's port `index` cannot use this port of the edges.
-    pub fn port_error(&self, index: usize, reason: impl Into<String>, remedy: impl Into<String>) -> RoutingError {
-        match self.other_port {
-            Some(_) => RoutingError::of_label(&format!("{PREFIX}{index}_PORT"), reason, remedy),
-            None => RoutingError::of_port(index, reason, remedy),
-        }
-    }
-
-    /// The error that the app's port `index` cannot use `claim`, because it belongs to `holder`.
-    pub fn claim_error(&self, index: usize, claim: Claim<'_>, holder: impl fmt::Display) -> RoutingError {
-        let reason = format!("{claim} belongs to {holder}");
-        match claim {
-            Claim::Port(_) => self.port_error(index, reason, format!("choose another port (HAPROXY_{index}_PORT)")),
-            Claim::Host(..) => {
-                let remedy = format!("choose another host name, or another path (HAPROXY_{index}_PATH)");
-                RoutingError::of_label(&format!("{PREFIX}{index}_VHOST"), reason, remedy)
-            }
-        }
-    }
-}
-
-impl fmt::Display for Claim<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Port(port) => write!(f, "port {port}"),
-            Self::Host(host, path) => write!(f, "{host}{path}"),
-        }
     }
 }
 
@@ -270,30 +171,35 @@ pub fn is_accepted(error: &RoutingError) -> bool {
     [IS_TEMPLATE, IS_UDP].contains(&error.reason.as_str())
 }
 
-/// Removes routes that claim the same as another port of the app, and those that exceed the limit on host names.
-fn remove_conflicts(routes: &mut BTreeMap<usize, Route>, errors: &mut Vec<RoutingError>) {
-    let mut total = 0;
-    let mut wrong: LiteMap<usize, Vec<RoutingError>> = LiteMap::new();
-    let mut holders = BTreeMap::new();
-    for (index, route) in routes.iter() {
-        let combinations = route.hosts.len() * route.paths.len();
+/// Whether the app's nth port has a label of its own.
+pub(super) fn has_labels(labels: &BTreeMap<String, String>, index: usize) -> bool {
+    let prefix = format!("{PREFIX}{index}_");
+    haproxy(labels).any(|(label, _)| label.starts_with(&prefix))
+}
+
+/// Removes the rules of ports that claim the same as another rule of the app, and those that exceed the limit on host names.
+/// Routes are compared with each other when they are written.
+fn remove_conflicts(rules: &mut Vec<Rule>, errors: &mut Vec<RoutingError>) {
+    let (mut total, mut wrong, mut holders) = (0, Vec::new(), BTreeMap::new());
+    for rule in rules.iter() {
+        let combinations = rule.hosts.len() * rule.paths.len();
         if total + combinations > HOSTS_MAX {
             let remedy = format!("an app can have {HOSTS_MAX} combinations at most: split it");
-            let label = format!("{PREFIX}{index}_VHOST");
-            wrong.insert(*index, vec![RoutingError::of_label(&label, "has too many host names with too many paths", remedy)]);
+            errors.push(rule.error("VHOST", "has too many host names with too many paths", remedy));
+            wrong.push(rule.origin);
             continue;
         }
         total += combinations;
-        for claim in route.claims() {
-            let holder = *holders.entry(claim).or_insert(*index);
-            if holder != *index {
-                let error = route.claim_error(*index, claim, format_args!("port {holder} of this app"));
-                wrong.entry(*index).or_default().push(error);
+        for claim in rule.claims() {
+            let holder = *holders.entry(claim.key()).or_insert(rule.origin);
+            if holder != rule.origin && !rule.is_route() {
+                errors.push(rule.claim_error(claim, &format_args!("{holder} of this app")));
+                wrong.push(rule.origin);
             }
         }
     }
-    routes.retain(|index, _| !wrong.contains_key(index));
-    errors.extend(wrong.into_iter().flat_map(|(_, errors)| errors));
+    wrong.dedup();
+    rules.retain(|rule| !wrong.contains(&rule.origin));
 }
 
 fn unknown_label(label: &str) -> RoutingError {
@@ -302,51 +208,39 @@ fn unknown_label(label: &str) -> RoutingError {
     RoutingError::of_label(label, reason, "docs/traffic.md lists the available labels")
 }
 
-/// Parses the labels of a port. `None`: the port is disabled.
-fn route(port: &ServicePort, group: Option<&str>, labels: &PortLabels<'_>) -> Result<Option<Route>, Vec<RoutingError>> {
-    let mut route = Route {
-        service_port: port.port,
-        other_port: None,
-        groups: groups(group.unwrap_or_default()),
-        mode: if labels.contains_key("VHOST") || port.has_http_check { Mode::Http } else { Mode::Tcp },
-        hosts: BTreeSet::new(),
-        paths: BTreeSet::new(),
-        balance: ALGORITHMS[0],
-        protocol: InstanceProtocol::Http,
-        timeout: None,
-        is_sticky: false,
-        redirects_to_https: false,
-        has_hsts: false,
-        auth: None,
-        networks: BTreeSet::new(),
-        strip: None,
-        prepend: None,
-        home: None,
-        certificate: None,
-        bind_options: None,
-    };
+/// Applies the labels of a port to the defaults. Also returns whether the port is enabled.
+fn rule(
+    mut rule: Rule,
+    port: &ServicePort,
+    is_routed: bool,
+    labels: &PortLabels<'_>,
+) -> Result<(Rule, bool), Vec<RoutingError>> {
+    rule.service_port = port.port;
+    if !(labels.contains_key("VHOST") || port.has_http_check || is_routed) {
+        rule.mode = Mode::Tcp;
+    }
     let (mut is_enabled, mut errors) = (true, Vec::new());
     for (name, (label, value)) in labels {
-        match apply_label(&mut route, &mut is_enabled, name, value.trim()) {
+        match apply_label(&mut rule, &mut is_enabled, name, value.trim()) {
             Ok(true) => {}
             Ok(false) => errors.push(unknown_label(label)),
             Err(ValueError(reason, remedy)) => errors.push(RoutingError::of_label(label, reason, remedy)),
         }
     }
     let label = |name: &str| labels.get(name).map_or(name, |(label, _)| *label).to_owned();
-    if route.mode == Mode::Tcp {
+    if rule.mode == Mode::Tcp {
         let http_only = [
-            ("VHOST", !route.hosts.is_empty()),
-            ("PATH", !route.paths.is_empty()),
-            ("BALANCE", route.balance == "uri"),
-            ("INSTANCE_PROTOCOL", route.protocol != InstanceProtocol::Http),
-            ("STICKY", route.is_sticky),
-            ("REDIRECT_TO_HTTPS", route.redirects_to_https),
-            ("USE_HSTS", route.has_hsts),
-            ("AUTH", route.auth.is_some()),
-            ("HTTP_BACKEND_PROXYPASS_PATH", route.strip.is_some()),
-            ("HTTP_BACKEND_REVPROXY_PATH", route.prepend.is_some()),
-            ("HTTP_BACKEND_REDIR", route.home.is_some()),
+            ("VHOST", !rule.hosts.is_empty()),
+            ("PATH", !rule.paths.is_empty()),
+            ("BALANCE", rule.balance == "uri"),
+            ("INSTANCE_PROTOCOL", rule.protocol != InstanceProtocol::Http),
+            ("STICKY", rule.is_sticky),
+            ("REDIRECT_TO_HTTPS", rule.redirects_to_https),
+            ("USE_HSTS", rule.has_hsts),
+            ("AUTH", rule.auth.is_some()),
+            ("HTTP_BACKEND_PROXYPASS_PATH", rule.strip.is_some()),
+            ("HTTP_BACKEND_REVPROXY_PATH", rule.prepend.is_some()),
+            ("HTTP_BACKEND_REDIR", rule.home.is_some()),
         ];
         for (name, _) in http_only.into_iter().filter(|(_, is_set)| *is_set) {
             errors.push(RoutingError::of_label(
@@ -358,7 +252,7 @@ fn route(port: &ServicePort, group: Option<&str>, labels: &PortLabels<'_>) -> Re
     }
     // An invalid host name has its own error.
     if labels.get("VHOST").is_none_or(|(_, hosts)| hosts.trim().is_empty()) {
-        let needs_host = [("PATH", !route.paths.is_empty()), ("REDIRECT_TO_HTTPS", route.redirects_to_https)];
+        let needs_host = [("PATH", !rule.paths.is_empty()), ("REDIRECT_TO_HTTPS", rule.redirects_to_https)];
         for (name, _) in needs_host.into_iter().filter(|(_, is_set)| *is_set) {
             errors.push(RoutingError::of_label(
                 &label(name),
@@ -367,24 +261,24 @@ fn route(port: &ServicePort, group: Option<&str>, labels: &PortLabels<'_>) -> Re
             ));
         }
     }
-    if route.paths.is_empty() {
-        route.paths.insert("/".to_owned());
+    if rule.paths.is_empty() {
+        rule.paths.insert("/".to_owned());
     }
-    if errors.is_empty() { Ok(is_enabled.then_some(route)) } else { Err(errors) }
+    if errors.is_empty() { Ok((rule, is_enabled)) } else { Err(errors) }
 }
 
 /// Applies a label. `Ok(false)`: the label is unknown.
-fn apply_label(route: &mut Route, is_enabled: &mut bool, name: &str, value: &str) -> Result<bool, ValueError> {
+fn apply_label(rule: &mut Rule, is_enabled: &mut bool, name: &str, value: &str) -> Result<bool, ValueError> {
     match name {
         // Not needed: the longest path comes first, and drover checks the health.
         "BACKEND_WEIGHT" | "BACKEND_HEALTHCHECK_PORT_INDEX" => {}
-        "GROUP" => route.groups = groups(value),
+        "GROUP" => rule.groups = groups(value),
         "ENABLED" => *is_enabled = boolean(value)?,
-        "VHOST" => route.hosts = list(value, host)?,
-        "PATH" => route.paths = list(value, path)?,
-        "PORT" => route.other_port = Some(port(value)?),
+        "VHOST" => rule.hosts = list(value, host)?,
+        "PATH" => rule.paths = list(value, path)?,
+        "PORT" => rule.other_port = Some(port(value)?),
         "MODE" => {
-            route.mode = match value {
+            rule.mode = match value {
                 "http" => Mode::Http,
                 "tcp" => Mode::Tcp,
                 _ => return Err(ValueError::new(format!("{value:?} is not a mode"), "use http or tcp")),
@@ -392,34 +286,34 @@ fn apply_label(route: &mut Route, is_enabled: &mut bool, name: &str, value: &str
         }
         "BALANCE" => {
             let known = ALGORITHMS.into_iter().find(|known| *known == value);
-            route.balance = known.ok_or_else(|| {
+            rule.balance = known.ok_or_else(|| {
                 ValueError::new(format!("{value:?} cannot be chosen"), format!("use one of {}", ALGORITHMS.join(", ")))
             })?;
         }
         "INSTANCE_PROTOCOL" => {
-            route.protocol = match value {
+            rule.protocol = match value {
                 "http" => InstanceProtocol::Http,
                 "https" => InstanceProtocol::Https,
                 "h2" => InstanceProtocol::H2,
                 _ => return Err(ValueError::new(format!("{value:?} is not a protocol"), "use http, https or h2")),
             }
         }
-        "TIMEOUT" => route.timeout = Some(seconds(value)?),
-        "STICKY" => route.is_sticky = boolean(value)?,
-        "REDIRECT_TO_HTTPS" => route.redirects_to_https = boolean(value)?,
-        "USE_HSTS" => route.has_hsts = boolean(value)?,
-        "AUTH" => route.auth = Some(auth(value)?),
+        "TIMEOUT" => rule.timeout = Some(seconds(value)?),
+        "STICKY" => rule.is_sticky = boolean(value)?,
+        "REDIRECT_TO_HTTPS" => rule.redirects_to_https = boolean(value)?,
+        "USE_HSTS" => rule.has_hsts = boolean(value)?,
+        "AUTH" => rule.auth = Some(auth(value)?),
         "BACKEND_NETWORK_ALLOWED_ACL" => {
-            route.networks = list(value, |network| {
+            rule.networks = list(value, |network| {
                 self::network(network).map_err(|reason| ValueError::new(reason, "use addresses or networks such as 10.0.0.0/8"))
             })?;
-            if route.networks.is_empty() {
+            if rule.networks.is_empty() {
                 return Err(ValueError::new("names no network", "name those that may connect, or leave the label out for all"));
             }
         }
-        "HTTP_BACKEND_PROXYPASS_PATH" => route.strip = Some(prefix(value)?),
-        "HTTP_BACKEND_REVPROXY_PATH" => route.prepend = Some(prefix(value)?),
-        "HTTP_BACKEND_REDIR" => route.home = Some(path(value)?),
+        "HTTP_BACKEND_PROXYPASS_PATH" => rule.strip = Some(prefix(value)?),
+        "HTTP_BACKEND_REVPROXY_PATH" => rule.prepend = Some(prefix(value)?),
+        "HTTP_BACKEND_REDIR" => rule.home = Some(path(value)?),
         "SSL_CERT" => {
             let is_plain = value.starts_with('/') && value.bytes().all(is_of_path);
             if !is_plain {
@@ -428,7 +322,7 @@ fn apply_label(route: &mut Route, is_enabled: &mut bool, name: &str, value: &str
                     "name a file with key and certificates",
                 ));
             }
-            route.certificate = Some(value.to_owned());
+            rule.certificate = Some(value.to_owned());
         }
         "BIND_OPTIONS" => {
             // Operators only allow this label to trusted authors. A mistake must still not affect other lines.
@@ -439,7 +333,7 @@ fn apply_label(route: &mut Route, is_enabled: &mut bool, name: &str, value: &str
                     "write options as in HAProxy's manual",
                 ));
             }
-            route.bind_options = Some(value.to_owned());
+            rule.bind_options = Some(value.to_owned());
         }
         "BIND_ADDR" => {
             return Err(ValueError::new(

@@ -1,11 +1,11 @@
 //! What the [routes](crate::route) of an app mean: the ports to which they lead, and the host names that need a certificate.
 
-use super::labels::Labels;
+use super::labels::{Labels, has_labels};
 use super::{RoutingError, ServiceDefinition, Target};
 use crate::app::App;
 use crate::container::Network;
 use crate::ordered::Collect;
-use crate::route::{Route, RoutePort, can_be_certified};
+use crate::route::{Route, RoutePort};
 use std::collections::BTreeSet;
 
 /// The errors of an app's routes that their fields alone do not show: a port that the app lacks, a redirect without HTTPS, and
@@ -30,9 +30,10 @@ pub fn route_errors(app: &App) -> Vec<RoutingError> {
 /// The host names of an app that get a certificate if the cluster orders any: those of its routes with `https`, and those of
 /// its labels.
 pub fn certified_hosts(app: &App) -> BTreeSet<String> {
-    let of_labels = Labels::read(&ServiceDefinition::of(app)).routes.into_values().flat_map(|route| route.hosts);
+    let rules = Labels::read(&ServiceDefinition::of(app)).rules;
+    let of_labels = rules.into_iter().filter(|rule| !rule.is_route()).flat_map(|rule| rule.hosts);
     let of_routes = app.routes.iter().filter(|route| route.https).map(|route| route.host.clone());
-    of_labels.chain(of_routes).filter(|host| can_be_certified(host)).collect_set()
+    of_labels.chain(of_routes).collect_set()
 }
 
 /// The port of `app` that a route means; otherwise the reason and the remedy.
@@ -57,10 +58,23 @@ pub(super) fn target(app: &App, route: &Route) -> Result<Target, (String, &'stat
             .iter()
             .position(|mapping| mapping.container_port == *number && mapping.protocols().any(|name| name == "tcp"))
             .ok_or_else(|| (format!("no TCP port of the node leads to port {number} on the bridge"), "declare that port"))?,
-        (Some(RoutePort::Number(number)), _) => return Ok(Target::Number(*number)),
+        (Some(RoutePort::Number(number)), _) => match declared(app, *number) {
+            // The labels of the port may restrict access to it.
+            Some(index) if has_labels(&app.labels, index) => index,
+            _ => return Ok(Target::Number(*number)),
+        },
     };
     match app.ports.get(index).is_some_and(|port| port.protocol.contains("tcp")) {
         true => Ok(Target::Declared(index)),
         false => Err(("is a port for UDP only".to_owned(), "name a port for TCP")),
     }
+}
+
+/// The index of the declared TCP port on which the program listens under this number.
+fn declared(app: &App, number: u16) -> Option<usize> {
+    let inner = |index: usize| match app.mappings().get(index) {
+        Some(mapping) => Some(mapping.container_port),
+        None => app.require_ports.then_some(app.ports[index].port),
+    };
+    (0..app.ports.len()).find(|index| inner(*index) == Some(number) && app.ports[*index].protocol.contains("tcp"))
 }

@@ -3,9 +3,10 @@
 //! The rules of [`forwarding`] run first. They set `txn.secure` if the client uses TLS, and `txn.forwarded` if a load balancer
 //! has named the client's protocol. `txn.host` is only set on the ports for host names.
 
+use crate::certificate_list::Coverage;
 use crate::config::EdgeConfig;
 use crate::files::digest_of;
-use drover_core::services::labels::{InstanceProtocol, Route};
+use drover_core::services::labels::{InstanceProtocol, Rule};
 
 /// Networks whose load balancers are trusted, unless the operator names others.
 const PRIVATE_NETWORKS: [&str; 7] =
@@ -55,10 +56,11 @@ pub(super) fn forwarding(config: &EdgeConfig) -> Vec<String> {
     lines
 }
 
-/// The rules of the backend `name`. `https` is the TLS port for host names, if it is open.
-pub(super) fn rules(name: &str, route: &Route, config: &EdgeConfig, https: Option<u16>) -> Vec<String> {
+/// The rules of the backend `name`. `https` is the TLS port for host names, if it is open, and `certified` has the names for which
+/// clients can use it.
+pub(super) fn rules(name: &str, rule: &Rule, config: &EdgeConfig, https: Option<u16>, certified: &Coverage<'_>) -> Vec<String> {
     let mut lines = Vec::new();
-    match route.protocol {
+    match rule.protocol {
         InstanceProtocol::Http => {}
         // The health check only tests whether the node responds.
         InstanceProtocol::Https => lines.push("default-server ssl verify none alpn h2,http/1.1 no-check-ssl".to_owned()),
@@ -67,33 +69,41 @@ pub(super) fn rules(name: &str, route: &Route, config: &EdgeConfig, https: Optio
     // An instance may close a connection while a request is being sent on it.
     lines.push("retry-on conn-failure empty-response".to_owned());
     lines.push("http-request disable-l7-retry unless { method GET HEAD OPTIONS }".to_owned());
-    if !route.networks.is_empty() {
+    if !rule.networks.is_empty() {
         lines.push("http-request deny unless allowed".to_owned());
     }
-    if route.redirects_to_https {
+    if rule.redirects_to_https && rule.is_route() {
+        // A route is served over plain HTTP until its host name has a certificate.
+        let hosts: Vec<&String> = rule.hosts.iter().filter(|host| https.is_some() && certified.get(host).is_some()).collect();
+        if !hosts.is_empty() {
+            lines.extend(hosts.iter().map(|host| format!("acl certified var(txn.host) -m str {host}")));
+            lines.extend(redirect_to_https(config, https).into_iter().map(|line| line + " certified"));
+        }
+        lines.extend(redirect_to_https(config, None));
+    } else if rule.redirects_to_https {
         lines.extend(redirect_to_https(config, https));
     }
-    if let Some(auth) = &route.auth {
+    if let Some(auth) = &rule.auth {
         lines.push(format!("http-request auth realm \"{}\" unless {{ http_auth({name}) }}", auth.realm));
     }
-    if let Some(home) = route.home.as_ref().filter(|home| *home != "/") {
+    if let Some(home) = rule.home.as_ref().filter(|home| *home != "/") {
         lines.push(format!("http-request redirect location {home} code 301 if {{ path / }}"));
     }
-    if let Some(strip) = &route.strip {
+    if let Some(strip) = &rule.strip {
         // In the other order, `/shop/shop` would lose the prefix twice.
         lines.push(format!("http-request set-path / if {{ path {strip} }}"));
         lines.push(format!("http-request set-path %[path,bytes({})] if {{ path_beg {strip}/ }}", strip.len()));
     }
-    if let Some(prefix) = &route.prepend {
-        lines.extend(prefix_redirects(route, prefix, https));
+    if let Some(prefix) = &rule.prepend {
+        lines.extend(prefix_redirects(rule, prefix, https));
     }
-    if route.has_hsts {
+    if rule.has_hsts {
         lines.push(
             "http-after-response set-header Strict-Transport-Security max-age=15768000 if { var(txn.secure) -m found }"
                 .to_owned(),
         );
     }
-    if route.is_sticky {
+    if rule.is_sticky {
         lines.extend(sticky(name));
     }
     lines
@@ -122,7 +132,7 @@ fn redirect_to_https(config: &EdgeConfig, https: Option<u16>) -> Vec<String> {
 ///
 /// A redirect to the host of the request becomes relative, because the app may not know the client's protocol and port. One to
 /// another of its host names, or from HTTP to HTTPS, keeps its origin: without that it would be a loop.
-fn prefix_redirects(route: &Route, prefix: &str, https: Option<u16>) -> Vec<String> {
+fn prefix_redirects(rule: &Rule, prefix: &str, https: Option<u16>) -> Vec<String> {
     let location = "res.fhdr(location)";
     let pattern = prefix.replace('.', "[.]").replace('+', "[+]");
     let mut lines = vec![
@@ -134,7 +144,7 @@ fn prefix_redirects(route: &Route, prefix: &str, https: Option<u16>) -> Vec<Stri
         "acl same_host var(txn.target),strcmp(txn.authority) -m int eq 0".to_owned(),
         "acl same_host var(txn.target),strcmp(txn.name) -m int eq 0".to_owned(),
     ];
-    for host in &route.hosts {
+    for host in &rule.hosts {
         let with_port = https.map(|port| format!(" {host}:{port}")).unwrap_or_default();
         lines.push(format!("acl own_host var(txn.target) -m str {host}{with_port}"));
     }

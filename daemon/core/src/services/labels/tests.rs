@@ -1,4 +1,6 @@
 use super::*;
+use crate::route::Route;
+use crate::services::ServiceRoute;
 
 fn read(labels: &[(&str, &str)]) -> Labels {
     let port = |port| ServicePort { port, name: None, tcp: true, udp: false, has_http_check: false, labels: BTreeMap::new() };
@@ -7,8 +9,9 @@ fn read(labels: &[(&str, &str)]) -> Labels {
 }
 
 fn check(labels: &[(&str, &str)], expect: &str) {
-    let Labels { routes, errors, .. } = read(labels);
-    let served = format!("serves {:?}", routes.keys().collect::<Vec<_>>());
+    let Labels { rules, errors, .. } = read(labels);
+    let served: Vec<String> = rules.iter().map(|rule| rule.origin.to_string().replace("port ", "")).collect();
+    let served = format!("serves [{}]", served.join(", "));
     let actual = errors.iter().map(ToString::to_string).chain([served]).collect::<Vec<_>>().join("\n");
     assert!(actual.contains(expect), "{labels:?}: {actual}");
 }
@@ -24,7 +27,7 @@ fn which_ports_are_served() {
     check(&[("HAPROXY_GROUP", "external"), ("HAPROXY_1_AUTH", "x")], "serves [0]");
     check(&[("HAPROXY_GROUP", "external"), ("HAPROXY_AUTH", "x")], "serves []");
     let groups = |labels: &[(&str, &str)]| -> Vec<String> {
-        read(labels).routes.values().map(|route| route.groups.iter().cloned().collect::<Vec<_>>().join("+")).collect()
+        read(labels).rules.iter().map(|rule| rule.groups.iter().cloned().collect::<Vec<_>>().join("+")).collect()
     };
     assert_eq!(groups(&[("HAPROXY_GROUP", "external, inner"), ("HAPROXY_1_GROUP", "inner")]), ["external+inner", "inner"]);
     assert_eq!(groups(&[("HAPROXY_0_VHOST", "a.example.org")]), [""]);
@@ -47,6 +50,30 @@ fn two_ports_of_an_app_cannot_request_the_same() {
 }
 
 #[test]
+fn a_route_has_the_settings_of_its_port() {
+    let read = |labels: &[(&str, &str)]| {
+        let port =
+            ServicePort { port: 10_000, name: None, tcp: true, udp: false, has_http_check: false, labels: BTreeMap::new() };
+        let route =
+            |path: &str, target| ServiceRoute { route: Route { path: path.into(), ..Route::new("a.org".into()) }, target };
+        let routes = vec![route("/api", Target::Declared(0)), route("/", Target::Number(80))];
+        let labels = labels.iter().map(|(name, value)| (format!("HAPROXY_{name}"), (*value).to_owned())).collect();
+        let Labels { rules, errors, .. } = Labels::read(&ServiceDefinition { labels, ports: vec![port], routes });
+        let rules = rules.iter().map(|rule| format!("{} {} {}", rule.origin, rule.port(), rule.is_sticky));
+        rules.chain(errors.into_iter().map(|error| error.reason)).collect::<Vec<_>>().join(", ")
+    };
+    assert_eq!(read(&[]), "route 0 0 false, route 1 0 false");
+    assert_eq!(read(&[("0_STICKY", "true")]), "route 0 0 true, route 1 0 false, port 0 10000 true");
+    assert_eq!(read(&[("0_STICKY", "true"), ("0_ENABLED", "false")]), "route 0 0 true, route 1 0 false");
+    assert_eq!(read(&[("0_AUTH", "x")]), "route 1 0 false, does not have three parts");
+    assert_eq!(read(&[("AUTH", "x")]), "is not known");
+    for path in ["/api", "/api/"] {
+        let expect = format!("route 0 0 false, route 1 0 false, a.org{path} belongs to route 0 of this app");
+        assert_eq!(read(&[("0_VHOST", "a.org"), ("0_PATH", path)]), expect);
+    }
+}
+
+#[test]
 fn labels_of_a_udp_port_are_errors_unless_they_disable_it() {
     let port = |tcp| ServicePort { port: 10_000, name: None, tcp, udp: !tcp, has_http_check: false, labels: BTreeMap::new() };
     for (name, value, expect) in [
@@ -60,7 +87,7 @@ fn labels_of_a_udp_port_are_errors_unless_they_disable_it() {
             ports: vec![port(true), port(false)],
             routes: Vec::new(),
         });
-        assert_eq!((read.routes.len(), read.routes.contains_key(&0)), (1, true), "{name}");
+        assert_eq!((read.rules.len(), read.rules[0].origin), (1, Origin::Labels(0)), "{name}");
         let errors: Vec<String> = read.errors.iter().map(|error| format!("{}: {}", error.path, error.reason)).collect();
         assert_eq!(errors, expect, "{name}");
     }

@@ -4,7 +4,7 @@ use drover_api::drover::NotServed;
 use drover_core::app::App;
 use drover_core::ids::AgentId;
 use drover_core::ordered::Collect;
-use drover_core::services::labels::{Labels, Route};
+use drover_core::services::labels::{Labels, Origin, Rule};
 use drover_core::services::{EdgeReport, RoutingError, ServiceDefinition};
 use drover_core::state::ClusterState;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +17,7 @@ pub(in crate::http::drover) fn routing_errors(
 ) -> Vec<NotServed> {
     let host = |edge: &AgentId| state.agents.get(edge).map_or_else(|| edge.to_string(), |agent| agent.info.host.clone());
     let labels = Labels::read(&ServiceDefinition::of(app));
-    let without_edge = labels.routes.iter().filter_map(|(index, route)| no_edge_for(*index, route, edges, &host));
+    let without_edge = labels.rules.iter().filter_map(|rule| no_edge_for(rule, edges, &host));
     let found_here = without_edge.chain(labels.errors);
     let mut errors: BTreeMap<RoutingError, Vec<String>> = found_here.map(|error| (error, Vec::new())).collect_map();
     for (edge, report) in edges {
@@ -29,18 +29,18 @@ pub(in crate::http::drover) fn routing_errors(
     errors.into_iter().map(line).collect()
 }
 
-/// An error if no edge serves a port that has labels for visitors: the cluster has no edge, or none of the port's groups.
-fn no_edge_for(
-    index: usize,
-    route: &Route,
-    edges: &[(&AgentId, &EdgeReport)],
-    host: &dyn Fn(&AgentId) -> String,
-) -> Option<RoutingError> {
+/// An error if no edge serves a rule: the cluster has no edge, or none of the rule's groups.
+fn no_edge_for(rule: &Rule, edges: &[(&AgentId, &EdgeReport)], host: &dyn Fn(&AgentId) -> String) -> Option<RoutingError> {
+    let error = |reason: String, remedy: String| match rule.origin {
+        Origin::Labels(index) => RoutingError::of_port(index, reason, remedy),
+        Origin::Route(index) => RoutingError::of_route(index, "host", reason, remedy),
+    };
     if edges.is_empty() {
+        let means = if rule.is_route() { "routes" } else { "labels" };
         let remedy = "make a node an edge, see docs/traffic.md";
-        return Some(RoutingError::of_port(index, "the cluster has no edge, so its labels lead no visitors here", remedy));
+        return Some(error(format!("the cluster has no edge, so its {means} lead no visitors here"), remedy.to_owned()));
     }
-    let serves = |groups: &Option<BTreeSet<String>>| groups.as_ref().is_none_or(|groups| !groups.is_disjoint(&route.groups));
+    let serves = |groups: &Option<BTreeSet<String>>| groups.as_ref().is_none_or(|groups| !groups.is_disjoint(&rule.groups));
     if edges.iter().any(|(_, report)| serves(&report.haproxy_groups)) {
         return None;
     }
@@ -48,12 +48,12 @@ fn no_edge_for(
     let served = edges.iter().map(|(edge, report)| {
         format!("{} serves {}", host(edge), report.haproxy_groups.as_ref().map(list).unwrap_or_default())
     });
-    let message = match route.groups.is_empty() {
+    let message = match rule.groups.is_empty() {
         true => "it is in no group, and every edge serves only some".to_owned(),
-        false => format!("no edge serves the group {}", list(&route.groups)),
+        false => format!("no edge serves the group {}", list(&rule.groups)),
     };
     let remedy = format!("set HAPROXY_GROUP to a group that an edge serves: {}", served.collect::<Vec<_>>().join("; "));
-    Some(RoutingError::of_port(index, message, remedy))
+    Some(error(message, remedy))
 }
 
 #[cfg(test)]

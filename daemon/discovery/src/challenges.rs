@@ -1,0 +1,59 @@
+//! Responds to the HTTP-01 challenges of ACME (RFC 8555, 8.3) for the certificates that the cluster orders.
+//!
+//! The response is the token of the request with the thumbprint of the cluster's account. So no edge needs to know an order, and
+//! it does not matter which one the authority reaches. The response proves nothing for any other account.
+
+use crate::certificate_list::{Certificate, Coverage};
+use crate::config::EdgeConfig;
+use drover_core::certificate::CertificateReport;
+use drover_core::ordered::Collect;
+use drover_core::services::Services;
+use std::collections::BTreeSet;
+
+/// The challenges to which an edge responds.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Challenges {
+    thumbprint: Option<String>,
+    hosts: BTreeSet<String>,
+}
+
+impl Challenges {
+    /// All of the cluster's, except those of names whose certificate the operator renews with another client.
+    pub(crate) fn new(services: &Services, config: &EdgeConfig, certificates: &[Certificate]) -> Self {
+        let is_plain = |text: &&String| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+        let Some(thumbprint) = services.thumbprint.as_ref().filter(is_plain) else { return Self::default() };
+        let supplied = Coverage::supplied(certificates);
+        let hosts =
+            services.certificates.keys().filter(|host| config.acme_challenges.is_none() || supplied.get(host).is_none());
+        Self { thumbprint: Some(thumbprint.clone()), hosts: hosts.cloned().collect_set() }
+    }
+
+    /// The rule of a frontend that has set `txn.host`. `add_file` stores the list of host names, and returns its path.
+    pub(crate) fn rule(&self, add_file: impl FnOnce(String) -> String) -> Option<String> {
+        let thumbprint = self.thumbprint.as_ref().filter(|_| !self.hosts.is_empty())?;
+        let hosts = add_file(self.hosts.iter().map(|host| format!("{host}\n")).collect());
+        // A token has at least 128 bits, in base64url.
+        Some(format!(
+            "http-request return status 200 content-type text/plain lf-string %[path,field(4,/)].{thumbprint} \
+             if {{ path_reg '^/[.]well-known/acme-challenge/[A-Za-z0-9_-]{{22,256}}$' }} {{ var(txn.host) -m str -f {hosts} }}"
+        ))
+    }
+
+    /// The report of an edge whose HAProxy responds to these challenges, and has these certificates.
+    pub(crate) fn report(&self, services: &Services, certificates: &[Certificate]) -> CertificateReport {
+        let mut report = CertificateReport { thumbprint: self.thumbprint.clone(), ..CertificateReport::default() };
+        if services.certificates.is_empty() {
+            return report;
+        }
+        let supplied = Coverage::supplied(certificates);
+        for (host, version) in services.certificates.iter() {
+            if *version == 0 && self.hosts.contains(host) {
+                report.awaited.insert(host.clone());
+            }
+            if let Some(validity) = supplied.get(host).and_then(|certificate| certificate.validity) {
+                report.supplied.insert(host.clone(), validity);
+            }
+        }
+        report
+    }
+}
