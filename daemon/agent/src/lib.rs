@@ -44,6 +44,7 @@ mod api_listener;
 mod background;
 mod bridge;
 mod clock;
+mod certificates;
 mod config;
 mod contents;
 mod devices;
@@ -85,6 +86,7 @@ mod volumes;
 
 pub use api_listener::API_SOCKET;
 pub use bridge::{BridgeConfig, BridgeSettings, CONNECTIONS, NodeBridge, of_stopped_containers};
+pub use certificates::certificates_directory;
 pub use config::{AgentConfig, ApiListen, Limits, MetricsListen, ResourceOverrides};
 pub use downloads::DownloadsConfig;
 pub use drover_core::sandbox::Manager;
@@ -198,6 +200,7 @@ pub fn run(
         let helpers_guard = stop_helpers.clone().drop_guard();
         let learned = LearnedMasters::open(&config.data_dir.join("agent"));
         let masters = config.masters.iter().chain(&credentials.identity.peers).cloned().collect();
+        let of_edge = nodes.clone().filter(|_| is_edge);
         let network = network::Network::start(&config.network, id.clone(), &facts, nodes.clone());
         let address = address::follow(config.address, masters, learned.subscribe(), nodes, stop_helpers.clone()).await;
         let info = AgentInfo {
@@ -240,6 +243,7 @@ pub fn run(
         let session = session::start(credentials, masters, learned, info, services, line_bytes_max, stop_helpers.clone());
         let service_copy =
             service_copy.map(|copy| background::spawn(copy.run(session.to_leader.clone(), session.leader_address.clone())));
+        certificates::start(&config.data_dir, of_edge, session.streams.clone(), stop_helpers.clone());
         if let Some(listener) = api_socket {
             background::spawn(api_listener::run(listener, session.streams.clone(), stop_helpers.clone()));
         }

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
 use drover_core::ids::{AppId, TaskId};
-use drover_core::services::{InstanceState, RoutingError, Service, ServiceInstance, ServicePort, Services};
+use drover_core::services::{InstanceState, RoutingError, Service, ServiceInstance, ServicePort, Services, Target};
 use drover_discovery::{Certificate, Configuration, EdgeConfig, LabelPermissions, NodeConditions, render};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
@@ -224,7 +224,11 @@ fn what_the_operator_decides_closes_a_port_that_asks_for_it() {
     let check = |config: &EdgeConfig, labels: &[(&str, &str)], served: &[usize], expect: &str| {
         let services = services(&[("/web", &[10_000, 10_001], labels, &[])]);
         let made = render(&services, config, &NodeConditions::default());
-        assert_eq!(made.backends.values().map(|backend| backend.apps[0].1).collect::<Vec<_>>(), served, "{labels:?}");
+        assert_eq!(
+            made.backends.values().map(|backend| backend.apps[0].1).collect::<Vec<_>>(),
+            served.iter().map(|index| Target::Declared(*index)).collect::<Vec<_>>(),
+            "{labels:?}"
+        );
         assert!(routing_errors(&made).concat().contains(expect), "{labels:?}: {:?}", routing_errors(&made));
     };
     let group = ("HAPROXY_GROUP", "external");

@@ -53,7 +53,9 @@ impl Running {
             ready.push(receiver);
             let (services, current) = watch::channel(ServicesRevision::default());
             let needs_services = config.edge.is_some() || config.dns.is_some() || agent.network.is_enabled;
-            let applied = start_edge(config.edge, current.clone(), shutdown, &mut roles);
+            let managed_certificates = Some(drover_agent::certificates_directory(&agent.data_dir));
+            let edge = config.edge.map(|edge| EdgeConfig { managed_certificates, ..edge });
+            let applied = start_edge(edge, current.clone(), shutdown, &mut roles);
             let api_socket = sockets.remove(drover_agent::API_SOCKET);
             let executor_socket = sockets.remove(drover_agent::EXECUTOR_SOCKET);
             match config.dns {
