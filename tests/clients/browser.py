@@ -78,6 +78,8 @@ def main() -> None:
                 page.keep_data("/shop/db")
             with step("a job without a schedule gets a notifier and a limit, and the notifier is tested"):
                 page.notify("by-hand")
+            with step("an app moves to the cluster network and gets a route, and the network is tested"):
+                page.route("/shop/front")
             with step("HTML in logs and definitions is displayed as text"):
                 page.read_hostile()
             with step("every screen is accessible"), cluster.subscribe("render") as framework:
@@ -416,6 +418,24 @@ class Page:
         page.get_by_role("link", name="Its log").click()
         expect(page.locator(".log")).to_contain_text("test")
 
+    def route(self, app: str) -> None:
+        self.cluster.ask("PUT", f"/v2/apps{app}", {"cmd": "exec python3 -m http.server 8000", "cpus": 0.05, "mem": 64, "portDefinitions": []})
+        self.cluster.wait_for("the deployment", lambda: self.cluster.is_settled(app))
+        page = self.open(f"edit{app}")
+        page.get_by_role("combobox", name="Network").select_option("cluster")
+        page.get_by_label("Also reachable from").fill("/reports")
+        page.get_by_label("Routes").fill("shop.example.org port=8000")
+        page.get_by_role("button", name="Deploy", exact=True).click()
+        expect(page.locator("main")).to_contain_text(re.compile(r"from /shop and /reports.*https://shop\.example\.org/ to port 8000", re.DOTALL))
+        expect(page.locator("#certificates")).to_contain_text("shop.example.org")
+        self.cluster.wait_for("the deployment", lambda: self.cluster.is_settled(app))
+        task = next(task for task in self.cluster.ask("GET", f"/drover/v1/tasks?app={app}")["tasks"] if "clusterAddress" in task)
+        expect(self.open(f"tasks/{task['id']}").locator("main")).to_contain_text(task["clusterAddress"])
+        page.get_by_role("link", name="cluster network").click()
+        expect(page.get_by_role("heading", level=1)).to_have_text("1 task has an address on the cluster network")
+        page.get_by_role("button", name="Test from node to node").click()
+        expect(page.locator("main")).to_contain_text("6 of 6 paths")
+
     def delete_data(self, app: str) -> None:
         self.cluster.ask("DELETE", f"/v2/apps{app}")
         page = self.open("volumes")
@@ -436,7 +456,7 @@ class Page:
         screens = ["", "apps", "apps/shop/web", "apps/shop/api", "apps/batch/ml", "edit/shop/db", "new", "jobs", "jobs/fetch", "jobs/fetch/edit", "new-job", "graph"]
         screens += ["jobs/backup", "jobs/extract?range=month&result=failed", "jobs?range=hour", "jobs?range=week"]
         screens += ["events", "tasks", f"tasks/{task['id']}", "nodes", f"nodes/{task['node']}", "frameworks", f"frameworks/{framework}", "settings"]
-        screens += ["volumes", f"volumes/{self.cluster.ask('GET', '/drover/v1/volumes')['volumes'][0]['id']}", "secrets", "notifiers", "network"]
+        screens += ["volumes", f"volumes/{self.cluster.ask('GET', '/drover/v1/volumes')['volumes'][0]['id']}", "secrets", "notifiers", "network", "apps/shop/front"]
         problems = []
         for screen in screens:
             page = self.open(screen)

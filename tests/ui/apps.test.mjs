@@ -15,11 +15,11 @@ test("deleting apps affects their host names and the apps that depend on them", 
   const all = [
     { id: "/shop/web", labels: { HAPROXY_0_VHOST: "shop.example", OWNER: "me" }, dependencies: ["/shop/db"] },
     { id: "/shop/db" },
-    { id: "/mail", dependencies: ["/shop/db"] },
+    { id: "/mail", dependencies: ["/shop/db"], routes: [{ host: "mail.example", path: "/" }, { host: "shop.example", path: "/mail" }] },
   ];
   assert.deepEqual(consequencesOf(all.slice(0, 2), all), ["shop.example is no longer served", "/mail depends on it"]);
   assert.deepEqual(consequencesOf(all.slice(1, 2), all), ["/shop/web depends on it", "/mail depends on it"]);
-  assert.deepEqual(consequencesOf(all.slice(2), all), []);
+  assert.deepEqual(consequencesOf(all.slice(2), all), ["mail.example is no longer served", "shop.example/mail is no longer served"]);
 });
 
 test("an app that depends on a group depends on the apps in it", () => {

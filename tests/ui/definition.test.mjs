@@ -54,12 +54,14 @@ test("a field can parse its own text and keeps everything else", () => {
     healthChecks: [{ protocol: "HTTP", path: "/health", intervalSeconds: 5 }], upgradeStrategy: { minimumHealthCapacity: 0.75, maximumOverCapacity: 0 },
     constraints: [["zone", "GROUP_BY", "3"], ["rack", "UNIQUE"], ["disk", "LIKE", "ssd.*"]], taskKillGracePeriodSeconds: 10,
     resourceLimits: { cpus: "unlimited", mem: 1024 }, notify: ["ops", "mail"], fetch: [{ uri: "https://a.example/x?a=b", extract: false, executable: true, cache: true, destPath: "bin/x=1", sha256: "ab" }],
+    networks: [{ mode: "container", name: "cluster" }], reachableFrom: ["/reports", "role:ml"],
+    routes: [{ host: "a.example", path: "/", port: 8000, https: true, redirect: true }, { host: "b.example", path: "/x", portIndex: 0, https: false, redirect: false, shared: true }],
     user: "shop", container: { docker: { image: "shop:1", forcePullImage: true }, volumes: [{ containerPath: "/data", hostPath: "/srv/a", mode: "RO" }] },
   };
   const other = {
     instances: 1, cpus: 2, mem: 64.5, cmd: "exec y", env: { C: "3", PIN: { secret: "pin" } }, volumes: [{ name: "x", path: "/x", size: "10G" }], labels: { HAPROXY_0_VHOST: "c.example" }, dependencies: [], portDefinitions: [{ port: 7, protocol: "tcp" }],
     healthChecks: [{ protocol: "TCP" }], upgradeStrategy: { minimumHealthCapacity: 0, maximumOverCapacity: 0.125 }, constraints: [["rack", "GROUP_BY"], ["zone", "IS", "a"]], taskKillGracePeriodSeconds: 60,
-    resourceLimits: { cpus: 2.5 }, fetch: [{ uri: "/srv/a.tar" }],
+    resourceLimits: { cpus: 2.5 }, fetch: [{ uri: "/srv/a.tar" }], routes: [{ host: "c.example", port: "http", redirect: false }],
     container: { docker: { image: "shop:2" }, volumes: [{ containerPath: "/data", hostPath: "/srv/b", mode: "RW" }] },
   };
   const sorted = (/** @type {any} */ value) => ({ ...value, constraints: [...value.constraints].sort() });
@@ -87,8 +89,21 @@ test("the ports of a container on a bridge are only edited as JSON", () => {
   assert.deepEqual([{ portMappings: [] }, { docker: {} }].map((container) => field("ports")?.fits?.({ container })), [false, true]);
 });
 
+test("an app keeps its ports when it leaves the cluster network, and only there are they edited in place of mappings", () => {
+  const mapping = { containerPort: 0, hostPort: 0, name: "http", protocol: "tcp", servicePort: 10004 };
+  const app = { networks: [{ mode: "container" }], container: { type: "MESOS", portMappings: [mapping] } };
+  assert.deepEqual([field("ports")?.fits?.(app), field("ports")?.show(app), Boolean(field("writes", app))], [true, "http:10004", true]);
+  assert.deepEqual(changeOf(app, field("ports")?.read("", app)).body, { container: { type: "MESOS", portMappings: [] } });
+  assert.deepEqual(field("network")?.read("host", app), { networks: [{ mode: "host" }], portDefinitions: [{ name: "http", protocol: "tcp", port: 10004 }] });
+  assert.equal(field("ports")?.fits?.({ ...app, container: { portMappings: [{ ...mapping, containerPort: 80 }] } }), false);
+});
+
+test("an image puts a new app on the cluster network, and no other", () => {
+  assert.deepEqual([{}, { networks: [{ mode: "host" }] }].map((app) => field("network")?.show(field("image")?.read("shop:1", app))), ["cluster", "host"]);
+});
+
 test("invalid input is an error", () => {
-  for (const [id, text] of [["instances", "four"], ["instances", "1.5"], ["cpus", "0,5"], ["env", "A 1"], ["secret-env", "/key"], ["volumes", "/data"], ["volumes", "data:/data 10G"], ["ports", "a_b"], ["health", "health"], ["only", "zone"], ["mem-limit", "2G"], ["fetch", "https://a.example/x sha265=ab"], ["minimumHealthCapacity", "101"]]) {
+  for (const [id, text] of [["instances", "four"], ["instances", "1.5"], ["cpus", "0,5"], ["env", "A 1"], ["secret-env", "/key"], ["volumes", "/data"], ["volumes", "data:/data 10G"], ["ports", "a_b"], ["health", "health"], ["routes", "https://a.example"], ["routes", "a.example 8000"], ["only", "zone"], ["mem-limit", "2G"], ["fetch", "https://a.example/x sha265=ab"], ["minimumHealthCapacity", "101"]]) {
     assert.throws(() => field(id)?.read(text, {}), (/** @type {any} */ error) => /^must be/.test(error), `${id}: ${text}`);
   }
   assert.deepEqual(field("health")?.read("/up", {}), { healthChecks: [{ protocol: "HTTP", path: "/up" }] });
@@ -111,6 +126,6 @@ test("an app has an image with volumes, or writable paths", () => {
   const app = field("image")?.read("postgres:17", {});
   assert.deepEqual(field("mounts", app)?.read("/srv/db:/data", app).container, { docker: { image: "postgres:17" }, volumes: [{ containerPath: "/data", hostPath: "/srv/db", mode: "RW" }] });
   assert.throws(() => field("mounts", app)?.read("/srv/db", app));
-  assert.deepEqual(field("image")?.read("", app), {});
+  assert.deepEqual(field("image")?.read("", app), { networks: app.networks });
   assert.deepEqual(field("writes")?.read("/srv/a", { unit: { Nice: "5" } }), { unit: { Nice: "5", ReadWritePaths: "/srv/a" } });
 });

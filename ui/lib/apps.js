@@ -2,7 +2,8 @@
 // Functions about apps that several screens use.
 
 import { pathTo, request } from "./api.js";
-import { count, shell } from "./format.js";
+import { networkOf } from "./definition.js";
+import { count, list, shell } from "./format.js";
 import { status } from "./live.js";
 import { href } from "./router.js";
 
@@ -20,8 +21,10 @@ export function crumbsOf(id, isGroup) {
 }
 
 /** The main facts of a definition: name, value and note. @param {Api["MarathonApp"]} app @returns {[string, string, string?][]} */
-export function factsOf({ id, cmd, args, user, container, portDefinitions, unit }) {
-  const hasPort = portDefinitions?.length || container?.portMappings?.length;
+export function factsOf(app) {
+  const { id, cmd, args, user, container, portDefinitions, unit, routes = [], reachableFrom = [] } = app;
+  const isOnCluster = networkOf(app) === "cluster", hasName = isOnCluster || portDefinitions?.length || container?.portMappings?.length;
+  const group = id.match(/^\/[^/]+(?=\/)/)?.[0] ?? "the apps directly below /";
   const facts = [
     ["Image", container?.docker?.image],
     ["Command", cmd || args?.map(shell).join(" ")],
@@ -30,7 +33,10 @@ export function factsOf({ id, cmd, args, user, container, portDefinitions, unit 
       // A relative path is the name of one of Marathon's persistent volumes.
       ["Mount", hostPath, `${hostPath?.startsWith("/") ? "on its node" : "a volume"}, ${mode === "RW" ? "writable" : "read-only"} as ${containerPath}`]),
     ["Writes", unit?.ReadWritePaths, "on its node"],
-    ["DNS name", hasPort && `${id.split("/").filter(Boolean).reverse().join(".")}.drover.internal`, "with the default [dns] domain"],
+    ["Network", isOnCluster && "cluster", reachableFrom.includes("/") ? "reachable from all tasks" : `reachable from ${list([group, ...reachableFrom])}`],
+    ...routes.map(({ host, path, port, portIndex = 0, https, redirect }) =>
+      ["Route", `${https ? "https" : "http"}://${host}${path}`, `to ${port === undefined ? `$PORT${portIndex}` : `port ${port}`}${https && !redirect ? ", also with HTTP" : ""}`]),
+    ["DNS name", hasName && `${id.split("/").filter(Boolean).reverse().join(".")}.drover.internal`, "with the default [dns] domain"],
   ];
   return /** @type {[string, string, string?][]} */ (facts.filter(([, text]) => text));
 }
@@ -55,10 +61,11 @@ export function consequencesOf(taken, all) {
   const ids = new Set(taken.map(({ id }) => id));
   const labels = taken.flatMap((app) => Object.entries(app.labels ?? {}));
   const hosts = labels.filter(([label]) => /^HAPROXY_\d+_VHOST$/.test(label)).flatMap(([, hosts]) => hosts.split(/[\s,]+/).filter(Boolean));
+  const routed = taken.flatMap(({ routes = [] }) => routes.map(({ host, path }) => host + path.replace(/^\/$/, "")));
   const isTaken = (/** @type {string} */ dependency) => ids.has(dependency) || taken.some(({ id }) => isIn(id, dependency));
   const dependents = all.filter((app) => !ids.has(app.id) && app.dependencies?.some(isTaken)).map(({ id }) => id);
   return [
-    ...few([...new Set(hosts)], (host) => `${host} is no longer served`, (more) => `${count(more, "more host name is", "more host names are")} no longer served`),
+    ...few([...new Set([...routed, ...hosts])], (host) => `${host} is no longer served`, (more) => `${count(more, "more host name is", "more host names are")} no longer served`),
     ...few(dependents, (id) => `${id} depends on it`, (more) => `${count(more, "more app depends", "more apps depend")} on it`),
   ];
 }

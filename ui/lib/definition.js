@@ -20,6 +20,16 @@ export const secretOf = ({ secret }, definition) => definition.secrets?.[secret]
 export const downloadsOf = ({ fetch = [], uris = [] }) => (fetch.length ? fetch : uris.map((/** @type {string} */ uri) => ({ uri })))
   .map((/** @type {any} */ { output_file, outputFile, ...download }) => ({ ...download, destPath: download.destPath ?? outputFile ?? output_file }));
 
+/** The names of networks in Marathon's `networks`, and in the `network` of a container. @type {Record<string, string>} */
+const NETWORKS = { container: "cluster", "container/bridge": "bridge", host: "host", USER: "cluster", BRIDGE: "bridge", HOST: "host", NONE: "none" };
+
+/** The network of an app or a job, whichever member names it. @param {Definition} definition @returns {string} */
+export const networkOf = ({ network, networks, container, image }) =>
+  network ?? NETWORKS[container?.docker?.network ?? container?.network ?? (networks?.[0] && (networks[0].mode ?? "container"))] ?? (image ? "cluster" : "host");
+
+/** Whether an app has an image. On the cluster network, one without also has a `container`, for its ports. @param {Definition} app */
+export const hasImage = ({ container, image }) => Boolean(container?.docker || image);
+
 const isObject = (/** @type {any} */ value) => typeof value === "object" && value !== null && !Array.isArray(value);
 
 /** Whether two values are equal. @param {any} a @param {any} b @returns {boolean} */

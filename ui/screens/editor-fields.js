@@ -2,7 +2,7 @@
 // The most common fields of an app, some of which a job has too. Each converts a part of the definition to text and back. Parts that a field does not know are kept.
 
 import { count, number, period } from "../lib/format.js";
-import { downloadsOf, secretOf } from "../lib/definition.js";
+import { downloadsOf, hasImage, networkOf, secretOf } from "../lib/definition.js";
 
 /** @typedef {import("../lib/definition.js").Definition} Definition */
 
@@ -108,7 +108,7 @@ const COMMAND = {
   show: (app) => app.cmd ?? "",
   read: (text, app) => set(app, "cmd", text),
   fits: (app) => !String(app.cmd ?? "").includes("\n"),
-  hint: (app) => (app.cmd ? "" : app.container ? "none: that of the image" : "a shell command, such as exec python3 -m http.server $PORT0"),
+  hint: (app) => (app.cmd ? "" : hasImage(app) ? "none: that of the image" : "a shell command, such as exec python3 -m http.server $PORT0"),
 };
 
 /** @type {Field} */
@@ -118,9 +118,11 @@ const IMAGE = {
   read: (text, app) => {
     // Volumes and port mappings stay while the user replaces the name.
     const isNeeded = text.trim() || app.container?.volumes?.length || app.container?.portMappings?.length;
-    return set(app, "container", isNeeded ? { ...app.container, docker: { ...app.container?.docker, image: text.trim() } } : undefined);
+    // Only a new app names no network. With an image it gets the cluster network, as in a file.
+    const placed = !text.trim() || app.container || app.networks ? app : APP_NETWORK.read("cluster", app);
+    return set(placed, "container", isNeeded ? { ...app.container, docker: { ...app.container?.docker, image: text.trim() } } : undefined);
   },
-  hint: (app) => (app.container ? "" : "none: a program of the node; example: postgres:17"),
+  hint: (app) => (hasImage(app) ? "" : "none: a program of the node; example: postgres:17"),
 };
 
 /** As for `docker run -v`. @type {Field} */
@@ -168,7 +170,7 @@ const USER = {
   id: "user", member: "user", label: "User",
   show: (app) => app.user ?? "",
   read: (text, app) => set(app, "user", text.trim() || undefined),
-  hint: (app) => (app.user ? "" : `${app.container ? "that of the image" : "a temporary one"}; example: www-data`),
+  hint: (app) => (app.user ? "" : `${hasImage(app) ? "that of the image" : "a temporary one"}; example: www-data`),
 };
 
 /** An alternative to a shell command. @type {Field} */
@@ -213,25 +215,86 @@ const SECRETS = {
   hint: () => "the name of the secret, never its value: PASSWORD=/shop/db-password",
 };
 
+/** The same app with `portDefinitions`, if it is on the cluster network and its port mappings say no more than these. @param {Definition} app */
+function withPortDefinitions(app) {
+  /** @type {Definition[] | undefined} */ const mappings = app.container?.portMappings;
+  if (networkOf(app) !== "cluster" || !Array.isArray(mappings) || mappings.some((mapping) => mapping?.hostPort !== 0 || mapping.containerPort)) return app;
+  const ports = mappings.map(({ containerPort: _, hostPort: __, servicePort = 0, ...rest }) => ({ ...rest, port: servicePort }));
+  const container = app.container.docker || app.container.volumes?.length ? set(app.container, "portMappings", undefined) : undefined;
+  return set({ portDefinitions: ports, ...app }, "container", container);
+}
+
 /** `http`, `http:10004`, `10004`, `dns:53/udp`: name and service port. @type {Field} */
 const PORTS = {
   id: "ports", member: "portDefinitions", label: "Ports",
-  show: (app) => (app.portDefinitions ?? []).map((/** @type {any} */ { name = "", port = 0, protocol = "tcp" }) =>
+  show: (app) => (withPortDefinitions(app).portDefinitions ?? []).map((/** @type {any} */ { name = "", port = 0, protocol = "tcp" }) =>
     (name ? (port || /^\d+$/.test(name) ? `${name}:${port}` : name) : String(port)) + (protocol === "tcp" ? "" : `/${protocol}`)).join(" "),
   read: (text, app) => {
-    const present = app.portDefinitions ?? [];
+    const present = withPortDefinitions(app).portDefinitions ?? [];
     const read = (/** @type {string} */ part, /** @type {number} */ at) => {
       const [, name, port, protocol = "tcp"] = part.match(/^(?:([a-z0-9-]+):)?(\d+)(?:\/([a-z]+))?$/) ?? part.match(/^([a-z0-9-]+)()(?:\/([a-z]+))?$/) ?? [];
       if (!name && !port) throw `must be names or numbers, such as http or http:10004, but “${part.slice(0, 40)}” is not`;
       const { name: _, ...rest } = present.find((/** @type {any} */ one) => name && one.name === name) ?? present[at] ?? {};
       return { ...rest, port: Number(port || 0), protocol, ...(name ? { name } : {}) };
     };
-    return set(app, "portDefinitions", text.split(/\s+/).filter(Boolean).map(read));
+    // Without its empty list of mappings, a partial update would keep those that the app has.
+    const mappings = app.container?.portMappings && { container: { ...app.container, portMappings: [] } };
+    return { ...app, ...mappings, portDefinitions: text.split(/\s+/).filter(Boolean).map(read) };
   },
-  // The protocol `udp,tcp` contains a comma, which would be read as two ports. A container with its own network has no such ports.
-  fits: (app) => !app.container?.portMappings && app.container?.docker?.network !== "NONE"
-    && (app.portDefinitions ?? []).every((/** @type {any} */ { protocol = "tcp" }) => /^(tcp|udp)$/.test(protocol)),
-  hint: (app) => `${app.portDefinitions?.length === 0 ? "none" : `on each node $PORT0${(app.portDefinitions?.length ?? 1) > 1 ? ", $PORT1, …" : ""}`}; example: http metrics:9100`,
+  // The protocol `udp,tcp` contains a comma, which would be read as two ports. A container on a bridge has no such ports.
+  fits: (app) => !withPortDefinitions(app).container?.portMappings && networkOf(app) !== "none"
+    && (withPortDefinitions(app).portDefinitions ?? []).every((/** @type {any} */ { protocol = "tcp" }) => /^(tcp|udp)$/.test(protocol)),
+  hint: (app) => networkOf(app) === "cluster" ? "open on the node, to all who reach it; tasks and edges need none" : `${app.portDefinitions?.length === 0 ? "none" : `on each node $PORT0${(app.portDefinitions?.length ?? 1) > 1 ? ", $PORT1, …" : ""}`}; example: http metrics:9100`,
+};
+
+const NETWORKS = { host: "that of the node", cluster: "the cluster network", bridge: "a bridge of the node", none: "none" };
+
+/** @type {Field} */
+const JOB_NETWORK = {
+  id: "network", member: "network", label: "Network", choices: NETWORKS, show: networkOf,
+  read: (network, job) => set({ ...job, network }, "container", job.container && set(set(job.container, "network", undefined), "networkName", undefined)),
+  hint: (job) => (networkOf(job) === "cluster" ? "an address for each task; it reaches its group by name" : ""),
+};
+
+/** In Marathon's words, because the editor uses its API. @type {Field} */
+const APP_NETWORK = {
+  ...JOB_NETWORK, member: "networks",
+  read: (network, given) => {
+    if (network === networkOf(given)) return given;
+    const app = set(withPortDefinitions(given), "network", undefined), mode = { host: "host", cluster: "container", bridge: "container/bridge" }[network];
+    const docker = (app.container?.docker || !mode) && set(app.container?.docker ?? {}, "network", mode ? undefined : "NONE");
+    return { ...app, networks: mode ? [{ mode, ...(network === "cluster" && { name: network }) }] : [], ...(docker && { container: { ...app.container, docker } }) };
+  },
+};
+
+/** @type {Field} */
+const REACHABLE = {
+  id: "reachable", member: "reachableFrom", label: "Also reachable from",
+  show: (app) => (app.reachableFrom ?? []).join(" "),
+  read: (text, app) => set(app, "reachableFrom", text.trim() ? parts(text) : undefined),
+  fits: ({ reachableFrom = [] }) => Array.isArray(reachableFrom),
+  hint: () => "on the cluster network, besides its own group: /reports",
+};
+
+/** `shop.example.org/api port=8000 https=false`. @type {Field} */
+const ROUTES = {
+  id: "routes", member: "routes", label: "Routes", unit: "one per line", isCode: true, rows: 1,
+  show: (app) => (app.routes ?? []).map((/** @type {any} */ { host, path = "/", port, portIndex, https = true, redirect = https, shared }) =>
+    [host + (path === "/" ? "" : path), port && `port=${port}`, portIndex >= 0 && `portIndex=${portIndex}`, !https && "https=false", https && !redirect && "redirect=false", shared && "shared"].filter(Boolean).join(" ")).join("\n"),
+  read: (text, app) => {
+    const routes = text.split("\n").filter((line) => line.trim()).map((line) => {
+      const [first, ...words] = line.trim().split(/\s+/), [, host, path] = first.match(/^([^/:]+)(\/.*)?$/) ?? [];
+      if (!host || !words.every((word) => /^((https|redirect)=false|shared|port=.+|portIndex=\d+)$/.test(word))) {
+        throw `must be HOST or HOST/PATH, and perhaps port=8000, https=false, redirect=false or shared, but “${line.slice(0, 40)}” is not`;
+      }
+      const valueOf = (/** @type {string | undefined} */ value) => (value === undefined || (value !== "false" && (/^\d+$/.test(value) ? Number(value) : value)));
+      const given = Object.fromEntries(words.map((word) => word.split("=")).map(([name, value]) => [name, valueOf(value)]));
+      return { host, path: path ?? "/", https: true, redirect: given.https ?? true, ...given };
+    });
+    return set(app, "routes", routes.length ? routes : undefined);
+  },
+  fits: ({ routes = [] }) => Array.isArray(routes) && routes.every((route) => route?.host),
+  hint: () => "served by the edges, with HTTPS: shop.example.org/api port=8000",
 };
 
 const HOSTS_LABEL = "HAPROXY_0_VHOST";
@@ -241,7 +304,7 @@ const HOSTS = {
   id: "hosts", member: "labels", label: "Host names",
   show: (app) => app.labels?.[HOSTS_LABEL] ?? "",
   read: (text, app) => set(app, "labels", set(app.labels ?? {}, HOSTS_LABEL, parts(text).join(",") || undefined)),
-  hint: () => "served by the edges",
+  hint: () => "in the label of marathon-lb",
 };
 
 /** @param {Definition} app @returns {any} */
@@ -323,8 +386,8 @@ export const PARTS = [
   ["Size", "changed most often", () => [INSTANCES, numeric("cpus", "CPUs", "0.5", { hint: (_, use) => (use ? `current usage: ${use.cpus}` : "") }), numeric("mem", "Memory", "512", { unit: "MiB", hint: (_, use) => (use?.mem ? `current usage: ${use.mem}` : "") })]],
   ["Limits", "above what is reserved", () => LIMITS],
   ["Program", "", (app) => [app.args && !app.cmd ? ARGUMENTS : COMMAND, IMAGE, USER, ENVIRONMENT, SECRETS]],
-  ["Data", "", (app) => [VOLUMES, app.container ? MOUNTS : WRITES, DOWNLOADS]],
-  ["Network", "", () => [PORTS, HOSTS, HEALTH]],
+  ["Data", "", (app) => [VOLUMES, hasImage(app) ? MOUNTS : WRITES, DOWNLOADS]],
+  ["Network", "", (app) => [APP_NETWORK, REACHABLE, PORTS, ROUTES, ...(HOSTS.show(app) ? [HOSTS] : []), HEALTH]],
   ["Placement", "", () => [SPREAD, ONLY, AFTER]],
   ["Updates", "", () => [
     share("minimumHealthCapacity", "Must stay up", (instances, of) => `${number(Math.ceil(instances * of))} of ${number(instances)}`),
@@ -388,7 +451,7 @@ export const PARTS_OF_JOBS = [
     numeric("retryBackoff", "Back-off", "2", { hint: () => "the delay grows by this factor" }), time("retryDelayMax", "Longest delay", "1h if empty"),
   ]],
   ["Failures", "", [NOTIFY, numeric("disableAfter", "Disable after", "5", { hint: () => "failed runs in a row; never if empty" })]],
-  ["Limits", "above what is reserved", LIMITS], ["Data", "", [DOWNLOADS]],
+  ["Limits", "above what is reserved", LIMITS], ["Data", "", [DOWNLOADS]], ["Network", "", [JOB_NETWORK, REACHABLE]],
 ];
 
 /** The members of which fields only have these paths. */

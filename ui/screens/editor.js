@@ -5,7 +5,7 @@
 import { html, useEffect, useState } from "../lib/html.js";
 import { Button, Command, Empty, Head, Icon, Loaded, mayWrite, ErrorMessage, Section } from "../lib/parts.js";
 import { clock, count, cpus, day } from "../lib/format.js";
-import { changeOf, definitionOf, differences, fieldsOf, isDefault, merge, valueText } from "../lib/definition.js";
+import { changeOf, definitionOf, differences, fieldsOf, hasImage, isDefault, merge, valueText } from "../lib/definition.js";
 import { FORMATS } from "../lib/formats.js";
 import { myRole, useLive } from "../lib/live.js";
 import { go, href } from "../lib/router.js";
@@ -92,7 +92,7 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
   }
   if (textError) faults.push({ path: "text", member: "text", message: textError });
 
-  const isIdle = faults.length > 0 || isOutdated || isUntouched || (!id && !draft.cmd && !draft.args && !draft.container);
+  const isIdle = faults.length > 0 || isOutdated || isUntouched || (!id && !draft.cmd && !draft.args && !hasImage(draft));
   // If a new app has the name of one that is being deployed, `force` makes the plan report the name instead of the lock.
   const plan = usePlan(isIdle ? null : { apps: [/** @type {Api["AppDefinition"]} */ (draft)], force: isDeployed || !id });
   const answered = refused?.faults?.length ? refused : plan.problem;
@@ -144,7 +144,7 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
   };
 
   const isFaulty = (/** @type {any} */ field) => all.find(({ member }) => member === field.id || (member === field.member && fields.find((one) => one.member === member) === field));
-  const wait = all.length ? "Correct the errors above first" : isOutdated ? "Merge the other changes first" : isUntouched ? "There are no changes" : !draft.cmd && !draft.args && !draft.container ? "Enter a command or an image first" : !plan.answer && "Not checked yet";
+  const wait = all.length ? "Correct the errors above first" : isOutdated ? "Merge the other changes first" : isUntouched ? "There are no changes" : !draft.cmd && !draft.args && !hasImage(draft) ? "Enter a command or an image first" : !plan.answer && "Not checked yet";
   const command = id ? `drover apps deploy -f ${id.slice(id.lastIndexOf("/") + 1)}.${format.toLowerCase()}${isDeployed ? " --force" : ""}` : `drover apps deploy -f app.${format.toLowerCase()}`;
   const written = text ?? FORMATS[format].write(draft);
   const formats = html`<fieldset class="tabs"><legend class="vh">Format</legend>${Object.keys(FORMATS).map((name) => html`

@@ -311,6 +311,8 @@ const POLICIES = {
   concurrent: ["Overlap", () => "allowed"],
   everyNode: ["Nodes", () => "one run on every node"],
   pools: ["Pools", (pools) => Object.entries(pools).map(([pool, size]) => `${pool}: at most ${count(size, "run")}`).join("; ")],
+  network: ["Network", String],
+  reachableFrom: ["Also reachable from", list],
   retryDelay: ["Retry delay", period],
   retryBackoff: ["Back-off", (factor, { retryDelayMax = "1h" }) => `the delay grows by the factor ${factor}, up to ${period(retryDelayMax)}`],
   disableAfter: ["Disabled after", (runs) => `${count(runs, "failed run")} in a row`],

@@ -125,7 +125,7 @@ const Journal = ({ id, follows = false }) => html`<${Log} title="Journal" comman
 
 /** @param {{ task: Api["Task"], unit?: Api["TaskUnit"], missing?: string, node: string }} props */
 function Unit({ task, unit, missing, node }) {
-  const { startedAt, ports, limits, resourceLimits } = task;
+  const { startedAt, clusterAddress, ports, limits, resourceLimits } = task;
   const reserved = limits && { cpus: limits.cpus, mem: (limits.memBytes ?? 0) / 2 ** 20 || undefined }, may = limitsText({ mem: reserved?.mem, ...resourceLimits });
   const directory = unit?.workingDirectory === "~" ? `~${unit.user ?? ""}` : unit?.workingDirectory && shell(unit.workingDirectory);
   const isUp = unit?.activeState === "active";
@@ -136,6 +136,7 @@ function Unit({ task, unit, missing, node }) {
     ${unit && html`<dt>State</dt><dd><${State} mark=${isUp ? "ok" : unit.activeState === "failed" ? "bad" : "busy"}>${unit.activeState}, ${unit.subState}<//>${startedAt && html` <span class="dim">since ${moment(startedAt)}</span>`}</dd>`}
     ${unit?.mainPid && html`<dt>Process</dt><dd>${unit.mainPid}${unit.user && `, as ${unit.user}`}${(unit.tasksCurrent ?? 0) > 1 && html` <span class="dim">with ${unit.tasksCurrent} threads and processes</span>`}</dd>`}
     ${directory && html`<dt>Directory</dt><dd><${Command} command=${`sudo ls -la ${directory}`} /></dd>`}
+    ${clusterAddress && html`<dt>Address</dt><dd><code>${clusterAddress}</code> <span class="dim">on the</span> <a href=${href("network")}>cluster network</a></dd>`}
     ${ports.length > 0 && html`<dt>${ports.length === 1 ? "Port" : "Ports"}</dt><dd><${Ports} task=${task} /></dd>`}
     ${reserved && html`<dt>Reserved</dt><dd>${limitsText(reserved)}</dd>`}
     ${may && html`<dt>Limits</dt><dd>${may}</dd>`}
