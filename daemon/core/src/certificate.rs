@@ -6,7 +6,7 @@ use crate::ids::SecretKeyId;
 use crate::notice::Notice;
 use crate::secret::SealedValue;
 use crate::table::Table;
-use crate::time::{Millis, Timestamp};
+use crate::time::{Millis, Timestamp, clock_was_set_back};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -26,6 +26,50 @@ pub(crate) const ORDER_PACE: Millis = Millis::from_secs(54);
 
 /// A certificate is expiring in the last sixth of its lifetime, but at most for this long.
 const EXPIRING_MAX: Millis = Millis::from_secs(14 * 86_400);
+
+/// The pauses after consecutive rejections, in minutes. Let's Encrypt allows five failed challenges an hour, and suspends a name that
+/// has more than one a day for long.
+const REJECTION_PAUSES: [u64; 9] = [1, 5, 15, 40, 120, 240, 480, 720, 1440];
+
+/// The longest pause while the authority is unavailable.
+const OUTAGE_PAUSE_MAX: Millis = Millis::from_secs(900);
+
+/// Longest [`Setback::message`], in bytes.
+const MESSAGE_BYTES_MAX: usize = 500;
+
+/// `[master.acme]`. Those of the leader apply.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AcmeSettings {
+    /// The mail address for the account.
+    pub contact: String,
+    /// The URL of the authority's directory.
+    pub directory: String,
+    /// The path of a file with further certificates by which its server is trusted.
+    pub trust: Option<String>,
+}
+
+/// Why an attempt has failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct Failure {
+    /// What follows from it.
+    pub kind: FailureKind,
+    /// Its reason.
+    pub message: String,
+}
+
+/// What follows from a [`Failure`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FailureKind {
+    /// The order continues after a short pause, or after the one that the authority asks for.
+    Outage(Option<Millis>),
+    /// The authority does not have the account, so the cluster needs a new one.
+    NoAccount,
+    /// The order is void, and counts towards the limits of the authority.
+    Rejected,
+    /// The same, because no edge has responded to the challenge.
+    Challenge,
+}
 
 /// The account and all certificates.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,7 +137,7 @@ pub struct Issued {
     pub ask_at: Option<Timestamp>,
 }
 
-/// An order. It is replicated before the authority learns of it, and its URL before it is finalised, so a new leader continues it.
+/// An order. Its key is replicated before the authority learns of it, and its URL before it is finalised, so a new leader continues it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AcmeOrder {
     /// The key of the new certificate, as PEM.
@@ -183,15 +227,6 @@ impl Certificates {
     pub fn thumbprint(&self) -> Option<&str> {
         self.account.as_ref().map(|account| account.thumbprint.as_str())
     }
-
-    /// The keys of the secrets that open the account and the certificates and orders in use.
-    pub fn sealing_keys(&self) -> impl Iterator<Item = &SecretKeyId> {
-        let used = self.hosts.values().filter(|record| record.is_used);
-        let values = used.flat_map(|record| {
-            record.issued.iter().map(|issued| &issued.key).chain(record.order.iter().map(|order| &order.key))
-        });
-        values.chain(self.account.iter().map(|account| &account.key)).map(|value| &value.key)
-    }
 }
 
 impl HostRecord {
@@ -215,6 +250,48 @@ impl Issued {
         let latest = self.validity.expiring_at();
         let wanted = self.advised_at.map_or(self.validity.not_after - third, |advised| advised.min(latest));
         wanted.max(self.at + third.min(Millis::from_secs(36 * 3600)))
+    }
+}
+
+impl Failure {
+    /// One after which the order continues.
+    pub fn outage(message: impl Into<String>) -> Self {
+        Self { kind: FailureKind::Outage(None), message: message.into() }
+    }
+
+    /// One after which the order is void.
+    pub fn rejected(message: impl Into<String>) -> Self {
+        Self { kind: FailureKind::Rejected, message: message.into() }
+    }
+
+    /// Whether the order is void.
+    pub fn is_rejection(&self) -> bool {
+        matches!(self.kind, FailureKind::Rejected | FailureKind::Challenge)
+    }
+}
+
+impl Setback {
+    /// Adds a failure to those before it.
+    pub fn after(before: Option<&Self>, failure: &Failure, at: Timestamp) -> Self {
+        let (rejections, outages) = before.map_or((0, 0), |before| (before.rejections, before.outages));
+        let (pause, rejections, outages) = if failure.is_rejection() {
+            let minutes = REJECTION_PAUSES[(rejections as usize).min(REJECTION_PAUSES.len() - 1)];
+            (Millis::from_secs(60 * minutes), rejections.saturating_add(1), 0)
+        } else {
+            (Millis::from_secs(2 << outages.min(16)).min(OUTAGE_PAUSE_MAX), rejections, outages.saturating_add(1))
+        };
+        let paused_until = match failure.kind {
+            FailureKind::Outage(Some(asked)) => Some(at + asked),
+            _ => None,
+        };
+        let message = failure.message[..failure.message.floor_char_boundary(MESSAGE_BYTES_MAX)].replace(char::is_control, " ");
+        let retry_at = paused_until.unwrap_or(at).max(at + pause);
+        Self { at, message, diagnosis: None, rejections, outages, retry_at, paused_until }
+    }
+
+    /// Whether the next attempt is due.
+    pub fn is_over(&self, now: Timestamp) -> bool {
+        self.retry_at <= now || clock_was_set_back(self.at, now)
     }
 }
 

@@ -73,6 +73,7 @@ pub mod access;
 pub mod alarms;
 pub mod allocator;
 pub mod app_spec;
+pub mod certificate_orders;
 pub mod change;
 pub mod constraint;
 pub mod data_nodes;

@@ -9,7 +9,7 @@
 //! `drover://<cluster>/<role>/<id>`, and both sides verify the peer's authority and this URI. So addresses can change, or
 //! belong to a tunnel, without making certificates invalid.
 //!
-//! Suggested reading order: [`identity`], [`authority`], [`directory`], [`token`], [`secrets`], [`tls`], [`client`], [`batch`], [`join`], [`backup`], [`sealing`].
+//! Suggested reading order: [`identity`], [`authority`], [`directory`], [`token`], [`secrets`], [`tls`], [`client`], [`batch`], [`join`], [`backup`], [`sealing`], [`host_certificate`].
 //!
 //! Tasks: a [`client::ClusterClient`] starts a task for each connection, which handles its HTTP/2 protocol and stops with it.
 //! Nothing else here runs in the background.
@@ -35,6 +35,8 @@ pub mod join;
 pub mod backup;
 
 pub mod sealing;
+
+pub mod host_certificate;
 
 mod files;
 

@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 mod bursts;
+mod certificates;
 mod draining;
 mod explain;
 mod fairness;
