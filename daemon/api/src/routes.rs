@@ -368,6 +368,10 @@ table! {
         ] };
         /// The edges.
         ListEdges GET "/drover/v1/edges" Read, () () => d::EdgeList;
+        /// The certificates of routed host names.
+        ListCertificates GET "/drover/v1/certificates" Read, () () => d::Certificates;
+        /// Ends the pause after a failed order, unless the authority has asked for it.
+        RetryCertificate POST "/drover/v1/certificates/{host}/retry" WriteCluster, (host) () => d::Certificates;
         /// The services with their instances.
         ListServices GET "/drover/v1/services" Read, () () => d::ServiceList { query: &[
             one("follow", OneOf(&["0", "1"]), "With 1, the response is a stream of changes, as `application/x-ndjson`."),

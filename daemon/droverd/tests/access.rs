@@ -182,6 +182,8 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /drover/v1/network", "vdra"),
     ("GET /drover/v1/network/test", "vdra"),
     ("GET /drover/v1/edges", "vdra"),
+    ("GET /drover/v1/certificates", "vdra"),
+    ("POST /drover/v1/certificates/*/retry", "   a"),
     ("GET /drover/v1/discovery/prometheus", "vdra"),
     ("GET /drover/v1/masters", "vdra"),
     ("GET /drover/v1/state", "vdra"),

@@ -1,5 +1,6 @@
 //! The configuration of a master, and all its defaults. `droverd` fills it from the configuration file.
 
+use drover_core::certificate::AcmeSettings;
 use drover_core::ids::Role;
 use drover_core::leader::frameworks::OFFER_TIMEOUT;
 use drover_core::network::NetworkSettings;
@@ -49,6 +50,8 @@ pub struct MasterConfig {
     pub weights_milli: BTreeMap<Role, u64>,
     /// The settings of the cluster network. Those of the leader apply.
     pub network: NetworkSettings,
+    /// The authority for the certificates of routed host names. That of the leader applies.
+    pub acme: Option<AcmeSettings>,
     /// Which runs and changes are kept outside the replicated state.
     pub history: Retention,
     /// Limits for clients and other nodes.
@@ -232,6 +235,7 @@ impl MasterConfig {
             offer_timeout: OFFER_TIMEOUT,
             weights_milli: BTreeMap::new(),
             network: NetworkSettings::default(),
+            acme: None,
             history: Retention::default(),
             limits: Limits::default(),
         }

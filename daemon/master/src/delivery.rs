@@ -15,4 +15,6 @@ mod text;
 mod webhook;
 
 pub(crate) use compose::{Details, LOG_LINES};
+pub(crate) use outcome::root_cause;
 pub(crate) use queue::{Deliveries, Explain};
+pub(crate) use webhook::{client_builder, retry_after};

@@ -20,6 +20,7 @@ mod rush;
 
 pub mod inputs;
 
+mod acme;
 mod agents;
 mod api_listener;
 mod api_socket;

@@ -59,6 +59,11 @@ drover_telemetry::instruments! {
     NOTICES: ComputedMetric<1> = ComputedMetric::gauge("drover_master_notices_waiting", &["notifier"], "Notices that are not delivered yet.");
     NOTICE_AGE: ComputedMetric<1> = ComputedMetric::gauge("drover_master_notice_oldest_seconds", &["notifier"], "Age of the oldest notice that is not delivered yet.");
 
+    // Certificates.
+    CERTIFICATE_ORDERS: Counter<1> = Counter::new("drover_master_certificate_attempts_total", &["result"], "Attempts to get a certificate: issued, rejected by the authority, and interrupted.");
+    CERTIFICATE_EXPIRY: ComputedMetric<1> = ComputedMetric::gauge("drover_master_certificate_expiry_timestamp_seconds", &["host"], "When the certificate of a routed host name expires, in seconds since 1970; 0 without one. On the leader only.");
+    CERTIFICATE_WARNING: ComputedMetric<1> = ComputedMetric::gauge("drover_master_certificate_expiring", &["host"], "1 if the certificate has expired, or is in the last sixth of its lifetime and its last 14 days. On the leader only.");
+
     // The replicated state.
     APPS: ComputedMetric = ComputedMetric::gauge("drover_master_apps", &[], "Apps.");
     INSTANCES: ComputedMetric = ComputedMetric::gauge("drover_master_instances_wanted", &[], "Instances that all apps should have.");

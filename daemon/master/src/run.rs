@@ -17,13 +17,13 @@ use crate::scrape;
 use crate::secret_keys::KEYS_PATH;
 use crate::task_contents;
 use anyhow::{Context, bail};
-use drover_api::agent::{CONTENTS_PATH, SESSION_PATH, STREAMS_PATH, TRANSFERS_PATH};
+use drover_api::agent::{CERTIFICATE_PATH, CONTENTS_PATH, SESSION_PATH, STREAMS_PATH, TRANSFERS_PATH};
 use drover_consensus::tasks;
 use drover_consensus::{Consensus, Settings};
 use drover_core::ids::AgentId;
 use drover_core::leader::LaunchQueue;
 use drover_history::History;
-use drover_pki::client::Body;
+use drover_pki::client::{Body, full};
 use drover_pki::{Credentials, PeerIdentity, Role, tls};
 use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
@@ -147,6 +147,7 @@ async fn serve(
         Box::pin(async move { api.task_index.remove_unused().await })
     });
     until_stop(Box::pin(Arc::clone(&api.volume_transfers).run()));
+    until_stop(Box::pin(Arc::clone(&api.acme).run()));
     until_stop({
         let keys = Arc::clone(&api.secret_keys);
         Box::pin(async move { keys.run().await })
@@ -239,6 +240,10 @@ async fn route(
         Role::Agent if path == SESSION_PATH => agents.serve(&consensus, &api.frameworks, AgentId::new(peer.id), request),
         Role::Agent if path == CONTENTS_PATH => {
             task_contents::serve(&consensus, &api.secret_keys, &AgentId::new(peer.id), request).await
+        }
+        Role::Agent if path == CERTIFICATE_PATH => {
+            let pem = task_contents::name_in(request).await.and_then(|host| api.acme.for_edge(&AgentId::new(peer.id), &host));
+            pem.map_or_else(|| http::empty(StatusCode::NOT_FOUND), |pem| Response::new(full(pem)))
         }
         Role::Agent if let Some(stream) = path.strip_prefix(TRANSFERS_PATH) => {
             agents.accept_transfer(&AgentId::new(peer.id), stream, request.into_body().map_err(Into::into).boxed_unsync()).await

@@ -98,6 +98,11 @@ fn observe_leader(samples: &mut Samples, consensus: &Consensus, agents: &Agents,
     let oldest = queue.iter().map(|(_, entry)| entry.since).min();
     samples.put(&metrics::WAITING_AGE, [], oldest.map_or(0.0, |since| now.since(since).0 as f64 / 1000.0));
     samples.put(&metrics::AGENTS_CONNECTED, [], agents.connected() as f64);
+    for (host, record) in consensus.copy().1.certificates.hosts.iter().filter(|(_, record)| record.is_used) {
+        let served = record.served();
+        samples.put(&metrics::CERTIFICATE_EXPIRY, [host.as_str()], served.map_or(0.0, |one| one.not_after.0 as f64 / 1000.0));
+        samples.put(&metrics::CERTIFICATE_WARNING, [host.as_str()], flag(served.is_some_and(|one| one.expiring_at() <= now)));
+    }
     let last_contacts = agents.last_contacts();
     let oldest_contact = consensus.read(|state| {
         let up = state.agents.iter().filter(|(_, agent)| agent.is_up());

@@ -106,10 +106,10 @@ struct Known {
 }
 
 /// Seals a value for a version of a secret.
-pub(crate) fn seal(key: &SealingKey, name: &SecretName, version: u64, value: &[u8]) -> SealedValue {
+pub(crate) fn seal(key: &SealingKey, name: &str, version: u64, value: &[u8]) -> SealedValue {
     SealedValue {
         key: SecretKeyId::new(key.id()),
-        sealed: BASE64.encode(&key.seal(name.as_str(), version, value)),
+        sealed: BASE64.encode(&key.seal(name, version, value)),
         is_binary: value.contains(&0) || std::str::from_utf8(value).is_err(),
     }
 }
@@ -127,9 +127,13 @@ impl SecretKeys {
     pub(crate) fn open(&self, state: &ClusterState, secret: &SecretRef) -> Result<Vec<u8>, OpenError> {
         let name = || secret.name.clone();
         let value = state.sealed_value(secret).ok_or_else(|| OpenError::Gone(name()))?;
-        let key = self.key(&value.key).ok_or_else(|| OpenError::NoKey(name()))?;
-        let sealed = BASE64.decode(value.sealed.as_bytes()).unwrap_or_default();
-        key.open(secret.name.as_str(), secret.version, &sealed).ok_or_else(|| OpenError::Corrupt(name()))
+        let error = if self.has(&value.key) { OpenError::Corrupt } else { OpenError::NoKey };
+        self.open_value(value, secret.name.as_str(), secret.version).ok_or_else(|| error(name()))
+    }
+
+    /// Opens the result of [`seal`]. `None`: this master lacks its key, or it is corrupt.
+    pub(crate) fn open_value(&self, value: &SealedValue, name: &str, version: u64) -> Option<Vec<u8>> {
+        self.key(&value.key)?.open(name, version, &BASE64.decode(value.sealed.as_bytes()).ok()?)
     }
 
     /// Whether this master has a key.

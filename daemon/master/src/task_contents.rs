@@ -26,10 +26,7 @@ pub(crate) async fn serve(
     agent: &AgentId,
     request: Request<Incoming>,
 ) -> Response<Body> {
-    let body = Limited::new(request.into_body(), ID_BYTES_MAX).collect().await;
-    let Some(id) = body.ok().and_then(|body| String::from_utf8(body.to_bytes().to_vec()).ok()) else {
-        return http::empty(StatusCode::BAD_REQUEST);
-    };
+    let Some(id) = name_in(request).await else { return http::empty(StatusCode::BAD_REQUEST) };
     let task = TaskId::new(id);
     match consensus.read(|state| contents(state, keys, agent, &task)) {
         Ok(contents) => {
@@ -46,6 +43,12 @@ pub(crate) async fn serve(
             response
         }
     }
+}
+
+/// The body of a request that consists of an id or a name.
+pub(crate) async fn name_in(request: Request<Incoming>) -> Option<String> {
+    let body = Limited::new(request.into_body(), ID_BYTES_MAX).collect().await.ok()?;
+    String::from_utf8(body.to_bytes().to_vec()).ok()
 }
 
 struct Shared(Content);

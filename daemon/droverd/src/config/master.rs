@@ -4,8 +4,10 @@ use super::reader::{Reader, boolean, count, duration, milli, text, texts};
 use super::values::{
     absolute, address, fit, host_and_port, meant_as_milliseconds, size_within, span, unless_off, unreachable_address,
 };
+use drover_core::certificate::{AcmeSettings, LETS_ENCRYPT};
 use drover_core::ids::Role;
 use drover_core::network::{NODE_PREFIXES, NetworkSettings, Subnet, Transport};
+use drover_core::notifier::is_mail_address;
 use drover_core::state::Bounds;
 use drover_master::{Anonymous, ApiAccess, Limits, MasterConfig, Protection, Retention};
 use std::convert::identity;
@@ -49,6 +51,7 @@ pub(super) fn master(reader: &mut Reader<'_>, name: &str, advertised: Option<&st
         agent_heartbeat: reader.value("agent_heartbeat", default.agent_heartbeat, duration),
         offer_timeout: reader.value("offer_timeout", default.offer_timeout, span),
         network: reader.table("network", network),
+        acme: reader.table("acme", acme),
         history: reader.table("history", |reader| retention(reader, default.history)),
         limits: reader.table("limits", |reader| limits(reader, default.limits)),
         weights_milli: reader
@@ -124,6 +127,22 @@ fn network(reader: &mut Reader<'_>) -> NetworkSettings {
     };
     settings.check().into_iter().for_each(|why| reader.error("range", why));
     settings
+}
+
+fn acme(reader: &mut Reader<'_>) -> Option<AcmeSettings> {
+    if !reader.has("contact") && (reader.has("directory") || reader.has("trust")) {
+        reader.error("contact", "is required: a mail address for the account with the authority");
+    }
+    let contact = reader.optional("contact", |value| {
+        let contact = text(value).ok().filter(|contact| is_mail_address(contact));
+        contact.ok_or_else(|| "must be a mail address, such as \"ops@example.org\"".to_owned())
+    });
+    let directory = reader.value("directory", LETS_ENCRYPT.to_owned(), |value| {
+        let is_url = |url: &String| url.starts_with("https://") && url.parse::<hyper::Uri>().is_ok();
+        text(value).ok().filter(is_url).ok_or_else(|| "must be a URL that begins with https://".to_owned())
+    });
+    let trust = reader.optional("trust", absolute);
+    Some(AcmeSettings { contact: contact?, directory, trust })
 }
 
 fn retention(reader: &mut Reader<'_>, default: Retention) -> Retention {

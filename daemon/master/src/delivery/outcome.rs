@@ -39,6 +39,6 @@ impl Failure {
 }
 
 /// The innermost cause of an error. The outer ones name the URL.
-pub(super) fn root_cause(error: &dyn std::error::Error) -> String {
+pub(crate) fn root_cause(error: &dyn std::error::Error) -> String {
     error.source().map_or_else(|| error.to_string(), root_cause)
 }

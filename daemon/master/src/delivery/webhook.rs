@@ -9,7 +9,7 @@ use drover_consensus::tasks;
 use drover_core::notice::Cause;
 use drover_core::notifier::Format;
 use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
-use reqwest::{Certificate, Client, RequestBuilder, StatusCode, Url, redirect};
+use reqwest::{Certificate, Client, ClientBuilder, RequestBuilder, StatusCode, Url, redirect};
 use rustls_pki_types::CertificateDer;
 use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
@@ -71,7 +71,8 @@ impl Webhooks {
         if let Some((_, client)) = cached.as_ref().filter(|(made_at, _)| made_at.elapsed() < CLIENT_AGE_MAX) {
             return Ok(client.clone());
         }
-        let client = tasks::blocking(new_client).await.map_err(|error| Failure::temporary(error.to_string()))?;
+        let client =
+            tasks::blocking(|| client_builder().build()).await.map_err(|error| Failure::temporary(error.to_string()))?;
         let client = client.map_err(|error| Failure::temporary(format!("no HTTP client: {}", root_cause(&error))))?;
         Ok(cached.insert((Instant::now(), client)).1.clone())
     }
@@ -84,7 +85,8 @@ pub(super) fn parse_url(text: &str) -> Result<Url, Failure> {
     url.ok_or_else(|| Failure::temporary("the URL must begin with https:// or http://, and have a host and no spaces"))
 }
 
-fn new_client() -> reqwest::Result<Client> {
+/// For a client that trusts the authorities of the machine. Reads their files.
+pub(crate) fn client_builder() -> ClientBuilder {
     let is_usable = |certificate: &CertificateDer<'_>| rustls::RootCertStore::empty().add(certificate.clone()).is_ok();
     let authorities = rustls_native_certs::load_native_certs().certs.into_iter().filter(is_usable);
     Client::builder()
@@ -93,7 +95,6 @@ fn new_client() -> reqwest::Result<Client> {
         .timeout(TIMEOUT)
         .pool_max_idle_per_host(0)
         .user_agent(concat!("drover/", env!("CARGO_PKG_VERSION")))
-        .build()
 }
 
 async fn send(request: RequestBuilder, url: &Url) -> Outcome {
@@ -103,7 +104,10 @@ async fn send(request: RequestBuilder, url: &Url) -> Outcome {
         false => Failure::temporary(mask.line(&root_cause(&error.without_url()), RESPONSE_BYTES_MAX)),
     })?;
     let status = response.status();
-    let pause = response.headers().get(RETRY_AFTER).and_then(|value| retry_after(value.to_str().ok()?, SystemTime::now()));
+    let pause = response
+        .headers()
+        .get(RETRY_AFTER)
+        .and_then(|value| retry_after(value.to_str().ok()?, SystemTime::now(), RETRY_AFTER_MAX));
     // The status decides, so an incomplete body is no error.
     let mut body = Vec::new();
     while body.len() < BODY_BYTES_MAX
@@ -153,9 +157,9 @@ fn ping_url(url: &Url, cause: Cause) -> Url {
 }
 
 /// The header has seconds or a date (RFC 9110).
-fn retry_after(text: &str, now: SystemTime) -> Option<Duration> {
+pub(crate) fn retry_after(text: &str, now: SystemTime, max: Duration) -> Option<Duration> {
     let until = || httpdate::parse_http_date(text).ok()?.duration_since(now).ok();
-    text.parse().ok().map(Duration::from_secs).or_else(until).map(|pause| pause.min(RETRY_AFTER_MAX))
+    text.parse().ok().map(Duration::from_secs).or_else(until).map(|pause| pause.min(max))
 }
 
 /// A text as it is if a header can have it, otherwise encoded as in RFC 2047, which ntfy reads.
@@ -178,7 +182,7 @@ mod tests {
     #[test]
     fn a_pause_is_seconds_or_a_date_and_has_a_limit() {
         let texts = ["7", "Thu, 01 Jan 1970 00:02:00 GMT", "999999999", "soon"];
-        let pauses = texts.map(|text| retry_after(text, SystemTime::UNIX_EPOCH).map(|pause| pause.as_secs()));
+        let pauses = texts.map(|text| retry_after(text, SystemTime::UNIX_EPOCH, RETRY_AFTER_MAX).map(|pause| pause.as_secs()));
         assert_eq!(pauses, [Some(7), Some(120), Some(3600), None]);
     }
 

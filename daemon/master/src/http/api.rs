@@ -9,6 +9,7 @@ use super::sign_in_links::SignInLinks;
 use super::task_index::SharedTaskIndex;
 use super::token_shares::TokenShares;
 use super::ui::WebUi;
+use crate::acme::Acme;
 use crate::agents::Agents;
 use crate::clock;
 use crate::config::MasterConfig;
@@ -42,6 +43,7 @@ pub(crate) struct Api {
     pub(crate) config: Arc<MasterConfig>,
     pub(crate) secret_keys: Arc<SecretKeys>,
     pub(crate) deliveries: Arc<Deliveries>,
+    pub(crate) acme: Arc<Acme>,
     pub(crate) history: Arc<History>,
     /// The id of the cluster.
     pub(crate) cluster: uuid::Uuid,
@@ -110,6 +112,7 @@ impl Api {
             shared_responses: SharedResponses::default(),
             task_index: SharedTaskIndex::default(),
             deliveries: Arc::new(Deliveries::new(consensus.clone(), Arc::clone(&secret_keys), Arc::clone(&config), cluster)),
+            acme: Arc::new(Acme::new(consensus.clone(), Arc::clone(&agents), Arc::clone(&secret_keys), Arc::clone(&config))),
             secret_keys,
             forwarder: Forwarder::new(credentials, consensus.clone()),
             ui: WebUi::embedded(),

@@ -2,8 +2,8 @@
 
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
-    agent_details, apply, drains, files, graph, history, images, join_tokens, logs, network_test, notifiers, plan, principals,
-    repairs, roles, runs, schedule, secrets, services, state, views, volumes, why, why_framework,
+    agent_details, apply, certificates, drains, files, graph, history, images, join_tokens, logs, network_test, notifiers,
+    plan, principals, repairs, roles, runs, schedule, secrets, services, state, views, volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -137,6 +137,11 @@ async fn respond(
         }
         Drover::TestNetwork => ok::<r::TestNetwork>(&network_test::run(api, &parameters).await?),
         Drover::ListEdges => ok::<r::ListEdges>(&services::edges(api)),
+        Drover::ListCertificates => ok::<r::ListCertificates>(&run_blocking(api, views::certificates).await),
+        Drover::RetryCertificate => {
+            certificates::retry(api, caller, id).await?;
+            ok::<r::RetryCertificate>(&run_blocking(api, views::certificates).await)
+        }
         Drover::ListTargets => ok::<r::ListTargets>(&services::prometheus(api, &parameters)?),
         Drover::ListMasters => ok::<r::ListMasters>(&views::masters(api)),
         Drover::ShowState => ok::<r::ShowState>(&state::digest(api).await),
@@ -258,7 +263,7 @@ pub(in crate::http) fn decide_on(
         | Drover::ListImages | Drover::PruneImages | Drover::ShowImageOperation | Drover::RemoveMaster | Drover::RaiseVersion
         | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove
         | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::TestNetwork
-        | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret
+        | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret | Drover::ListCertificates | Drover::RetryCertificate
         | Drover::ListNotifiers | Drover::ShowNotifier | Drover::TestNotifier | Drover::DeleteNotifier
         | Drover::WhyApp | Drover::WhyJob | Drover::WhyTask | Drover::WhyFramework | Drover::ListTokens | Drover::RevokeToken
         | Drover::WhoAmI | Drover::CreateLink | Drover::RedeemLink | Drover::ListAccess | Drover::RevokeAccess => Err(ProblemResponse::not_found(head.uri.path())),

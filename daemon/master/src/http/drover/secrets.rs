@@ -219,7 +219,7 @@ fn plan(
     key: &SealingKey,
 ) -> Result<Decision<SecretChange>, ProblemResponse> {
     let secret = new_item(state, name);
-    let (sealed, now) = (seal(key, name, secret.version, value), clock::now());
+    let (sealed, now) = (seal(key, name.as_str(), secret.version, value), clock::now());
     let planned = secret_change::plan(state, name, sealed, DeploymentId::new(clock::new_id()), now);
     let secret_change::Plan { commands, apps } = planned.map_err(|error| match error {
         secret_change::Error::TooMany => ProblemResponse::limit(StatusCode::FORBIDDEN, error.to_string()).remedy("delete some"),

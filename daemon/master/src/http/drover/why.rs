@@ -3,7 +3,8 @@
 //! the free resources at the leader's last decision.
 
 use super::views::{
-    ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, job_notes, last_termination, routing_errors, way_out_of,
+    ClosestMatch, DATA_WAY_OUT, JobStates, VOLUME_WAY_OUT, certificate_warnings, job_notes, last_termination, routing_errors,
+    way_out_of,
 };
 use super::{images, network_test, secrets};
 use crate::clock;
@@ -91,7 +92,7 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
                 app,
                 &edges.reports().map(|(edge, applied, _)| (edge, applied)).collect::<Vec<_>>(),
             ),
-            warnings: Vec::new(),
+            warnings: certificate_warnings(api, Some(&id)),
             summary,
         })
     });

@@ -4,6 +4,7 @@ mod words;
 
 mod app_states;
 mod apps;
+mod certificates;
 mod closest_match;
 mod frameworks;
 mod grants;
@@ -28,6 +29,7 @@ mod tests;
 
 pub(super) use app_states::last_termination;
 pub(super) use apps::{app, apps};
+pub(super) use certificates::{certificate_warnings, certificates};
 pub(super) use closest_match::{ClosestMatch, DATA_WAY_OUT, VOLUME_WAY_OUT, way_out_of};
 pub(super) use frameworks::{frameworks, offers};
 pub(super) use job_states::JobStates;

@@ -3,7 +3,7 @@
 use super::app_states::{AppRow, AppStates};
 use super::job_states::JobStates;
 use super::warnings::{self, Warnings};
-use super::{grants, job_warnings, key_warnings, masters, network, nodes, notifier_warnings};
+use super::{certificates, grants, job_warnings, key_warnings, masters, network, nodes, notifier_warnings};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::drover::schedule::in_words;
@@ -44,6 +44,7 @@ pub(crate) fn status(api: &Api) -> Status {
     status.warnings.extend(key_warnings::of_masters(api));
     status.warnings.extend(notifier_warnings::of_notifiers(api));
     status.warnings.extend(api.read(|state| network::network_warnings(state, &api.config.network)));
+    status.warnings.extend(certificates::certificate_warnings(api, None));
     status.warnings.order_by_key(|warning| warning.severity);
     Status {
         cluster: api.cluster.to_string(),

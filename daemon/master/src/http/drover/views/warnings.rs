@@ -24,7 +24,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 /// Maximum number of warnings of one kind, so that a hundred failed jobs do not hide an unreachable node.
-const PER_KIND_MAX: usize = 20;
+pub(super) const PER_KIND_MAX: usize = 20;
 
 /// A queued run leads to a warning after this time, unless it is in back-off.
 const QUEUED_WARNING: Millis = Millis::from_secs(30);
