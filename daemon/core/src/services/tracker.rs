@@ -8,6 +8,7 @@ use super::{
 };
 use crate::agent::Agent;
 use crate::app::{App, PortDefinition};
+use crate::certificate::HostRecord;
 use crate::container::Network;
 use crate::event::{Event, EventKind};
 use crate::health::Probe;
@@ -32,6 +33,8 @@ pub struct Tracker {
     ready_at: Table<AppId, Timestamp>,
     /// The subnets of agents at the last update.
     subnets: Table<AgentId, Subnet>,
+    /// The host names with certificates at the last update, for edges.
+    hosts: Table<String, HostRecord>,
     /// See [`Tracker::set_down_edges`].
     down_edges: BTreeSet<AgentId>,
     /// See [`Tracker::for_edges`].
@@ -57,7 +60,7 @@ impl Tracker {
 
     /// Derives all services, and adds the host ports that are about to be closed although no service port leads to them any
     /// more: those of a deleted app, and those that a new version has removed. Requests may still be in progress there, and
-    /// edges report when they have finished.
+    /// edges report when they have finished. Also adds the certificates.
     pub fn for_edges(state: &ClusterState, now: Timestamp) -> Self {
         Self { is_for_edges: true, ..Self::default() }.with_all(state, now)
     }
@@ -142,7 +145,24 @@ impl Tracker {
                 self.record(ServiceChange::SetAddress { task, address }, &mut changes);
             }
         }
+        if self.is_for_edges {
+            self.update_certificates(state, &mut changes);
+        }
         changes
+    }
+
+    fn update_certificates(&mut self, state: &ClusterState, changes: &mut Vec<ServiceChange>) {
+        let thumbprint = state.certificates.thumbprint();
+        if self.services.thumbprint.as_deref() != thumbprint {
+            self.record(ServiceChange::SetThumbprint { thumbprint: thumbprint.map(str::to_owned) }, changes);
+        }
+        let before = std::mem::replace(&mut self.hosts, state.certificates.hosts.clone());
+        for (host, _, record) in state.certificates.hosts.changes_since(&before) {
+            let version = record.and_then(HostRecord::version_for_edges);
+            if self.services.certificates.get(host).copied() != version {
+                self.record(ServiceChange::SetCertificate { host: host.clone(), version }, changes);
+            }
+        }
     }
 
     fn record(&mut self, change: ServiceChange, changes: &mut Vec<ServiceChange>) {

@@ -1,6 +1,7 @@
 //! What clients see of the cluster, whatever happens in it.
 
 use super::*;
+use crate::certificate::{CertificateChange, HostRecord};
 use crate::network::{ClusterNetwork, NetworkSettings, NodeNetwork, Scope};
 use crate::services::{ChangedObjects, InstanceState, ServiceChange, Services, Tracker};
 use crate::services::{EdgeReport, Target};
@@ -304,7 +305,14 @@ fn an_instance_of_a_deleted_app_waits_for_its_requests() {
 fn admit_with_network(sim: &mut Sim, mut info: AgentInfo, has_key: bool) {
     let public_key = has_key.then(|| format!("{:A>42}A=", info.host));
     info.network = Some(NodeNetwork { public_key, ..NodeNetwork::default() });
-    assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
+    apply_quickly(sim, &Command::AdmitAgent { info: Box::new(info), at: sim.now });
+}
+
+/// Without the comparison with a snapshot, which takes long in a large cluster.
+fn apply_quickly(sim: &mut Sim, command: &Command) {
+    let applied = sim.state.apply(command);
+    assert_eq!(applied.result, Ok(()));
+    sim.events.extend(applied.events);
 }
 
 fn sim_with_network(hosts: &[&str]) -> Sim {
@@ -319,14 +327,17 @@ fn sim_with_network(hosts: &[&str]) -> Sim {
 #[test]
 fn a_node_that_joins_a_thousand_costs_the_others_one_change() {
     let (mut sim, settings) = (Sim::new(&[]), NetworkSettings::default());
-    sim.state.network = Some(settings);
+    assert_eq!(sim.apply(Command::SetNetwork { settings, at: sim.now }).result, Ok(()));
     let info = |number: u32| AgentInfo {
         address: Some(std::net::Ipv4Addr::from_bits(0x0a00_0000 + number).into()),
         ..test_agent(&format!("n{number}"))
     };
+    let assign_subnet = |sim: &mut Sim, number: u32| {
+        apply_quickly(sim, &Command::AssignSubnet { agent: info(number).id, subnet: settings.subnet(number), at: sim.now });
+    };
     for number in 0..1000 {
         admit_with_network(&mut sim, info(number), true);
-        sim.state.subnets.insert(info(number).id, settings.subnet(number));
+        assign_subnet(&mut sim, number);
     }
     sim.events.clear();
     let mut other = Edge::new(&sim);
@@ -334,13 +345,27 @@ fn a_node_that_joins_a_thousand_costs_the_others_one_change() {
 
     admit_with_network(&mut sim, info(1000), false);
     let mut changes = other.update(&mut sim);
-    sim.state.subnets.insert(info(1000).id, settings.subnet(1000));
+    assign_subnet(&mut sim, 1000);
     changes.extend(other.update(&mut sim));
     admit_with_network(&mut sim, info(1000), true);
     changes.extend(other.update(&mut sim));
     let [ServiceChange::SetNode { node, .. }] = &changes[..] else { panic!("{changes:?}") };
     assert_eq!(node.peer.as_ref().map(|peer| peer.subnet), Some(settings.subnet(1000)));
     assert_eq!(other.tracker, Tracker::new(&sim.state, sim.now));
+}
+
+#[test]
+fn only_edges_get_the_names_that_need_a_certificate() {
+    let mut sim = Sim::new(&[]);
+    let mut edge = Edge { tracker: Tracker::for_edges(&sim.state, sim.now), copy: Services::default() };
+    for (revision, is_used, version) in [(0, true, Some(0)), (1, true, Some(0)), (2, false, None)] {
+        let change = CertificateChange::put("a.example", HostRecord { revision, is_used, ..HostRecord::default() });
+        assert_eq!(sim.apply(Command::ChangeCertificates { change, at: sim.now }).result, Ok(()));
+        assert_eq!(edge.update(&mut sim).len(), usize::from(revision != 1));
+        assert_eq!(edge.copy.certificates.get("a.example").copied(), version);
+        assert_eq!(edge.tracker, Tracker::for_edges(&sim.state, sim.now));
+        assert!(Tracker::new(&sim.state, sim.now).services().certificates.is_empty());
+    }
 }
 
 #[test]
