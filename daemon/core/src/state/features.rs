@@ -60,6 +60,7 @@ impl Command {
                 for app in changes.iter().filter_map(|change| change.to.as_ref()) {
                     used.add(app.template().feature());
                     used.add_if(app.settling.is_some(), Feature::SettlingTimes);
+                    used.add_if(!app.routes.is_empty(), Feature::Routes);
                     used.add_if(!crate::is_default(&app.notify), Feature::Notifiers);
                     used.add_if(!crate::is_default(&app.secret_notation), Feature::Secrets);
                 }
