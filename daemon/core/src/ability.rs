@@ -107,8 +107,8 @@ impl fmt::Display for Ability {
             }
             Self::ClusterNetwork => {
                 return f.write_str(
-                    "cluster network: it needs iproute2, nftables and wireguard-tools, a drover that supports the network, and no \
-                     `enable = false` in [agent.network]; then restart droverd-agent",
+                    "cluster network: it needs iproute2, nftables, conntrack and wireguard-tools, a drover that supports the network, and \
+                     no `enable = false` in [agent.network]; then restart droverd-agent",
                 );
             }
             Self::Bridge => {

@@ -277,7 +277,14 @@ impl Scheduler {
         // First of all, because the decision may be cut, and frameworks do not repeat their calls.
         let mut commands = self.handle_frameworks(state, &changes, now, new_id);
         agents_to_retry.extend(self.frameworks.take_returned());
-        commands.extend(self.subnets.decide(state, &changes, now.time));
+        for command in self.subnets.decide(state, &changes, now.time) {
+            // Otherwise the first tasks of a new node would never get the cluster's names.
+            if let Command::AssignSubnet { agent, subnet, .. } = &command {
+                self.capacities.record_subnet(agent, *subnet);
+                agents_to_retry.push(agent.clone());
+            }
+            commands.push(command);
+        }
         commands.extend(self.mark_unreachable(state, &last_contact, now));
         let (expunged, expunge_at) = self.expunge(state, &changes, &last_contact, now);
         commands.extend(expunged);

@@ -6,6 +6,7 @@ use super::holds::Hold;
 use crate::agent::Agent;
 use crate::ids::{AgentId, AppId, Role};
 use crate::matcher::utilization_of;
+use crate::network::{Addresses, Subnet};
 use crate::ordered::Order;
 use crate::quota::unreserved_part;
 use crate::reservation::Transfer;
@@ -317,6 +318,13 @@ impl AgentCapacities {
             Arc::make_mut(&mut capacity.free).subtract(allocation);
             capacity.free_task_count = capacity.free_task_count.saturating_sub(1);
         });
+    }
+
+    /// Gives an agent the subnet that is about to be assigned to it.
+    pub(super) fn record_subnet(&mut self, id: &AgentId, subnet: Subnet) {
+        if let Some(capacity) = self.by_id.get_known_mut(id) {
+            Arc::make_mut(&mut capacity.agent).addresses = Some(Arc::new(Addresses::new(subnet)));
+        }
     }
 
     /// Marks the address of a task as used that is about to be launched on the agent, if it has one.

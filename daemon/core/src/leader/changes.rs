@@ -242,7 +242,9 @@ impl Changes {
             Command::AdvanceDeployment { id, .. } => {
                 self.deployments.insert(id.clone());
             }
-            Command::MarkAgentUnreachable { agent, .. } | Command::ChangeReservation { agent, .. } => {
+            Command::MarkAgentUnreachable { agent, .. }
+            | Command::ChangeReservation { agent, .. }
+            | Command::AssignSubnet { agent, .. } => {
                 self.agents.insert(agent.clone());
             }
             Command::StartRun { run, .. } => {

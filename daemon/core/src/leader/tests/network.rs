@@ -82,6 +82,19 @@ fn the_first_definition_starts_the_network_and_later_tasks_get_its_names() {
 }
 
 #[test]
+fn tasks_that_are_launched_with_the_subnet_of_their_node_get_the_names() {
+    let mut sim = cluster(&["a1"]);
+    sim.put_app("/host", |app| app.instances = 1, false);
+    run(&mut sim, "/web", 1);
+    assert_eq!(sim.apply(Command::RemoveAgent { agent: AgentId::new("a1"), at: sim.now }).result, Ok(()));
+    sim.settle();
+    join(&mut sim, "b1");
+    sim.settle();
+    let has_names: Vec<bool> = sim.state.tasks.values().map(|task| task.spec.uses_cluster_resolver()).collect();
+    assert_eq!(has_names, [true, true]);
+}
+
+#[test]
 fn an_instance_gets_its_address_again_and_others_the_longest_unused() {
     let mut sim = cluster(&["a1"]);
     for (path, instances) in [("/x", 1), ("/y", 1), ("/z", 1), ("/rest", 8), ("/y", 0), ("/z", 0), ("/x", 0)] {
@@ -152,12 +165,12 @@ fn a_node_with_a_problem_gets_no_task_on_the_network_and_no_task_its_resolver() 
     let mut sim = cluster(&["a1"]);
     run(&mut sim, "/web", 0);
     sim.events.clear();
-    let problem = Some("the range collides with a route".to_owned());
-    admit(&mut sim, "a1", |info| info.network = Some(NodeNetwork { problem: problem.clone(), ..NodeNetwork::default() }));
+    let problem = "the range collides with a route".to_owned();
+    admit(&mut sim, "a1", |info| info.network = Some(NodeNetwork { problem: Some(problem.clone()), ..NodeNetwork::default() }));
     assert!(matches!(&sim.events[..], [event] if matches!(event.kind, EventKind::NetworkChanged { node: Some(_), .. })));
     sim.put_app("/host", |app| app.instances = 1, false);
     run(&mut sim, "/web", 1);
-    assert_eq!(reasons_on(&sim, "a1"), [NoMatchReason::Network(NoAddress::Problem(problem.unwrap()))]);
+    assert_eq!(reasons_on(&sim, "a1"), [NoMatchReason::Network(NoAddress::Problem(problem))]);
     assert!(!sim.state.tasks.values().next().unwrap().spec.uses_cluster_resolver());
     admit(&mut sim, "a1", |info| info.network = Some(NodeNetwork::default()));
     sim.settle();
