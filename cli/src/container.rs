@@ -1,4 +1,4 @@
-//! The lines about a container in `apps show` and `jobs show`.
+//! The lines about a container and its network in `apps show` and `jobs show`.
 
 use serde_json::Value;
 
@@ -19,14 +19,15 @@ pub(crate) fn lines(definition: &Value) -> [(&'static str, String); 4] {
         let port = |name: &str, open: &str| {
             mapping[name].as_u64().filter(|port| *port != 0).map_or(open.to_owned(), |port| port.to_string())
         };
+        if mapping["hostPort"].is_null() {
+            return format!("{}/{}", mapping["containerPort"], text(&mapping["protocol"]));
+        }
         format!("{} to {}/{}", port("hostPort", "any port"), port("containerPort", "the same"), text(&mapping["protocol"]))
     });
-    let network = match (text(&definition["networks"][0]["mode"]), text(member("network"))) {
-        ("container/bridge", _) | (_, "BRIDGE") if mappings.is_empty() => "bridge".to_owned(),
-        ("container/bridge", _) | (_, "BRIDGE") => format!("bridge; {}", mappings.join(", ")),
-        (_, "NONE") => "none".to_owned(),
-        _ => String::new(),
-    };
+    let mut network = vec![network(definition).to_owned(), mappings.join(", ")];
+    let scopes: Vec<&str> = definition["reachableFrom"].as_array().into_iter().flatten().map(text).collect();
+    network.extend((!scopes.is_empty()).then(|| format!("also reachable from {}", scopes.join(", "))));
+    network.retain(|part| !part.is_empty());
     let of_node = member("volumes").as_array().into_iter().flatten().filter(|volume| volume["hostPath"].is_string());
     let volumes: Vec<String> = of_node
         .map(|volume| {
@@ -34,7 +35,34 @@ pub(crate) fn lines(definition: &Value) -> [(&'static str, String); 4] {
         })
         .collect();
     let parameters = each("parameters", |parameter| format!("{}={}", text(&parameter["key"]), text(&parameter["value"])));
-    [("Image", image), ("Network", network), ("Volumes", volumes.join(", ")), ("Parameters", parameters.join(" "))]
+    [("Image", image), ("Network", network.join("; ")), ("Volumes", volumes.join(", ")), ("Parameters", parameters.join(" "))]
+}
+
+/// The name of the network of an app or a job, as in `network`. Empty for that of the node.
+pub(crate) fn network(definition: &Value) -> &str {
+    let container = &definition["container"];
+    match (text(&definition["networks"][0]["mode"]), text(container["docker"].get("network").unwrap_or(&container["network"])))
+    {
+        ("container", _) | (_, "USER") => "cluster",
+        ("container/bridge", _) | (_, "BRIDGE") => "bridge",
+        (_, "NONE") => "none",
+        _ => text(&definition["network"]),
+    }
+}
+
+/// The routes of an app: `https://shop.example.org/api to port 8000`.
+pub(crate) fn routes(app: &Value) -> String {
+    let route = |route: &Value| {
+        let scheme = if route["https"] == true { "https" } else { "http" };
+        let port = match (&route["port"], &route["portIndex"]) {
+            (Value::Null, Value::Null) => String::new(),
+            (Value::Null, index) => format!(" to $PORT{index}"),
+            (Value::String(name), _) => format!(" to port {name}"),
+            (number, _) => format!(" to port {number}"),
+        };
+        format!("{scheme}://{}{}{port}", text(&route["host"]), text(&route["path"]))
+    };
+    app["routes"].as_array().into_iter().flatten().map(route).collect::<Vec<_>>().join(", ")
 }
 
 fn text(value: &Value) -> &str {
@@ -57,5 +85,20 @@ mod tests {
         assert_eq!(texts(app), ["nginx; privileged", "bridge; any port to 80/tcp", "/srv at /data (RO)", "dns=10.0.0.1"]);
         assert_eq!(texts(json!({ "container": { "image": "alpine", "network": "BRIDGE" } })), ["alpine", "bridge", "", ""]);
         assert_eq!(texts(json!({ "cmd": "true", "networks": [{ "mode": "host" }] })), ["", "", "", ""]);
+    }
+
+    #[test]
+    fn the_cluster_network_and_routes_are_described() {
+        let mappings =
+            json!([{ "containerPort": 80, "protocol": "tcp" }, { "hostPort": 53, "containerPort": 0, "protocol": "udp" }]);
+        let app = json!({
+            "container": { "portMappings": mappings }, "networks": [{ "mode": "container" }], "reachableFrom": ["/a", "/b"],
+            "routes": [{ "host": "a.org", "path": "/", "https": true, "port": 80 }, { "host": "b.org", "path": "/b", "portIndex": 0 }],
+        });
+        assert_eq!(lines(&app)[1].1, "cluster; 80/tcp, 53 to the same/udp; also reachable from /a, /b");
+        assert_eq!(routes(&app), "https://a.org/ to port 80, http://b.org/b to $PORT0");
+        for job in [json!({ "network": "cluster" }), json!({ "container": { "network": "USER" } })] {
+            assert_eq!(lines(&job)[1].1, "cluster");
+        }
     }
 }

@@ -136,6 +136,8 @@ fn ports(task: &Task) -> String {
 /// The table of `tasks list`.
 pub(crate) fn table(tasks: &[Task], wide: bool, now: Timestamp) -> Table {
     let mut headings = vec!["TASK", "OF", "NODE", "STATE", "SINCE", "PORTS"];
+    let has_addresses = tasks.iter().any(|task| task.cluster_address.is_some());
+    headings.extend(has_addresses.then_some("ADDRESS"));
     if wide {
         headings.extend(["CPU", "MEM", "UNIT", "INVOCATION", "MESSAGE"]);
     }
@@ -144,6 +146,7 @@ pub(crate) fn table(tasks: &[Task], wide: bool, now: Timestamp) -> Table {
         let id = if wide { task.id.clone() } else { short_task(&task.id) };
         let state = if task.ending.is_some() && task.state != TaskState::Killing { "ending" } else { task.state.label() };
         let mut cells = vec![id, owner(task), task.node.clone(), state.to_owned(), since(task, now), ports(task)];
+        cells.extend(has_addresses.then(|| task.cluster_address.clone().unwrap_or_default()));
         if wide {
             let message = if task.message.is_empty() { &task.status_text } else { &task.message };
             cells.extend(top::amounts(&task.usage.unwrap_or_default()));
@@ -183,6 +186,7 @@ fn page(task: &Task, style: Style, zone: &TimeZone, now: Timestamp) -> String {
     list.line("Node", task.node.clone());
     list.line("Unit", task.unit.clone());
     list.line("Invocation", task.invocation_id.clone().unwrap_or_default());
+    list.line("Address", task.cluster_address.clone().unwrap_or_default());
     list.line("Ports", ports(task));
     list.line("Placed", when(task.staged_at));
     list.line("Running since", task.started_at.map(when).unwrap_or_default());
@@ -252,6 +256,15 @@ mod tests {
         let executor = Task { is_executor: true, ..task.clone() };
         assert_eq!(owner(&executor), "Spark executor");
         assert_eq!(owner(&Task { framework_name: None, ..task }), "spark-0f8f", "the framework was removed");
+    }
+
+    #[test]
+    fn a_task_on_the_cluster_network_is_shown_with_its_address() {
+        let mut tasks = tasks();
+        tasks[0].cluster_address = Some("10.208.0.3".into());
+        assert!(page(&tasks[0], PLAIN, &TimeZone::UTC, Timestamp::UNIX_EPOCH).contains("Address: 10.208.0.3\n"));
+        let list = table(&tasks, false, Timestamp::UNIX_EPOCH).render(PLAIN, true);
+        assert!(list.contains("ADDRESS\n") && list.contains("31000,31001  10.208.0.3\n"), "{list}");
     }
 
     #[test]

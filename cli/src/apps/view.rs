@@ -118,6 +118,7 @@ pub(super) fn page(
     }
     list.line("Ports", ports(app, true));
     list.line("DNS name", dns_name(app).unwrap_or_default());
+    list.line("Routes", crate::container::routes(app));
     let pairs = |key: &str| {
         let map = app[key].as_object().into_iter().flatten();
         map.filter(|(_, value)| value.get("secret").is_none())
@@ -178,13 +179,15 @@ pub(super) fn page(
     tasks.order_by_key(|task| task["instance"].as_u64());
     if let Some(last) = tasks.last() {
         // Only instances with volumes have numbers.
-        let columns = ["TASK", "NODE", "STATE", "SINCE", "HEALTH", "PORTS", "VERSION", "INSTANCE"];
-        let columns = &columns[..columns.len() - usize::from(last["instance"].is_null())];
-        let mut table = Table::new(columns);
+        let (has_numbers, has_addresses) = (!last["instance"].is_null(), crate::container::network(app) == "cluster");
+        let mut columns = vec!["TASK", "NODE", "STATE", "SINCE", "HEALTH", "PORTS", "VERSION"];
+        columns.extend(has_numbers.then_some("INSTANCE"));
+        columns.extend(has_addresses.then_some("ADDRESS"));
+        let mut table = Table::new(&columns);
         for task in tasks {
             let mut cells = task_cells(task, app, now);
-            cells.push(task["instance"].as_u64().map(|number| number.to_string()).unwrap_or_default());
-            cells.truncate(columns.len());
+            cells.extend(has_numbers.then(|| task["instance"].as_u64().map(|number| number.to_string()).unwrap_or_default()));
+            cells.extend(has_addresses.then(|| task["ipAddresses"][0]["ipAddress"].as_str().unwrap_or_default().to_owned()));
             table.row(Some(task_dot(task)), cells);
         }
         out.push_str(&table.render(style, true));
@@ -285,10 +288,11 @@ fn ports(app: &Value, with_both: bool) -> String {
     defined.map(|port| port.to_string()).chain(mapped).collect::<Vec<_>>().join(",")
 }
 
-/// Only an app with a port has a name. Each agent has its own setting for the domain, which the masters do not have.
+/// Only an app with a port or on the cluster network has a name. Each agent has its own setting for the domain, which the masters do not have.
 fn dns_name(app: &Value) -> Option<String> {
     let labels: Vec<&str> = app["id"].as_str()?.trim_start_matches('/').rsplit('/').collect();
-    (!ports(app, false).is_empty()).then(|| format!("{}.drover.internal (with the default [dns] domain)", labels.join(".")))
+    (!ports(app, false).is_empty() || crate::container::network(app) == "cluster")
+        .then(|| format!("{}.drover.internal (with the default [dns] domain)", labels.join(".")))
 }
 
 /// Marathon counts memory and disk in MiB.

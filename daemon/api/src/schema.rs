@@ -61,7 +61,7 @@ pub fn app() -> Value {
         ("secrets", map(object([("source", text(), "The path of the secret.")])), "Marathon's names for secrets. A path needs none."),
         ("instances", whole(), "How many instances drover keeps running. Default: the current number, or 1."),
         ("labels", map(word()), "Labels. Those that begin with HAPROXY_ configure how edges serve the app."),
-        ("portDefinitions", list(object(port("port"))), "Ports on the node, available as $PORT0 and $PORT_NAME. Default: one; on the cluster network none."),
+        ("portDefinitions", list(object(port("port"))), "Ports on the node, available as $PORT0 and $PORT_NAME. Default: one; on the cluster network only if it is used."),
         ("ports", list(whole()), "Older form of portDefinitions: only the service ports."),
         ("requirePorts", boolean(), "Whether the ports on the node are the service ports."),
         ("networks", list(unsupported(network, &["labels"])), "Marathon's spelling of network."),

@@ -76,7 +76,7 @@ fn the_options_of_a_container_are_returned_and_can_be_sent_back() {
 #[test]
 fn what_a_container_cannot_have_is_rejected_by_name() {
     for (member, value, expect) in [
-        ("networkInfos", json!([{"name": "n"}]), "/container/networkInfos"),
+        ("networkInfos", json!([{"name": "n", "protocol": "IPv6"}]), "/container/networkInfos/0/protocol"),
         ("volumes", json!([{"containerPath": "/a", "external": {"name": "v"}}]), "/container/volumes/0/external"),
         ("volumes", json!([{"containerPath": "/a"}]), "/container/volumes/0/hostPath"),
         ("volumes", json!([{"containerPath": "/a", "hostPath": "a", "mode": "W"}]), "/container/volumes/0/mode"),

@@ -82,6 +82,9 @@ pub struct Task {
     /// Address of its ports: the address or the host name of its node. Empty if the responding master is too old to send it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub address: String,
+    /// Its own address, if it is on the cluster network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_address: Option<String>,
     /// Assigned host ports.
     #[serde(default)]
     pub ports: Vec<u16>,

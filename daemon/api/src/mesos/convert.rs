@@ -17,7 +17,7 @@ pub use offer::offer;
 pub(in crate::mesos) use offer::{AGENT_PORT, attributes, domain};
 pub use operation::{operation, operation_status, unknown_operation};
 pub use resource::{named_resources, resources};
-pub(in crate::mesos) use status::{core_state, is_healthy, origin, wire_state};
+pub(in crate::mesos) use status::{container_status, core_state, is_healthy, origin, wire_state};
 pub use status::{not_launched, reconciled, status, unknown, update_id};
 pub use task::task_info;
 

@@ -1,7 +1,7 @@
 //! Messages of Mesos' scheduler API and executor API (version 1), with Mesos' names and field numbers. Each type is used for
 //! both encodings.
 //!
-//! What belongs to features that drover does not have is missing, such as named networks and inverse offers. Both encodings skip
+//! What belongs to features that drover does not have is missing, such as inverse offers. Both encodings skip
 //! unknown fields. [`Unread`] stands for a message of which only the presence matters.
 //!
 //! In a request `null` is the same as an unset field. So only types that drover sends leave unset fields out of their JSON.
@@ -18,7 +18,8 @@ mod task;
 
 pub use call::Call;
 pub use container::{
-    ContainerInfo, ContainerType, DockerImage, DockerInfo, DockerNetwork, Image, LinuxInfo, MesosInfo, Parameter, PortMapping,
+    ContainerInfo, ContainerStatus, ContainerType, DockerImage, DockerInfo, DockerNetwork, Image, IpAddress, LinuxInfo,
+    MesosInfo, NetworkInfo, Parameter, PortMapping,
 };
 pub use event::Event;
 pub use offer::{

@@ -44,11 +44,16 @@ fn a_job_is_the_same_in_both_spellings() {
             json!({"command": "etl $1", "arguments": ["a"], "runAsUser": "batch", "environmentVariables": [{"name": "A", "value": 1}]}),
         ),
         (json!({"args": ["etl", "a b"]}), json!({"command": "etl", "shell": false, "arguments": ["a b"]})),
-        (json!({"image": "alpine"}), json!({"container": {"image": "alpine"}})),
-        (json!({"image": "alpine", "args": ["a", "b"]}), json!({"container": {"image": "alpine"}, "arguments": ["a", "b"]})),
+        (json!({"image": "alpine"}), json!({"container": {"image": "alpine", "network": "USER"}})),
+        (json!({"image": "alpine"}), json!({"container": {"image": "alpine", "networkInfos": [{"name": "n"}]}})),
+        (json!({"image": "alpine", "network": "host"}), json!({"container": {"image": "alpine"}})),
         (
-            json!({"image": "alpine", "cmd": "x", "container": {"volumes": volumes}}),
-            json!({"container": {"image": "alpine", "volumes": volumes}, "command": "x"}),
+            json!({"image": "alpine", "args": ["a", "b"]}),
+            json!({"container": {"image": "alpine", "networkName": "n"}, "arguments": ["a", "b"]}),
+        ),
+        (
+            json!({"image": "alpine", "cmd": "x", "network": "bridge", "container": {"volumes": volumes}}),
+            json!({"container": {"image": "alpine", "network": "BRIDGE", "volumes": volumes}, "command": "x"}),
         ),
         (
             json!({"cmd": "x", "constraints": [["rack", "IS", "a"], ["", "like", 1]]}),
@@ -116,7 +121,8 @@ fn wrong_limits_and_devices_are_rejected_for_apps_and_jobs() {
 fn an_app_is_the_same_with_short_forms_and_units() {
     let (bridge, mappings) = (json!([{"mode": "container/bridge"}]), json!([{"containerPort": 80}]));
     for (own, in_marathon) in [
-        (json!({"image": "nginx"}), json!({"container": {"docker": {"image": "nginx"}}})),
+        (json!({"image": "nginx"}), json!({"container": {"docker": {"image": "nginx"}}, "networks": [{"name": "n"}]})),
+        (json!({"image": "nginx", "network": "host"}), json!({"container": {"docker": {"image": "nginx"}}})),
         (
             json!({"image": "nginx", "networks": bridge, "container": {"type": "MESOS", "portMappings": mappings}}),
             json!({"networks": bridge, "container": {"type": "MESOS", "docker": {"image": "nginx"}, "portMappings": mappings}}),

@@ -5,8 +5,9 @@ use super::error::ValidationErrors;
 use super::fields;
 use crate::read::{Dialect, JsonField};
 use crate::template::network::{self, CLUSTER_NETWORK, NEEDS_IMAGE, NetworkMode};
-use drover_core::app::{App, PortDefinition};
+use drover_core::app::{App, PortDefinition, Program};
 use drover_core::container::{Network, PORT_MAPPINGS_MAX, PortMapping};
+use drover_core::health::{AddressKind, Endpoint, HealthCheck, PortRef};
 use drover_core::ids::{AppId, GroupId};
 use drover_core::network::{ClusterNetwork, Scope};
 use serde::Serialize;
@@ -29,6 +30,7 @@ struct Mapped {
 pub(super) struct NetworkMembers {
     mode: Option<NetworkMode>,
     default_mode: NetworkMode,
+    is_new: bool,
     /// Whether it has drover's own `network`.
     is_short: bool,
     reachable_from: Option<Vec<Scope>>,
@@ -74,6 +76,7 @@ impl NetworkMembers {
         Self {
             mode: NetworkMode::read(at, mode, "'networks' or 'container'", errors),
             default_mode: NetworkMode::default_of(at, existing.map(mode_of)),
+            is_new: existing.is_none(),
             is_short: at.get_own("network").is_some(),
             reachable_from: at.get("reachableFrom").and_then(|list| network::read_reachable_from(&list, &group, errors)),
             definitions: fields::ports(at, errors),
@@ -86,9 +89,13 @@ impl NetworkMembers {
     /// Sets the network and the ports of an app that has its new container, and validates the container. `current` is the app that a
     /// partial update changes.
     pub(super) fn apply(mut self, app: &mut App, current: Option<&App>, path: &str, errors: &mut ValidationErrors) {
-        let mode = self.mode.or(current.map(mode_of)).unwrap_or(self.default_mode);
+        let has_many_ports = self.definitions.as_ref().is_some_and(|ports| ports.len() > PORT_MAPPINGS_MAX);
+        let has_ipv6 = endpoints(app).any(|endpoint| endpoint.address == AddressKind::LoopbackV6);
+        // A default must not make a definition invalid.
+        let default_mode = if self.is_new && (has_many_ports || has_ipv6) { NetworkMode::Host } else { self.default_mode };
+        let mode = self.mode.or(current.map(mode_of)).unwrap_or(default_mode);
         let mapped = match mode {
-            NetworkMode::Cluster => self.ports_on_cluster_network(current, app.require_ports),
+            NetworkMode::Cluster => self.ports_on_cluster_network(app, current),
             _ => self.other_ports(mode, app, current, path, errors),
         };
         let Mapped { ports, mut mappings, unpublished } = mapped;
@@ -129,8 +136,11 @@ impl NetworkMembers {
         }
     }
 
-    /// The app has only the ports that it declares, in either form. Those of `portDefinitions` are published.
-    fn ports_on_cluster_network(&mut self, current: Option<&App>, are_required: bool) -> Mapped {
+    /// The app has only the ports that it declares, in either form, or the default one if it uses that. Those of `portDefinitions` are published.
+    fn ports_on_cluster_network(&mut self, app: &App, current: Option<&App>) -> Mapped {
+        if self.mapped.is_none() && self.definitions.is_none() && current.is_none() && uses_default_port(app) {
+            self.definitions = Some(vec![fields::default_port()]);
+        }
         let kept = current.map(|app| mapped_of(app).unwrap_or_else(|| map_to_same(app.ports.clone(), app.require_ports)));
         let is_new = |definitions: &[PortDefinition]| {
             !definitions.is_empty() && kept.as_ref().is_none_or(|kept| !adds_nothing(definitions, &kept.ports))
@@ -140,7 +150,7 @@ impl NetworkMembers {
             given => match self.definitions.take_if(|definitions| is_new(definitions)) {
                 Some(definitions) => {
                     self.mappings_path = "/portDefinitions";
-                    map_to_same(definitions, are_required)
+                    map_to_same(definitions, app.require_ports)
                 }
                 None => given.or(kept).unwrap_or_default(),
             },
@@ -179,6 +189,28 @@ impl NetworkMembers {
             _ => Mapped { ports: self.definitions.take().unwrap_or_else(|| app.ports.clone()), ..Mapped::default() },
         }
     }
+}
+
+fn endpoints(app: &App) -> impl Iterator<Item = Endpoint> {
+    app.checks.health.iter().filter_map(HealthCheck::endpoint)
+}
+
+/// Whether a command, a check or a label for edges refers to the port that an app gets in its node's network without declaring it.
+fn uses_default_port(app: &App) -> bool {
+    let words = match &app.program {
+        Program::Shell(line) => std::slice::from_ref(line),
+        Program::Argv(words) => words.as_slice(),
+    };
+    let is_port_variable = |after_dollar: &str| {
+        let mut parts = after_dollar.trim_start_matches('{').split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        parts
+            .next()
+            .is_some_and(|name| ["PORT", "PORT0", "PORTS", "PORT_DEFAULT"].contains(&name) && !app.env.contains_key(name))
+    };
+    words.iter().any(|word| word.split('$').skip(1).any(is_port_variable))
+        || endpoints(app).any(|endpoint| matches!(endpoint.port, PortRef::Index(_)))
+        || app.checks.readiness.is_some()
+        || app.labels.keys().any(|name| name.starts_with("HAPROXY_"))
 }
 
 fn mode_of(app: &App) -> NetworkMode {

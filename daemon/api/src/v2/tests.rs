@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 mod containers;
+mod networks;
 mod volumes;
 
 const NOW: Timestamp = Timestamp(1_704_103_200_000);
@@ -355,10 +356,7 @@ fn every_error_is_reported_with_its_path() {
         ),
         (json!({ "portDefinitions": [8080] }), "/portDefinitions(0): must be an object"),
         (json!({ "requirePorts": "yes" }), "/requirePorts: must be true or false"),
-        (
-            json!({ "networks": [{ "name": "x" }] }),
-            "/networks(0)/mode: must be 'host' or 'container/bridge': a container cannot have an address that other nodes reach; use a bridge with `portMappings`",
-        ),
+        (json!({ "networks": [{ "mode": "x" }] }), "/networks(0)/mode: must be 'host', 'container' or 'container/bridge'"),
         (json!({ "networks": [{ "mode": "host", "name": "x" }] }), "/networks(0)/name: must not be given for the host network"),
         (
             json!({ "container": { "type": "DOCKER" } }),

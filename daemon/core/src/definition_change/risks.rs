@@ -62,7 +62,7 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
     warnings
 }
 
-/// A command that expects the default port, which only the node's network and a bridge have.
+/// A command that expects a port, in an app whose list of ports is empty.
 fn without_port_variable(app: &App) -> Option<String> {
     let is_used = matches!(&app.program, Program::Shell(line) if line.contains("$PORT0") || line.contains("${PORT0}"));
     (is_used && app.options.network.is_some() && app.ports.is_empty() && !app.env.contains_key("PORT0")).then(|| {

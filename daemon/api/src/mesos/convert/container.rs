@@ -1,12 +1,48 @@
 //! Reads the container of a task.
 
 use super::{Errors, NOT_SUPPORTED, wire};
+use crate::template::network::as_on_bridge;
 use drover_core::container::{ContainerOptions, HostVolume, Network, OptionPart, Parameter, PortMapping};
 use drover_core::health::{AddressKind, Endpoint, PortRef};
 use drover_core::image::{ImageSource, TaskImage, check_reference};
+use drover_core::network::ClusterNetwork;
 use drover_core::resources::Ports;
 use drover_core::sandbox;
 use std::collections::BTreeMap;
+
+const DOCKER_MAPPINGS: &str = "container.docker.port_mappings";
+
+/// Reads the place of a container on the cluster network, which every name of a network means. `ports`: those of the task. `None`:
+/// it is in another network.
+pub(super) fn read_network(container: &wire::ContainerInfo, ports: &Ports, errors: &mut Errors) -> Option<ClusterNetwork> {
+    let (docker, info) = (container.docker.as_ref(), container.network_infos.first());
+    let is_user = docker.and_then(|docker| docker.network).map(|network| network == i32::from(wire::DockerNetwork::User));
+    if info.is_none() && is_user != Some(true) {
+        return None;
+    }
+    errors.add_if(is_user == Some(false), "container.docker.network", "must be USER with network_infos");
+    errors.add_if(container.network_infos.len() > 1, "container.network_infos", "must have at most one network");
+    let (mut field, mut given) = (DOCKER_MAPPINGS, docker.map_or(&[][..], |docker| &docker.port_mappings));
+    if let Some(info) = info {
+        let is_any = |address: &wire::IpAddress| address.ip_address.is_none() && address.protocol() == wire::IpProtocol::IPv4;
+        let why = "must have at most one entry, for IPv4 and without an address: drover assigns it";
+        let is_valid = info.ip_addresses.len() <= 1 && info.ip_addresses.iter().all(is_any);
+        errors.add_if(!is_valid, "container.network_infos[0].ip_addresses", why);
+        let has_labels = info.labels.as_ref().is_some_and(|labels| !labels.labels.is_empty());
+        let why = "must not have groups or labels: tasks of the same top-level role reach each other";
+        errors.add_if(has_labels || !info.groups.is_empty(), "container.network_infos[0]", why);
+        if !info.port_mappings.is_empty() {
+            errors.add_if(!given.is_empty(), DOCKER_MAPPINGS, "must not be combined with those in network_infos");
+            (field, given) = ("container.network_infos[0].port_mappings", &info.port_mappings);
+        }
+    }
+    let mappings = read_mappings(field, given, ports, errors);
+    for (part, why) in as_on_bridge(None, &mappings).check() {
+        let index = if let OptionPart::PortMapping(index) = part { format!("[{index}]") } else { String::new() };
+        errors.add(&format!("{field}{index}"), why);
+    }
+    Some(ClusterNetwork { mappings, ..ClusterNetwork::default() })
+}
 
 /// Reads a container, and what `command` runs in it. `ports`: those of the task. `None`: it has no image, so the task runs on
 /// the node itself.
@@ -14,10 +50,9 @@ pub(super) fn read_image(
     container: &wire::ContainerInfo,
     command: Option<&wire::CommandInfo>,
     ports: &Ports,
+    is_on_cluster_network: bool,
     errors: &mut Errors,
 ) -> Option<TaskImage> {
-    let use_bridge = "is not supported: use the type DOCKER with the network BRIDGE";
-    errors.add_if(!container.network_infos.is_empty(), "container.network_infos", use_bridge);
     // Each task has a control group of its own.
     let own_group = wire::LinuxInfo { share_cgroups: Some(false), ..Default::default() };
     errors.add_if(container.linux_info.as_ref().is_some_and(|info| *info != own_group), "container.linux_info", NOT_SUPPORTED);
@@ -26,7 +61,7 @@ pub(super) fn read_image(
     let image = container.mesos.as_ref().and_then(|mesos| mesos.image.as_ref());
     let kind = container.r#type.and_then(|kind| wire::ContainerType::try_from(kind).ok());
     let (source, mut options) = match (kind, &container.docker, image) {
-        (Some(wire::ContainerType::Docker), Some(docker), None) => read_docker(docker, ports, errors),
+        (Some(wire::ContainerType::Docker), Some(docker), None) => read_docker(docker, ports, is_on_cluster_network, errors),
         (Some(wire::ContainerType::Mesos), None, Some(image)) => (read_source(image, errors), ContainerOptions::default()),
         (Some(wire::ContainerType::Mesos), None, None) => {
             errors.add_if(!container.volumes.is_empty(), "container.volumes", "need an image");
@@ -41,7 +76,8 @@ pub(super) fn read_image(
     let parameter_count = options.parameters.len();
     options.parameters.extend(container.hostname.clone().map(|value| Parameter { key: "hostname".to_owned(), value }));
     options.volumes = container.volumes.iter().enumerate().map(|(index, volume)| read_volume(index, volume, errors)).collect();
-    for (part, why) in options.check() {
+    let found = if is_on_cluster_network { as_on_bridge(Some(&options), &[]).check() } else { options.check() };
+    for (part, why) in found {
         let field = match part {
             OptionPart::PortMappings => "docker.port_mappings".to_owned(),
             OptionPart::PortMapping(index) => format!("docker.port_mappings[{index}]"),
@@ -63,30 +99,43 @@ pub(super) fn read_image(
     Some(TaskImage { source, arguments, replaces_entrypoint, user, options })
 }
 
-fn read_docker(docker: &wire::DockerInfo, ports: &Ports, errors: &mut Errors) -> (ImageSource, ContainerOptions) {
+fn read_docker(
+    docker: &wire::DockerInfo,
+    ports: &Ports,
+    is_on_cluster_network: bool,
+    errors: &mut Errors,
+) -> (ImageSource, ContainerOptions) {
     errors.check("container.docker.image", check_reference(&docker.image));
     errors.add_if(!docker.volume_driver().is_empty(), "container.docker.volume_driver", NOT_SUPPORTED);
-    let mappings = docker.port_mappings.iter().enumerate();
     let network = match docker.network.map_or(Ok(wire::DockerNetwork::Host), wire::DockerNetwork::try_from) {
-        Ok(wire::DockerNetwork::Host) => Network::Host,
+        _ if is_on_cluster_network => Network::Host,
+        Ok(wire::DockerNetwork::Host | wire::DockerNetwork::User) => Network::Host,
         Ok(wire::DockerNetwork::None) => Network::None,
         Ok(wire::DockerNetwork::Bridge) => {
-            Network::Bridge(mappings.map(|(index, mapping)| read_mapping(index, mapping, ports, errors)).collect())
+            Network::Bridge(read_mappings(DOCKER_MAPPINGS, &docker.port_mappings, ports, errors))
         }
-        Ok(wire::DockerNetwork::User) | Err(_) => {
-            errors.add("container.docker.network", "must be HOST, BRIDGE or NONE");
+        Err(_) => {
+            errors.add("container.docker.network", "must be HOST, BRIDGE, USER or NONE");
             Network::Host
         }
     };
-    let are_ignored = network.mappings().len() < docker.port_mappings.len();
-    errors.add_if(are_ignored, "container.docker.port_mappings", "need the network BRIDGE");
+    let are_ignored = !is_on_cluster_network && network.mappings().len() < docker.port_mappings.len();
+    errors.add_if(are_ignored, DOCKER_MAPPINGS, "need the network BRIDGE or USER");
     let parameters = docker.parameters.iter().cloned().map(|wire::Parameter { key, value }| Parameter { key, value }).collect();
     let source = ImageSource { reference: docker.image.clone(), force_pull: docker.force_pull_image() };
     (source, ContainerOptions { network, volumes: Vec::new(), is_privileged: docker.privileged(), parameters })
 }
 
-fn read_mapping(index: usize, mapping: &wire::PortMapping, ports: &Ports, errors: &mut Errors) -> PortMapping {
-    let field = |name: &str| format!("container.docker.port_mappings[{index}].{name}");
+fn read_mappings(list: &str, mappings: &[wire::PortMapping], ports: &Ports, errors: &mut Errors) -> Vec<PortMapping> {
+    mappings
+        .iter()
+        .enumerate()
+        .map(|(index, mapping)| read_mapping(&format!("{list}[{index}]"), mapping, ports, errors))
+        .collect()
+}
+
+fn read_mapping(at: &str, mapping: &wire::PortMapping, ports: &Ports, errors: &mut Errors) -> PortMapping {
+    let field = |name: &str| format!("{at}.{name}");
     // Otherwise it could take the traffic of any program on the node.
     let host_port = u16::try_from(mapping.host_port).ok().filter(|port| ports.contains(*port));
     errors.add_if(host_port.is_none(), &field("host_port"), "must be among the ports in the resources of the task");

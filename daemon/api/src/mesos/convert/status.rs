@@ -1,6 +1,7 @@
 //! The states of tasks, as the framework supports them.
 
 use super::wire;
+use crate::template::network::CLUSTER_NETWORK;
 use data_encoding::BASE64;
 use drover_core::framework::{Capability, Framework, StatusUpdate, StatusUpdates};
 use drover_core::health::Verdict;
@@ -8,9 +9,16 @@ use drover_core::ids::{AgentId, FrameworkTaskId, TaskId};
 use drover_core::leader::frameworks::LaunchError;
 use drover_core::task::{Reason, Task, TaskState};
 use drover_core::time::Timestamp;
+use std::net::IpAddr;
 
-/// Converts a status update of a task. The framework must acknowledge it with its [`update_id`].
-pub fn status(task: &TaskId, updates: &StatusUpdates, update: &StatusUpdate, framework: &Framework) -> wire::TaskStatus {
+/// Converts a status update of a task. The framework must acknowledge it with its [`update_id`]. `current`: the task, if it still exists.
+pub fn status(
+    task: &TaskId,
+    current: Option<&Task>,
+    updates: &StatusUpdates,
+    update: &StatusUpdate,
+    framework: &Framework,
+) -> wire::TaskStatus {
     let (source, reason) = origin(update.reason);
     // drover reports a running task again when its health has changed.
     let is_change_of_health = update.state == TaskState::Running && update.healthy.is_some();
@@ -23,6 +31,7 @@ pub fn status(task: &TaskId, updates: &StatusUpdates, update: &StatusUpdate, fra
         reason: reason.map(Into::into),
         uuid: Some(update_id(task, update.number).to_vec()),
         healthy: update.healthy,
+        container_status: current.and_then(on_cluster_network),
         unreachable_time: (update.state == TaskState::Unreachable).then(|| nanoseconds(update.at)),
         ..basic(updates.task.as_str(), Some(updates.agent.as_str()), update.state, framework, update.at)
     }
@@ -34,12 +43,35 @@ pub fn reconciled(task: &Task, name: &FrameworkTaskId, framework: &Framework, no
         message: Some(task.message.clone()).filter(|message| !message.is_empty()),
         executor_id: task.executor_id().map(|executor| executor.as_str().into()),
         healthy: is_healthy(task),
+        container_status: on_cluster_network(task),
         unreachable_time: task.unreachable_since.map(nanoseconds),
         ..by_master(
             wire::Reason::ReasonReconciliation,
             basic(name.as_str(), Some(task.agent.as_str()), task.state, framework, now),
         )
     }
+}
+
+/// Where a task runs. The address is its own on the cluster network, or else that of its node.
+pub(in crate::mesos) fn container_status(task: &Task) -> wire::ContainerStatus {
+    let own = task.spec.cluster_address();
+    let network_info = |address: IpAddr| {
+        let protocol = if address.is_ipv4() { wire::IpProtocol::IPv4 } else { wire::IpProtocol::IPv6 };
+        wire::NetworkInfo {
+            ip_addresses: vec![wire::IpAddress { protocol: Some(protocol.into()), ip_address: Some(address.to_string()) }],
+            name: own.map(|_| CLUSTER_NETWORK.to_owned()),
+            ..wire::NetworkInfo::default()
+        }
+    };
+    let address = own.map(IpAddr::V4).or(task.address).or_else(|| task.host.parse().ok());
+    wire::ContainerStatus {
+        container_id: task.invocation.as_deref().map(Into::into),
+        network_infos: address.map(network_info).into_iter().collect(),
+    }
+}
+
+fn on_cluster_network(task: &Task) -> Option<Box<wire::ContainerStatus>> {
+    task.spec.cluster_address().map(|_| Box::new(container_status(task)))
 }
 
 /// Whether a task passes its health checks. `None`: it has none, or no result yet.

@@ -1,6 +1,6 @@
 //! Reads the description of a task, and of its executor.
 
-use super::container::{check_endpoint, read_image};
+use super::container::{check_endpoint, read_image, read_network};
 use super::resource::read_resources;
 use super::{Errors, MEGABYTE, NOT_SUPPORTED, duration, wire};
 use crate::template::resources::{CPUS_MAX, MEBIBYTES_MAX};
@@ -81,7 +81,9 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
     let has_volume = parts.iter().any(|part| part.volume.is_some());
     errors.add_if(has_volume && has_executor, "resources.disk.disk", "must be among the resources of the executor");
     let container = info.container.as_deref().filter(|_| !has_executor);
-    let image = container.and_then(|container| read_image(container, info.command.as_deref(), &ports, errors));
+    let network = container.and_then(|container| read_network(container, &ports, errors));
+    let image =
+        container.and_then(|container| read_image(container, info.command.as_deref(), &ports, network.is_some(), errors));
     errors.add_if(has_volume && image.is_some(), "resources.disk.disk", "is not supported in a task with an image");
     errors.add_if(info.command.is_none() && !has_executor && image.is_none(), "command", "is missing");
     let is_reserved = |part: &NamedResources| part.volume.is_some() || !part.reservations.is_empty() && !part.scalars.is_zero();
@@ -104,6 +106,9 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
     if let Some((image, endpoint)) = image.as_ref().zip(health.as_ref().and_then(HealthCheck::endpoint)) {
         errors.check("health_check", check_endpoint(&image.options.network, endpoint));
     }
+    let is_ipv6 =
+        health.as_ref().and_then(HealthCheck::endpoint).is_some_and(|endpoint| endpoint.address == AddressKind::LoopbackV6);
+    errors.add_if(is_ipv6 && network.is_some(), "health_check", "must have the protocol IPv4: the cluster network has no IPv6");
     let executor = info.executor.as_ref().and_then(|executor| read_executor(executor, info, errors));
     Some(TaskInfo {
         task: task?,
@@ -119,7 +124,7 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
         checks: Checks { health: health.into_iter().collect(), readiness: None },
         executor: executor.map(Box::new),
         image: image.map(Box::new),
-        options: TaskOptions { limits, downloads: downloads.unwrap_or_default(), ..TaskOptions::default() },
+        options: TaskOptions { limits, network, downloads: downloads.unwrap_or_default(), ..TaskOptions::default() },
     })
 }
 

@@ -498,7 +498,7 @@ fn states_depend_on_the_capabilities() {
     };
     let show = |state: TaskState, reason: Reason, healthy: Option<bool>, framework: Framework| {
         let update = StatusUpdate { number: 3, state, reason, message: "why".into(), at: NOW, healthy, data: None };
-        let status = status(&task, &updates, &update, &framework);
+        let status = status(&task, None, &updates, &update, &framework);
         assert_eq!((status.agent_id, status.timestamp), (Some("a1".into()), Some(1_704_103_200.005)));
         assert_eq!(status.uuid.unwrap(), 0x8c76_da51_a84f_f78d_e62d_91b3_ca90_9dca_u128.to_be_bytes());
         let reason = status.reason.map(|reason| wire::Reason::try_from(reason).unwrap());

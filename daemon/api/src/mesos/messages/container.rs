@@ -1,6 +1,6 @@
 //! The container of a task.
 
-use super::{Unread, Volume};
+use super::{Id, IpProtocol, Labels, Unread, Volume};
 use crate::mesos::json::OptionalName;
 use serde::{Deserialize, Serialize};
 
@@ -21,13 +21,56 @@ pub struct ContainerInfo {
     pub mesos: Option<MesosInfo>,
     #[prost(message, repeated, tag = "7")]
     #[serde(default)]
-    pub network_infos: Vec<Unread>,
+    pub network_infos: Vec<NetworkInfo>,
     #[prost(message, optional, tag = "8")]
     pub linux_info: Option<LinuxInfo>,
     #[prost(message, optional, tag = "9")]
     pub rlimit_info: Option<Unread>,
     #[prost(message, optional, tag = "10")]
     pub tty_info: Option<Unread>,
+}
+
+/// A network that a container joins, or has joined.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct NetworkInfo {
+    #[prost(message, repeated, tag = "5")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ip_addresses: Vec<IpAddress>,
+    #[prost(string, optional, tag = "6")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    #[prost(string, repeated, tag = "3")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<String>,
+    #[prost(message, optional, tag = "4")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub labels: Option<Labels>,
+    #[prost(message, repeated, tag = "7")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub port_mappings: Vec<PortMapping>,
+}
+
+/// An address of a container, or the request for one.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct IpAddress {
+    #[prost(enumeration = "IpProtocol", optional, tag = "1")]
+    #[serde(default, with = "OptionalName::<IpProtocol>", skip_serializing_if = "Option::is_none")]
+    pub protocol: Option<i32>,
+    #[prost(string, optional, tag = "2")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ip_address: Option<String>,
+}
+
+/// Where a task runs.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct ContainerStatus {
+    /// The invocation id of the unit.
+    #[prost(message, optional, tag = "4")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub container_id: Option<Id>,
+    #[prost(message, repeated, tag = "1")]
+    #[serde(default)]
+    pub network_infos: Vec<NetworkInfo>,
 }
 
 /// Settings of Linux for a container.

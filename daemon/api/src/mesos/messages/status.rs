@@ -1,6 +1,6 @@
 //! The states of tasks and operations.
 
-use super::{Id, Nanoseconds};
+use super::{ContainerStatus, Id, Nanoseconds};
 use crate::mesos::json::{Name, OptionalBase64, OptionalName};
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +45,10 @@ pub struct TaskStatus {
     #[prost(message, optional, tag = "14")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unreachable_time: Option<Nanoseconds>,
+    /// For a task on the cluster network.
+    #[prost(message, optional, boxed, tag = "13")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub container_status: Option<Box<ContainerStatus>>,
 }
 
 /// See [`drover_core::task::TaskState`].

@@ -2,10 +2,11 @@
 
 use super::cluster::seconds;
 use super::resources::Resources;
-use crate::mesos::convert::{is_healthy, wire_state};
+use crate::mesos::convert::{container_status, is_healthy, wire_state};
 use crate::mesos::json::Name;
-use crate::mesos::messages::{self as wire, Id, IpProtocol, Labels};
+use crate::mesos::messages::{self as wire, ContainerStatus, Labels};
 use drover_core::app::App;
+use drover_core::container::PortMapping;
 use drover_core::ids::{AgentId, AppId, FrameworkId, Role};
 use drover_core::ordered::Collect;
 use drover_core::resource_limits::{ResourceLimits, UNLIMITED};
@@ -14,7 +15,6 @@ use drover_core::task::{self, TaskState, Workload};
 use drover_core::time::Timestamp;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 /// A list of tasks. Each is converted only when it is written, because there can be a hundred thousand.
 #[derive(Debug, Clone)]
@@ -85,33 +85,6 @@ pub(super) struct Status {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) healthy: Option<bool>,
     pub(super) container_status: ContainerStatus,
-}
-
-/// Where a task runs.
-#[derive(Clone, PartialEq, prost::Message, Serialize)]
-pub(super) struct ContainerStatus {
-    /// The invocation id of the unit.
-    #[prost(message, optional, tag = "4")]
-    #[serde(skip_serializing_if = "Option::is_none")]
-    container_id: Option<Id>,
-    #[prost(message, repeated, tag = "1")]
-    network_infos: Vec<NetworkInfo>,
-}
-
-#[derive(Clone, PartialEq, prost::Message, Serialize)]
-struct NetworkInfo {
-    #[prost(message, repeated, tag = "5")]
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    ip_addresses: Vec<IpAddress>,
-}
-
-#[derive(Clone, PartialEq, prost::Message, Serialize)]
-struct IpAddress {
-    #[prost(enumeration = "IpProtocol", required, tag = "1")]
-    #[serde(with = "Name::<IpProtocol>")]
-    protocol: i32,
-    #[prost(string, required, tag = "2")]
-    ip_address: String,
 }
 
 /// The name and the ports under which clients find an instance of an app, as Marathon sets them.
@@ -216,7 +189,11 @@ fn labels<'a>(labels: impl IntoIterator<Item = (&'a String, &'a String)>) -> Vec
 impl Discovery {
     fn new(app: &AppId, definition: Option<&App>, task: &task::Task) -> Self {
         let definitions = definition.map(|app| app.ports.as_slice()).unwrap_or_default();
-        let ports = definitions.iter().zip(&task.allocation.ports).flat_map(|(port, number)| {
+        // As in Marathon, a port that is not published is announced with the task's own number.
+        let number = |to: &PortMapping| if to.host_port == 0 { to.container_port } else { to.host_port };
+        let mapped: Option<Vec<u16>> =
+            task.spec.options.network.as_ref().map(|network| network.mappings.iter().map(number).collect());
+        let ports = definitions.iter().zip(mapped.as_ref().unwrap_or(&task.allocation.ports)).flat_map(|(port, number)| {
             // A port for `udp,tcp` appears once for each.
             port.protocol.split(',').map(move |protocol| DiscoveryPort {
                 number: (*number).into(),
@@ -257,17 +234,4 @@ fn statuses(task: &task::Task) -> Vec<Status> {
     };
     let running = task.started_at.map(|at| Status::new(task, TaskState::Running, at));
     running.into_iter().chain(latest.map(|at| Status::new(task, state, at))).collect()
-}
-
-/// The address is that of the node, because tasks use the host network.
-fn container_status(task: &task::Task) -> ContainerStatus {
-    let address = task.address.or_else(|| task.host.parse().ok());
-    let network_info = |ip_address: IpAddr| {
-        let protocol = if ip_address.is_ipv4() { IpProtocol::IPv4 } else { IpProtocol::IPv6 };
-        NetworkInfo { ip_addresses: vec![IpAddress { protocol: protocol.into(), ip_address: ip_address.to_string() }] }
-    };
-    ContainerStatus {
-        container_id: task.invocation.as_deref().map(Id::from),
-        network_infos: address.map(network_info).into_iter().collect(),
-    }
 }

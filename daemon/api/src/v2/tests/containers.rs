@@ -106,7 +106,7 @@ fn a_partial_update_keeps_what_it_does_not_name() {
     }
 }
 
-fn paths(error: &super::Error) -> String {
+pub(super) fn paths(error: &super::Error) -> String {
     validation_errors(error).iter().map(|line| line.split(':').next().unwrap()).collect::<Vec<_>>().join(" ")
 }
 
@@ -121,7 +121,7 @@ fn what_a_container_cannot_have_is_rejected_by_name() {
         (json!({ "unit": { "PrivateTmp": "no" } }), "/unit/PrivateTmp"),
         (json!({ "container/pullConfig": { "secret": "s" } }), "/container/pullConfig"),
         (json!({ "container/docker/parameters": sysctl }), "/container/docker/parameters(1)"),
-        (json!({ "container/docker/network": "USER" }), "/container/docker/network"),
+        (json!({ "container/docker/network": "OVERLAY" }), "/container/docker/network"),
         (json!({ "container/docker/network": "HOST", "networks": bridge() }), "/container/docker/network"),
         (json!({ "networks": [{ "mode": "container/bridge", "name": "n" }, {}] }), "/networks /networks(0)/name"),
         (json!({ "networks": bridge(), "container": null, "cmd": "x" }), "/networks"),
@@ -136,7 +136,7 @@ fn what_a_container_cannot_have_is_rejected_by_name() {
         (mapped(json!([{ "hostPort": 1 }, { "hostPort": 1, "protocol": "udp" }])), "/container/portMappings(1)"),
         (mapped(json!([{ "servicePort": 1 }, { "servicePort": 1 }])), "/container/portMappings"),
         (
-            mapped(json!([{ "networkNames": ["n"], "port": 1 }])),
+            mapped(json!([{ "networkNames": ["n", "m"], "port": 1 }])),
             "/container/portMappings(0)/networkNames /container/portMappings(0)/port",
         ),
         (json!({ "container/volumes": volume("external") }), "/container/volumes(0)/external"),

@@ -73,6 +73,22 @@ fn the_options_of_a_container_are_read() {
 }
 
 #[test]
+fn every_named_network_is_the_cluster_network() {
+    let mappings = json!([{ "host_port": 31001, "container_port": 80 }]);
+    let sysctl = json!([{ "key": "sysctl", "value": "net.a=1" }]);
+    let of_docker = docker(&json!({ "network": "USER", "port_mappings": mappings, "parameters": sysctl }));
+    let without_image =
+        json!({ "type": "MESOS", "network_infos": [{ "name": "n", "ip_addresses": [{}], "port_mappings": mappings }] });
+    for (container, of_image) in [(of_docker, Some(Network::Host)), (without_image, None)] {
+        let check = json!({ "type": "TCP", "tcp": { "port": 8000 } });
+        let task = task(json!({ "container": container, "resources": ports(), "health_check": check })).unwrap();
+        let mapping = PortMapping { host_port: 31001, container_port: 80, protocol: "tcp".into() };
+        assert_eq!(task.options.network.unwrap().mappings, [mapping]);
+        assert_eq!(task.image.map(|image| image.options.network), of_image);
+    }
+}
+
+#[test]
 fn the_fields_of_a_container_have_the_numbers_of_mesos() {
     let volumes = json!([
         { "container_path": "a", "mode": "RO", "source": { "host_path": { "path": "/" } } },
@@ -86,6 +102,13 @@ fn the_fields_of_a_container_have_the_numbers_of_mesos() {
         (
             json!({ "type": "DOCKER", "docker": docker, "hostname": "h" }),
             &b"\x08\x01\x1a\x1a\x0a\x01i\x10\x02\x1a\x07\x08\x07\x10\x08\x1a\x01p\x20\x01\x2a\x06\x0a\x01k\x12\x01v\x30\x00\x22\x01h"[..],
+        ),
+        (
+            json!({ "network_infos": [{
+                "groups": ["g"], "ip_addresses": [{ "protocol": "IPv4", "ip_address": "a" }], "name": "n",
+                "port_mappings": [{ "host_port": 7, "container_port": 8 }],
+            }] }),
+            b"\x3a\x13\x1a\x01g\x2a\x05\x08\x01\x12\x01a\x32\x01n\x3a\x04\x08\x07\x10\x08",
         ),
         (mesos(), b"\x08\x02\x2a\x0f\x0a\x0d\x08\x02\x1a\x07\x0a\x05nginx\x20\x00"),
         (
@@ -117,7 +140,24 @@ fn what_a_container_cannot_have_is_named() {
     let disk = json!({ "persistence": { "id": "db" }, "volume": { "container_path": "db", "mode": "RW" } });
     let disk = json!({ "name": "disk", "type": "SCALAR", "scalar": { "value": 1 }, "disk": disk });
     for (fields, expect) in [
-        (with("network_infos", json!([{ "name": "n" }])), "container.network_infos is not supported"),
+        (with("network_infos", json!([{}, {}])), "container.network_infos must have at most one"),
+        (with("network_infos", json!([{ "groups": ["a"] }])), "container.network_infos[0] must not have groups"),
+        (
+            with("network_infos", json!([{ "ip_addresses": [{ "ip_address": "10.208.0.9" }] }])),
+            "container.network_infos[0].ip_addresses must",
+        ),
+        (
+            with("network_infos", json!([{ "ip_addresses": [{ "protocol": "IPv6" }] }])),
+            "container.network_infos[0].ip_addresses must",
+        ),
+        (
+            with("network_infos", json!([{ "port_mappings": [{ "host_port": 22, "container_port": 80 }] }])),
+            "container.network_infos[0].port_mappings[0].host_port must be among",
+        ),
+        (
+            checked(mapped(31000, 80, "USER"), json!({ "port": 80, "protocol": "IPv6" })),
+            "health_check must have the protocol IPv4:",
+        ),
         (with("linux_info", json!({})), "container.linux_info is not supported"),
         (with("docker", json!({ "image": "a" })), "container must have the type"),
         (with("hostname", json!("a b")), "container.hostname must have"),
@@ -134,7 +174,10 @@ fn what_a_container_cannot_have_is_named() {
             source(json!({ "sandbox_path": { "type": "SELF", "path": "../a" } })),
             "container.volumes[0].host_path must be a path",
         ),
-        (of_docker(json!({ "network": "USER" })), "container.docker.network must be"),
+        (
+            json!({ "container": { "type": "DOCKER", "docker": { "image": "a", "network": "HOST" }, "network_infos": [{}] } }),
+            "container.docker.network must be USER",
+        ),
         (of_docker(json!({ "parameters": [{ "key": "pid", "value": "host" }] })), "container.docker.parameters[0] pid is not"),
         (mapped(22, 80, "BRIDGE"), "container.docker.port_mappings[0].host_port must be among"),
         (mapped(31000 + 65536, 80, "BRIDGE"), "container.docker.port_mappings[0].host_port must be among"),

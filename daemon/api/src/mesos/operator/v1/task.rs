@@ -3,9 +3,9 @@
 use super::message::{Encode, write_field};
 use crate::mesos::convert::{origin, wire_state};
 use crate::mesos::json::{Name, OptionalName};
-use crate::mesos::messages::{ExecutorType, Id, Labels, Reason, Resource, Source, TaskState};
+use crate::mesos::messages::{ContainerStatus, ExecutorType, Id, Labels, Reason, Resource, Source, TaskState};
 use crate::mesos::operator::resources::list_allocation;
-use crate::mesos::operator::task::{ContainerStatus, Discovery, Limit, Status, Task as OlderTask, task_id, wire_labels};
+use crate::mesos::operator::task::{Discovery, Limit, Status, Task as OlderTask, task_id, wire_labels};
 use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::task;

@@ -219,6 +219,7 @@ fn task_to_api(state: &ClusterState, task: &task::Task, up: bool) -> Task {
         unit: format!("drover-{}.service", executor.unwrap_or(&task.id)),
         invocation_id: task.invocation.as_deref().map(str::to_owned),
         address: task.reachable_address().into_owned(),
+        cluster_address: task.spec.cluster_address().map(|address| address.to_string()),
         ports: task.allocation.ports.clone(),
         limits: Some(Amounts::from(task.spec.resources.clone())),
         resource_limits: drover_api::drover::ResourceLimits::of(&task.spec.options.limits),

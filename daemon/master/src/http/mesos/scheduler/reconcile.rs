@@ -23,11 +23,11 @@ pub(super) fn status(state: &ClusterState, framework: &Framework, requested: &Na
         let updates = state.status_updates_of_task(&framework.id, &name);
         let (id, updates) = updates.max_by_key(|(id, _)| state.tasks.contains_key(*id))?;
         match (updates.unacknowledged.first(), state.tasks.get(id)) {
-            (Some(sent), _) => Some(TaskStatus {
+            (Some(sent), task) => Some(TaskStatus {
                 uuid: None,
                 source: Some(Source::SourceMaster.into()),
                 reason: Some(Reason::ReasonReconciliation.into()),
-                ..convert::status(id, updates, sent, framework)
+                ..convert::status(id, task, updates, sent, framework)
             }),
             (None, Some(task)) => Some(convert::reconciled(task, &updates.task, framework, now)),
             (None, None) => None,

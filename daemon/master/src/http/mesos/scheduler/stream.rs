@@ -171,7 +171,7 @@ fn records(event: FrameworkEvent, encoding: Encoding, state: &ClusterState, fram
         }
         FrameworkEvent::Rescind(offer) => Event::rescind(&offer),
         FrameworkEvent::Update(task, updates) => match updates.unacknowledged.first() {
-            Some(update) => Event::update(convert::status(&task, &updates, update, framework)),
+            Some(update) => Event::update(convert::status(&task, state.tasks.get(&task), &updates, update, framework)),
             None => return Vec::new(),
         },
         FrameworkEvent::NotLaunched { task, agent, error } => {
