@@ -174,7 +174,10 @@ impl Network {
         if !has_changed {
             forwarding::turn_on(&self.opened)?;
         }
-        firewall.open()?;
+        // Not before the translation is back: packets would leave with the addresses of tasks.
+        if self.node_table.is_some() {
+            firewall.open()?;
+        }
         Ok(has_changed)
     }
 
@@ -238,7 +241,9 @@ impl Network {
         // A flow that started without its rule would stay untranslated for as long as it sends.
         let mut filters = Vec::new();
         if is_replaced {
-            self.node_table_handle = Firewall::read()?.own.map(|(handle, _)| handle);
+            let firewall = Firewall::read()?;
+            self.node_table_handle = firewall.own.map(|(handle, _)| handle);
+            firewall.open()?;
             self.udp_ports.clear();
             filters.extend(
                 ["tcp --state SYN_SENT", "udp"].map(|protocol| format!("--orig-src {} --proto {protocol}", plan.subnet)),

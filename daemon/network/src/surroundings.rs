@@ -12,8 +12,11 @@ use std::net::IpAddr;
 /// Marks drover's routes on the node. No routing daemon has this number.
 pub(crate) const ROUTE_PROTOCOL: &str = "208";
 
-/// The headers of IPv6, UDP and WireGuard. They count for IPv4 too, so that the MTU stays when a node with IPv6 joins.
+/// The headers of IPv6, UDP and WireGuard.
 const WIREGUARD_BYTES: u32 = 80;
+
+/// A peer with a larger MTU pads its packets to a multiple of this. The shorter header of IPv4 makes up for that.
+const WIREGUARD_PADDING: u32 = 16;
 
 /// Shorter prefixes are default routes, or the parts into which a VPN splits one.
 const COLLIDING_PREFIX_MIN: u8 = 8;
@@ -108,8 +111,13 @@ impl Surroundings {
             |route: &Route| route.metrics.iter().find_map(|metrics| metrics.mtu).or(self.link(&route.dev).map(|link| link.mtu));
         let of_default = || self.routes.iter().filter(|route| route.dst == "default").find_map(of_route);
         let outer = paths.values().flatten().filter_map(of_route).min().or_else(of_default).unwrap_or(1500);
-        let headers = if plan.transport == Transport::Routes { 0 } else { WIREGUARD_BYTES };
-        plan.mtu.unwrap_or((outer.clamp(576, 9000) - headers) as u16)
+        let outer = outer.clamp(576, 9000);
+        let inner = match plan.transport {
+            Transport::Routes => outer,
+            _ if paths.keys().any(IpAddr::is_ipv6) => (outer - WIREGUARD_BYTES) / WIREGUARD_PADDING * WIREGUARD_PADDING,
+            _ => outer - WIREGUARD_BYTES,
+        };
+        plan.mtu.unwrap_or(inner as u16)
     }
 }
 

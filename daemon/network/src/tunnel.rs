@@ -172,3 +172,15 @@ fn is_key(text: &str) -> bool {
     let is_digit = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/".contains(byte);
     matches!(text.as_bytes(), [digits @ .., last, b'='] if digits.len() == 42 && digits.iter().all(is_digit) && b"AEIMQUYcgkosw048".contains(last))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_joins_a_thousand_others_is_one_change() {
+        let peers = |count| (0..count).map(|number| (format!("key{number}"), format!("endpoint {number}"))).collect::<Peers>();
+        assert_eq!(changes(&peers(1000), &peers(1001)), ["peer key1000 endpoint 1000"]);
+        assert_eq!(changes(&peers(1001), &peers(1000)), ["peer key1000 remove"]);
+    }
+}
