@@ -1,0 +1,213 @@
+//! Machines made of namespaces, on a switch of their own. Each has its own `/run`. Nothing is changed in the namespaces of the test itself.
+
+use drover_network::{Plan, Status, Subnet, TASK_NAMESPACES, TUNNEL_LINK, Task, Transport, find_program, refresh};
+use nix::sched::{CloneFlags, setns, unshare};
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::os::fd::AsRawFd;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::thread;
+use std::time::{Duration, Instant};
+
+pub(crate) const PLAN: &str = "/run/plan.json";
+pub(crate) const KEY: &str = "/run/key";
+const AS_SERVICE: &str = "DROVER_TEST_AS_SERVICE";
+
+/// A network namespace, with the mounts of its machine.
+pub(crate) struct Place {
+    network: File,
+    mounts: File,
+}
+
+pub(crate) struct Node {
+    pub(crate) place: Place,
+    pub(crate) plan: Plan,
+    pub(crate) service: Option<Process>,
+    pub(crate) wireguard_go: Option<Process>,
+}
+
+/// It is killed with the test.
+pub(crate) struct Process(pub(crate) Child);
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.0.kill().and_then(|()| self.0.wait()).expect("it is a child");
+    }
+}
+
+impl Place {
+    /// Returns the switch. A test calls this first: in the process that [`Node::start`] starts, it becomes the service instead.
+    pub(crate) fn switch() -> Self {
+        if std::env::var_os(AS_SERVICE).is_some() {
+            panic!("{:?}", drover_network::serve(Path::new(PLAN), Path::new(KEY)));
+        }
+        let switch = Self::new();
+        switch.sh("ip link add switch type bridge; ip link set switch up");
+        switch
+    }
+
+    /// Adds a machine with the address 192.0.2.`number`.
+    pub(crate) fn machine(&self, number: u8) -> Self {
+        let machine = Self::new();
+        let path = format!("/proc/{}/fd/{}", std::process::id(), machine.network.as_raw_fd());
+        self.sh(&format!("ip link add port{number} index 1{number} up master switch type veth peer name eth0 netns {path}"));
+        machine.sh(&format!("ip address add 192.0.2.{number}/24 dev eth0; ip link set eth0 up"));
+        machine
+    }
+
+    fn new() -> Self {
+        let create = || {
+            unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWNS).expect("these tests need root");
+            sh("mount --make-rprivate /; mount -t tmpfs tmpfs /run; ip link set lo up; echo 0 >/proc/sys/net/ipv4/ip_forward");
+            let open = |kind| File::open(format!("/proc/thread-self/ns/{kind}")).expect("the thread has it");
+            Self { network: open("net"), mounts: open("mnt") }
+        };
+        thread::spawn(create).join().expect("the namespaces can be made")
+    }
+
+    /// The network namespace at a path of this machine.
+    pub(crate) fn at(&self, path: &str) -> Self {
+        Self { network: self.run(|| File::open(path)).expect(path), mounts: self.mounts.try_clone().expect("it is open") }
+    }
+
+    pub(crate) fn run<T: Send>(&self, work: impl FnOnce() -> T + Send) -> T {
+        let enter = || {
+            unshare(CloneFlags::CLONE_FS)?;
+            setns(&self.mounts, CloneFlags::CLONE_NEWNS)?;
+            setns(&self.network, CloneFlags::CLONE_NEWNET).map(|()| work())
+        };
+        thread::scope(|scope| scope.spawn(enter).join()).expect("the work succeeds").expect("the namespaces can be entered")
+    }
+
+    pub(crate) fn sh(&self, script: &str) -> String {
+        self.run(|| sh(script))
+    }
+
+    pub(crate) fn spawn(&self, command: &mut Command) -> Process {
+        Process(self.run(|| command.stdout(Stdio::null()).spawn()).expect("the program starts"))
+    }
+
+    /// Sends each client its address, and then what it sends.
+    pub(crate) fn listen(&self, port: u16) {
+        let listener = self.run(|| TcpListener::bind(("0.0.0.0", port))).expect("the port is free");
+        thread::spawn(move || {
+            while let Ok((mut stream, SocketAddr::V4(client))) = listener.accept() {
+                thread::spawn(move || {
+                    stream.write_all(&client.ip().octets()).and_then(|()| std::io::copy(&mut &stream, &mut &stream))
+                });
+            }
+        });
+    }
+
+    /// Connects to a listener, and returns the address that it sees.
+    pub(crate) fn connect(&self, target: &str, timeout: Duration) -> Option<(TcpStream, String)> {
+        let mut stream = self.run(|| TcpStream::connect_timeout(&target.parse().expect(target), timeout)).ok()?;
+        let mut octets = [0; 4];
+        stream.set_read_timeout(Some(timeout)).and_then(|()| stream.read_exact(&mut octets)).ok()?;
+        Some((stream, Ipv4Addr::from(octets).to_string()))
+    }
+
+    #[track_caller]
+    pub(crate) fn reaches(&self, target: &str, as_address: &str) -> TcpStream {
+        let (stream, seen) = self.connect(target, Duration::from_secs(20)).expect(target);
+        assert_eq!(seen, as_address, "at {target}");
+        stream
+    }
+
+    #[track_caller]
+    pub(crate) fn does_not_reach(&self, target: &str) {
+        assert!(self.connect(target, Duration::from_millis(200)).is_none(), "{target} is reached");
+    }
+}
+
+impl Node {
+    /// A machine with the subnet 10.208.`number`.0/24. Its service runs, and has no plan yet.
+    pub(crate) fn new(switch: &Place, number: u8, transport: Transport) -> Self {
+        let plan = Plan {
+            range: Subnet::new([10, 208, 0, 0].into(), 12).expect("it is valid"),
+            subnet: subnet(number),
+            transport,
+            mtu: None,
+            peers: BTreeMap::new(),
+            tasks: BTreeMap::new(),
+            control_groups: BTreeMap::new(),
+            reachable: BTreeMap::new(),
+        };
+        let mut node = Self { place: switch.machine(number), plan, service: None, wireguard_go: None };
+        node.start();
+        node
+    }
+
+    /// Starts the service, in place of one that runs.
+    pub(crate) fn start(&mut self) {
+        self.service = None;
+        let mut command = Command::new("/proc/self/exe");
+        command
+            .args(["--ignored", "--exact", "--nocapture", thread::current().name().expect("it is that of the test")])
+            .env(AS_SERVICE, "1");
+        self.service = Some(self.place.spawn(&mut command));
+    }
+
+    /// Does what the agent does with a plan.
+    pub(crate) fn apply(&mut self) -> Status {
+        let refreshed =
+            || self.place.run(|| self.plan.write(Path::new(PLAN)).and_then(|()| refresh())).expect("the service responds");
+        if refreshed().needs_wireguard_go && self.wireguard_go.is_none() {
+            let mut command = Command::new(find_program("wireguard-go").expect("these tests need wireguard-go"));
+            self.wireguard_go = Some(self.place.spawn(command.args(["--foreground", TUNNEL_LINK]).stderr(Stdio::null())));
+            wait_until("the tunnel is set up", || {
+                refreshed().problem.is_none_or(|problem| !problem.contains("does not run yet"))
+            });
+        }
+        refreshed()
+    }
+
+    /// Adds a task without an image that listens on port 80.
+    pub(crate) fn add(&mut self, name: &str, task: Task) -> Place {
+        self.plan.tasks.insert(name.to_owned(), task);
+        let status = self.apply();
+        assert_eq!((status.problem, status.failed_tasks), (None, BTreeMap::new()));
+        let place = self.place.at(&format!("{TASK_NAMESPACES}/{name}"));
+        place.listen(80);
+        place
+    }
+}
+
+pub(crate) fn subnet(number: u8) -> Subnet {
+    Subnet::new([10, 208, number, 0].into(), 24).expect("it is valid")
+}
+
+pub(crate) fn task(address: &str, audience: &str) -> Task {
+    Task {
+        address: address.parse().expect(address),
+        is_container: false,
+        audiences: [audience.to_owned()].into(),
+        ports: Vec::new(),
+    }
+}
+
+/// Checks that a connection carries packets of every size.
+#[track_caller]
+pub(crate) fn echoes(mut stream: &TcpStream) {
+    let (sent, mut received) = (vec![7; 30_000], vec![0; 30_000]);
+    stream.write_all(&sent).and_then(|()| stream.read_exact(&mut received)).expect("the connection works");
+    assert!(sent == received);
+}
+
+#[track_caller]
+pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !holds() {
+        assert!(Instant::now() < deadline, "timed out until {what}");
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
+fn sh(script: &str) -> String {
+    let output = Command::new("sh").args(["-ec", script]).output().expect("there is a shell");
+    assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8_lossy(&output.stdout).trim().to_owned()
+}

@@ -1,0 +1,230 @@
+//! The service with the real programs and the real kernel. These tests need root, so `./check` asks for them by the name of their target.
+
+mod lab;
+
+use drover_network::{Peer, Protocol, PublishedPort, ROUTER_NAMESPACE, Task, Transport, attach, refresh};
+use lab::{KEY, Node, PLAN, Place, echoes, subnet, task, wait_until};
+use std::net::UdpSocket;
+use std::process::Command;
+use std::time::Duration;
+
+const WIREGUARD: Transport = Transport::Wireguard { port: 7072 };
+
+/// All that the service may change in a node's namespace.
+const STATE: &str = "ip -4 -br address; ip -4 route; nft list ruleset; grep . /proc/sys/net/ipv4/conf/*/forwarding";
+
+/// Two nodes that know each other. The audience `shop` reaches host 3 of both.
+fn pair(switch: &Place, transport: Transport) -> [Node; 2] {
+    let mut nodes = [1, 2].map(|number| Node::new(switch, number, transport));
+    let keys = nodes.each_mut().map(|node| node.apply().public_key);
+    for (node, other) in nodes.iter_mut().zip([2, 1]) {
+        let peer = Peer { endpoint: ([192, 0, 2, other], 7072).into(), public_key: keys[usize::from(other) - 1].clone() };
+        node.plan.peers.insert(subnet(other), peer);
+        node.plan.reachable.insert("shop".to_owned(), [[10, 208, 1, 3].into(), [10, 208, 2, 3].into()].into());
+    }
+    nodes
+}
+
+fn check_who_reaches_whom(transport: Transport) {
+    let switch = Place::switch();
+    let [mut one, mut two] = pair(&switch, transport);
+    let (web, other) =
+        (one.add("web", task("10.208.1.3", "shop")), one.add("other", task("10.208.1.4", "a \"b\"; flush ruleset")));
+    two.add("db", task("10.208.2.3", "shop"));
+    echoes(&web.reaches("10.208.2.3:80", "10.208.1.3"));
+    echoes(&one.place.reaches("10.208.2.3:80", "10.208.1.2"));
+    one.place.reaches("10.208.1.4:80", "10.208.1.2");
+    other.does_not_reach("10.208.2.3:80");
+    other.does_not_reach("10.208.1.3:80");
+
+    // The agent's probe.
+    let probe = one.place.run(|| UdpSocket::bind("0.0.0.0:0")).expect("a port is free");
+    probe.connect("10.208.2.1:9").and_then(|()| probe.set_read_timeout(Some(Duration::from_secs(20)))).expect("it has a route");
+    for _ in 0..20 {
+        let refused = probe.send(&[0; 1392]).and_then(|_| probe.recv(&mut [0]));
+        assert_eq!(refused.map_err(|error| error.kind()), Err(std::io::ErrorKind::ConnectionRefused));
+    }
+
+    // A task cannot use the address of another, nor that of its node.
+    let receiver =
+        one.place.at("/run/drover-network/tasks/web").run(|| UdpSocket::bind("0.0.0.0:53")).expect("the port is free");
+    other.sh("ip address add 10.208.2.3/32 dev eth0");
+    other.run(|| UdpSocket::bind("10.208.2.3:0")?.send_to(b"forged", "10.208.1.3:53")).expect("it is sent");
+    one.place.run(|| UdpSocket::bind("0.0.0.0:0")?.send_to(b"true", "10.208.1.3:53")).expect("it is sent");
+    assert_eq!(receiver.recv(&mut [0; 9]).ok(), Some(4));
+    other.sh("ip address del 10.208.2.3/32 dev eth0");
+
+    // A client that is quicker than the plan gets its connection.
+    std::thread::scope(|scope| {
+        let early = scope.spawn(|| other.reaches("10.208.2.3:80", "10.208.1.4"));
+        wait_until("it has tried", || other.sh("ss -Htn state syn-sent").contains("10.208.2.3:80"));
+        one.plan.reachable.insert("a \"b\"; flush ruleset".to_owned(), [[10, 208, 2, 3].into()].into());
+        one.apply();
+        early.join().expect("it connects");
+    });
+
+    // Not from outside, even if the node has no rules of drover's and gives the packets its own address.
+    let outsider = switch.machine(9);
+    outsider.sh("ip route add 10.208.0.0/12 via 192.0.2.1");
+    outsider.does_not_reach("10.208.1.3:80");
+    one.service = None;
+    one.place.sh("nft flush ruleset; nft 'add table t; add chain t c { type nat hook postrouting priority 0; }; add rule t c iif eth0 masquerade'");
+    outsider.does_not_reach("10.208.1.3:80");
+    outsider.does_not_reach("10.208.2.3:80");
+    web.reaches("10.208.2.3:80", "10.208.1.3");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn tasks_reach_what_they_may_through_wireguard() {
+    check_who_reaches_whom(WIREGUARD);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn tasks_reach_what_they_may_by_plain_routes() {
+    check_who_reaches_whom(Transport::Routes);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn connections_outlast_restarts_and_changes_of_the_underlying_network() {
+    let switch = Place::switch();
+    let [mut one, mut two] = pair(&switch, WIREGUARD);
+    let web = one.add("web", task("10.208.1.3", "shop"));
+    two.add("db", task("10.208.2.3", "shop"));
+    let connection = web.reaches("10.208.2.3:80", "10.208.1.3");
+    let before = one.apply();
+    assert_eq!((before.mtu, one.place.sh(&format!("stat -c %a {KEY}")).as_str()), (Some(1420), "600"));
+    one.start();
+    assert_eq!(one.apply(), before);
+    echoes(&connection);
+
+    one.wireguard_go = None;
+    one.apply();
+    echoes(&connection);
+
+    // What another node reports cannot harm this one.
+    let public_key = Some("x remove peer".to_owned());
+    one.plan.peers.insert(subnet(7), Peer { endpoint: ([192, 0, 2, 7], 7072).into(), public_key });
+    two.place.sh("ip address flush dev eth0; ip address add 2001:db8::2/64 dev eth0 nodad; ip link set eth0 mtu 1400");
+    one.place.sh("ip address add 2001:db8::1/64 dev eth0 nodad");
+    one.plan.peers.get_mut(&subnet(2)).unwrap().endpoint = "[2001:db8::2]:7072".parse().unwrap();
+    two.plan.peers.get_mut(&subnet(1)).unwrap().endpoint = "[2001:db8::1]:7072".parse().unwrap();
+    assert_eq!(one.apply().problem, None);
+    wait_until("the MTU follows the link", || two.apply().mtu == Some(1312));
+    echoes(&web.reaches("10.208.2.3:80", "10.208.1.3"));
+
+    one.plan.peers.remove(&subnet(2));
+    one.apply();
+    assert_eq!(one.place.at(ROUTER_NAMESPACE).sh("wg show drover-wg peers"), "");
+
+    for (node, own, other) in [(&mut one, 1, 2), (&mut two, 2, 1)] {
+        node.place.sh(&format!("ip address replace 192.0.2.{own}/24 dev eth0"));
+        node.plan.transport = Transport::Routes;
+        node.plan.peers.insert(subnet(other), Peer { endpoint: ([192, 0, 2, other], 0).into(), public_key: None });
+        assert_eq!(node.apply().problem, None);
+    }
+    web.reaches("10.208.2.3:80", "10.208.1.3");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn the_outside_and_published_ports_work_beside_a_firewall_and_nothing_remains() {
+    const FIREWALL: &str =
+        "nft 'flush ruleset; add table inet f; add chain inet f c { type filter hook forward priority 0; policy drop; }'";
+    let switch = Place::switch();
+    let (mut node, outsider, behind) = (Node::new(&switch, 1, WIREGUARD), switch.machine(9), switch.machine(8));
+    outsider.listen(80);
+    behind.listen(80);
+    // The node has a second network, which the outsider would reach through a router.
+    behind.sh("ip address flush dev eth0; ip address add 198.51.100.8/24 dev eth0; ip route add default via 198.51.100.1");
+    node.place.sh("ip address add 198.51.100.1/24 dev eth0");
+    outsider.sh("ip route add default via 192.0.2.1");
+    let before = node.place.sh(&format!("{FIREWALL}; {STATE}; nft flush ruleset"));
+
+    let ports =
+        [Protocol::Tcp, Protocol::Udp].map(|protocol| PublishedPort { protocol, host_port: 31000, task_port: 80 }).to_vec();
+    let web = node.add("web", Task { ports: ports.clone(), ..task("10.208.1.3", "shop") });
+    outsider.does_not_reach("198.51.100.8:80");
+    node.place.sh(FIREWALL);
+    echoes(&web.reaches("192.0.2.9:80", "192.0.2.1"));
+    echoes(&outsider.reaches("192.0.2.1:31000", "192.0.2.9"));
+    node.place.reaches("192.0.2.1:31000", "192.0.2.1");
+    node.place.reaches("127.0.0.1:31000", "10.208.1.2");
+    web.reaches("192.0.2.1:31000", "10.208.1.2");
+
+    node.place.sh("ip link delete drover-node");
+    wait_until("the link is back", || node.place.sh("ip route").contains("10.208.0.0/12"));
+    web.reaches("192.0.2.9:80", "192.0.2.1");
+
+    // A flow of UDP follows its port to the next task.
+    let client = outsider.run(|| UdpSocket::bind("0.0.0.0:0")).unwrap();
+    let receives = |place: &Place| {
+        let server = place.run(|| UdpSocket::bind("0.0.0.0:80")).unwrap();
+        server.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
+        wait_until("the task receives it", || {
+            client.send_to(b"x", "192.0.2.1:31000").and_then(|_| server.recv(&mut [0])).is_ok()
+        });
+    };
+    receives(&web);
+    node.plan.tasks.clear();
+    node.apply();
+    client.send_to(b"x", "192.0.2.1:31000").unwrap();
+    receives(&node.add("next", Task { ports, ..task("10.208.1.4", "shop") }));
+
+    node.place.sh(&format!("rm {PLAN}"));
+    assert!(!node.place.run(refresh).unwrap().has_router);
+    assert_eq!(node.place.sh(STATE), before);
+    assert_eq!(node.place.sh("grep -c drover-network /proc/self/mounts || true"), "0");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_container_is_attached_and_the_next_holder_of_its_address_inherits_nothing() {
+    let switch = Place::switch();
+    let mut node = Node::new(&switch, 1, Transport::Routes);
+    node.plan.reachable.insert("shop".to_owned(), [[10, 208, 1, 3].into()].into());
+    node.plan.tasks.insert("box".to_owned(), Task { is_container: true, ..task("10.208.1.4", "shop") });
+    node.add("db", task("10.208.1.3", "shop"));
+    let process = node.place.spawn(Command::new("unshare").args(["--user", "--net", "sleep", "infinity"]));
+    let (pid, of_node) = (process.0.id(), node.service.as_ref().unwrap().0.id());
+    wait_until("it has its namespace", || node.place.sh(&format!("cat /proc/{pid}/comm")) == "sleep");
+    let attached = |name, pid| node.place.run(|| attach(name, pid)).map_err(|error| error.to_string());
+    assert_eq!(attached("db", pid), Err("the plan of the network has no container \"db\"".to_owned()));
+    assert_eq!(attached("box", of_node), Err(format!("the process {of_node} has no network namespace of its own")));
+    assert_eq!([attached("box", pid), attached("box", pid)], [Ok(()), Ok(())]);
+    let _open = node.place.at(&format!("/proc/{pid}/ns/net")).reaches("10.208.1.3:80", "10.208.1.4");
+
+    let tracked = |node: &Node| node.place.at(ROUTER_NAMESPACE).sh("conntrack -L").contains("10.208.1.4");
+    assert!(tracked(&node));
+    node.plan.tasks.remove("box");
+    node.add("next", task("10.208.1.4", "other")).does_not_reach("10.208.1.3:80");
+    assert!(!tracked(&node));
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_collision_changes_nothing_and_a_taken_port_is_reported() {
+    let switch = Place::switch();
+    let mut node = Node::new(&switch, 1, WIREGUARD);
+    let before = node.place.sh(&format!("ip route add 10.0.0.0/8 via 192.0.2.9; {STATE}"));
+    node.plan.tasks.insert("web".to_owned(), task("10.208.1.3", "shop"));
+    let status = node.apply();
+    let problem = status.problem.unwrap();
+    assert!(problem.starts_with("the range 10.208.0.0/12 collides with the route to 10.0.0.0/8 on the node: "), "{problem}");
+    assert_eq!((status.has_router, &status.failed_tasks["web"], node.place.sh(STATE)), (false, &problem, before));
+
+    let taken = node.place.run(|| UdpSocket::bind("0.0.0.0:7072")).unwrap();
+    node.place.sh("ip route delete 10.0.0.0/8");
+    let problem = node.apply().problem.unwrap();
+    assert!(problem.starts_with("WireGuard cannot use the UDP port 7072: "), "{problem}");
+    drop(taken);
+    wait_until("the problem is gone", || node.apply().problem.is_none());
+    assert!(node.place.sh("ss -Hlun").contains(":7072"));
+
+    // Another subnet replaces the router.
+    (node.plan.subnet, node.wireguard_go) = (subnet(5), None);
+    node.add("web", task("10.208.5.3", "shop"));
+    node.place.reaches("10.208.5.3:80", "10.208.5.2");
+}
