@@ -64,6 +64,10 @@ groups:
         expr: drover_master_history_failed == 1
         for: 5m
         annotations: { summary: "{{ $labels.instance }} cannot write its history. See its log, and the free space of its disk." }
+      - alert: DroverCertificateExpires
+        expr: max without (instance) (drover_master_certificate_expiring) == 1
+        keep_firing_for: 2m
+        annotations: { summary: "The certificate of {{ $labels.host }} expires. Run: drover proxy certificates" }
       - alert: DroverNotifierDoesNotDeliver
         expr: max without (instance) (drover_master_notice_oldest_seconds) > 300
         keep_firing_for: 2m

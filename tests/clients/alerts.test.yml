@@ -75,6 +75,18 @@ tests:
 
   - interval: 1m
     input_series:
+      - { series: 'drover_master_certificate_expiring{instance="n1",host="shop.example.org"}', values: "0 0 1x8" }
+      - { series: 'drover_master_certificate_expiring{instance="n1",host="blog.example.org"}', values: "0x10" }
+    alert_rule_test:
+      - { alertname: DroverCertificateExpires, eval_time: 1m, exp_alerts: [] }
+      - alertname: DroverCertificateExpires
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { host: shop.example.org }
+            exp_annotations: { summary: "The certificate of shop.example.org expires. Run: drover proxy certificates" }
+
+  - interval: 1m
+    input_series:
       - { series: 'drover_master_history_failed{instance="n1"}', values: "1x10" }
       - { series: 'drover_master_history_failed{instance="n2"}', values: "1 0x9" }
     alert_rule_test:

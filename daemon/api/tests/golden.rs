@@ -28,7 +28,7 @@ macro_rules! bodies {
 bodies! {
     Status Apps AppDetail Nodes Tasks TaskDetail UsageHistory Stopped Jobs JobDetail RunRequest RunStarted ApplyRequest Applied Plan
     DefinedFiles ServiceList ServiceLine EdgeList TargetGroup Timeline JobGraph Upcoming Masters HeldState NodeRemoval RaiseRequest Why
-    DrainRequest DrainPreview Images PullRequest ImageOperation Network NetworkTest
+    DrainRequest DrainPreview Images PullRequest ImageOperation Network NetworkTest Certificates
     Volumes VolumeDetail MoveRequest
     RerunRequest SkipRequest BackfillRequest RepairPlan SkipResult RepairCancelled
     JobHistory RecordedChanges

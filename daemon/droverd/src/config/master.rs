@@ -138,7 +138,8 @@ fn acme(reader: &mut Reader<'_>) -> Option<AcmeSettings> {
         contact.ok_or_else(|| "must be a mail address, such as \"ops@example.org\"".to_owned())
     });
     let directory = reader.value("directory", LETS_ENCRYPT.to_owned(), |value| {
-        let is_rest = |rest: &str| !rest.is_empty() && !rest.starts_with('/') && rest.bytes().all(|byte| byte.is_ascii_graphic());
+        let is_rest =
+            |rest: &str| !rest.is_empty() && !rest.starts_with('/') && rest.bytes().all(|byte| byte.is_ascii_graphic());
         let is_url = |url: &String| url.strip_prefix("https://").is_some_and(is_rest);
         text(value).ok().filter(is_url).ok_or_else(|| "must be a URL that begins with https://".to_owned())
     });
