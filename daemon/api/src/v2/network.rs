@@ -7,7 +7,7 @@ use crate::read::{Dialect, JsonField};
 use crate::template::network::{self, CLUSTER_NETWORK, NEEDS_IMAGE, NetworkMode};
 use drover_core::app::{App, PortDefinition, Program};
 use drover_core::container::{Network, PORT_MAPPINGS_MAX, PortMapping};
-use drover_core::health::{AddressKind, Endpoint, HealthCheck, PortRef};
+use drover_core::health::{AddressKind, Endpoint, HealthCheck, PortRef, Probe};
 use drover_core::ids::{AppId, GroupId};
 use drover_core::network::{ClusterNetwork, Scope};
 use serde::Serialize;
@@ -207,7 +207,9 @@ fn uses_default_port(app: &App) -> bool {
             .next()
             .is_some_and(|name| ["PORT", "PORT0", "PORTS", "PORT_DEFAULT"].contains(&name) && !app.env.contains_key(name))
     };
-    words.iter().any(|word| word.split('$').skip(1).any(is_port_variable))
+    let has_variable = |text: &String| text.split('$').skip(1).any(is_port_variable);
+    words.iter().any(has_variable)
+        || app.checks.health.iter().any(|check| matches!(&check.probe, Probe::Command(line) if has_variable(line)))
         || endpoints(app).any(|endpoint| matches!(endpoint.port, PortRef::Index(_)))
         || app.checks.readiness.is_some()
         || app.labels.keys().any(|name| name.starts_with("HAPROXY_"))

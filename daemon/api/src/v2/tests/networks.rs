@@ -44,6 +44,7 @@ fn a_new_app_with_an_image_is_on_the_cluster_network_with_the_ports_that_it_decl
         (json!({ "cmd": "serve ${PORT0}" }), "container 0>0"),
         (json!({ "args": ["sh", "-c", "serve :$PORT"] }), "container 0>0"),
         (json!({ "healthChecks": [{ "path": "/" }] }), "container 0>0"),
+        (json!({ "healthChecks": [{ "protocol": "COMMAND", "command": { "value": "ask $PORT0" } }] }), "container 0>0"),
         (json!({ "labels": { "HAPROXY_0_VHOST": "a.org" } }), "container 0>0"),
         (json!({ "cmd": "serve $PORT0", "portDefinitions": [] }), "container"),
         (json!({ "portDefinitions": [{ "port": 80 }], "requirePorts": true }), "container 80>0"),
