@@ -112,8 +112,12 @@ impl Keeper {
             // The tasks first: the services that came before their assignment are then published.
             let Wanted { systemd, tasks } = wanted.borrow_and_update().clone();
             let current = services.borrow_and_update().clone();
-            // Without a copy on disk, the node waits for the leader's, and does not take the network away from its tasks.
-            let is_known = current.is_confirmed() || current.services.subnet.is_some();
+            let is_known = match current.services.subnet {
+                // The leader sends a subnet immediately, and its settings with the next services.
+                Some(subnet) => current.services.network.is_some_and(|settings| settings.range.contains(subnet.address())),
+                // Without a copy on disk, the node waits for the leader's, and does not take the network away from its tasks.
+                None => current.is_confirmed(),
+            };
             if let (Some(systemd), Some(tasks), true) = (systemd, tasks, is_known) {
                 self.reconcile(&current.services, &tasks, &systemd).await;
             }
