@@ -5,7 +5,8 @@ use crate::context::CommandContext;
 use crate::endpoint::{RequestBody, Stream};
 use crate::exit::{Exit, Failure};
 use crate::screen::{Listing, StatusDot, Table};
-use drover_api::drover::Edge;
+use crate::text;
+use drover_api::drover::{CertificateItem, CertificateState, Edge};
 use drover_api::ordered::Collect;
 use drover_api::routes;
 use http_body_util::BodyExt;
@@ -27,7 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum ProxyCommand {
-    /// List the edges, and the apps whose labels they cannot apply
+    /// List the edges, and the apps whose routes or labels they cannot apply
     #[command(
         visible_aliases = ["list", "ls"],
         after_help = "\
@@ -36,6 +37,16 @@ Examples:
   drover proxy show -o json"
     )]
     Show,
+    /// List the certificates of routed host names, with their expiry and the last error
+    #[command(after_help = "\
+Examples:
+  drover proxy certificates
+  drover proxy certificates --retry shop.example.org")]
+    Certificates {
+        /// End the pause after a failed order for this host name
+        #[arg(long, value_name = "HOST")]
+        retry: Option<String>,
+    },
     /// Show the servers in the HAProxy of an edge, from its statistics
     #[command(after_help = "\
 Examples:
@@ -58,6 +69,7 @@ Examples:
 pub(crate) async fn run(context: &CommandContext, command: ProxyCommand) -> Result<Exit, Failure> {
     match command {
         ProxyCommand::Show => show(context).await,
+        ProxyCommand::Certificates { retry } => certificates(context, retry).await,
         ProxyCommand::Backends { statistics } => backends(context, statistics).await,
         ProxyCommand::Config => {
             let text = std::fs::read_to_string(CONFIGURATION).map_err(|error| {
@@ -109,6 +121,47 @@ fn errors(edges: &[Edge]) -> String {
     let of_edges = edges.iter().filter_map(|edge| Some(format!("\n{}: {}\n", edge.host, edge.error.as_ref()?)));
     let of_apps = errors.iter().map(|((app, error), hosts)| format!("\n{app}{error} (on {})\n", hosts.join(", ")));
     of_edges.chain(of_apps).collect()
+}
+
+async fn certificates(context: &CommandContext, retry: Option<String>) -> Result<Exit, Failure> {
+    let reply = match retry {
+        Some(host) => context.client.call(routes::RetryCertificate::at(&host.to_ascii_lowercase())).await?,
+        None => context.client.call(routes::ListCertificates::at()).await?,
+    };
+    let (list, screen) = (reply.decode()?, &context.screen);
+    let mut table = Table::new(&["HOST", "STATE", "EXPIRES", "NEXT ORDER", "APPS"]);
+    for item in &list.certificates {
+        let dot = match item.state {
+            CertificateState::Valid | CertificateState::Supplied => Some(StatusDot::Good),
+            CertificateState::Pending => Some(StatusDot::Busy),
+            state => state.is_problem().then_some(StatusDot::Bad),
+        };
+        let [expires, next] = [item.not_after, item.retry_at.or(item.renew_at)]
+            .map(|at| at.map(|at| text::relative(at, screen.now())).unwrap_or_default());
+        table.row(dot, vec![item.host.clone(), item.state.label().to_owned(), expires, next, item.apps.join(" ")]);
+    }
+    screen.list(&Listing {
+        kind: "certificates",
+        names: list.certificates.iter().map(|item| item.host.clone()).collect(),
+        table,
+        items: reply.items("certificates"),
+        empty: "No app has a host name that needs a certificate. How to give it a route: docs/traffic.md",
+    })?;
+    if !screen.is_for_programs() {
+        screen.print(&list.certificates.iter().filter_map(explanation).collect::<String>())?;
+    }
+    Ok(Exit::Ok)
+}
+
+/// What the table does not show of a certificate that is not in order.
+fn explanation(item: &CertificateItem) -> Option<String> {
+    if matches!(item.state, CertificateState::Valid | CertificateState::Supplied) {
+        return None;
+    }
+    let error =
+        item.last_error.iter().filter(|error| !item.message.contains(*error)).map(|error| format!("  Last error: {error}\n"));
+    let details: String = error.chain(item.remedy.iter().map(|remedy| format!("  {remedy}\n"))).collect();
+    Some(format!("\n{}\n{details}", item.message))
 }
 
 async fn backends(context: &CommandContext, statistics: SocketAddr) -> Result<Exit, Failure> {

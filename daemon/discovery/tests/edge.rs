@@ -4,7 +4,11 @@
 
 use drover_core::ids::{AppId, TaskId};
 use drover_core::resources::Ports;
-use drover_core::services::{EdgeReport, InstanceState, Service, ServiceInstance, ServicePort, Services, ServicesRevision};
+use drover_core::route::Route;
+use drover_core::services::{
+    EdgeReport, InstanceState, OwnNetwork, Service, ServiceInstance, ServicePort, ServiceRoute, Services, ServicesRevision,
+    Target,
+};
 use drover_discovery::{EdgeConfig, LabelPermissions, edge};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
@@ -422,6 +426,63 @@ async fn the_requests_of_a_deleted_app_are_waited_for() {
     assert!(!edge.applied.borrow().drained.contains(&task), "the visitor is still there");
     instance.held.lock().unwrap().iter_mut().for_each(|stream| stream.write_all(b"!").unwrap());
     edge.until("the instance is drained", |edge| edge.applied.borrow().drained.contains(&task)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_route_leads_to_the_cluster_network_and_its_requests_outlive_it() {
+    let (http, one, two) = (free_port(), Instance::start("one"), Instance::start("two"));
+    let route =
+        |to: &Instance| vec![ServiceRoute { route: Route::new("web".to_owned()), target: Target::Number(to.address.port()) }];
+    let (mut service, task) = (Service::default(), TaskId::new("web"));
+    let own = Some(OwnNetwork { address: Some(Ipv4Addr::LOCALHOST), ports: Vec::new() });
+    let node = ServiceInstance::new([127, 0, 0, 2].into(), Vec::new(), InstanceState::Ready);
+    service.instances.insert(task.clone(), ServiceInstance { own, ..node });
+    service.definition.routes = route(&one);
+    let apps = [(AppId::parse("/web").unwrap(), Arc::new(service))].into();
+    let services = Services { apps, network: Some(Default::default()), ..Services::default() };
+    let mut edge = Edge::start_for_names(services, Some((http, one.address))).await;
+    edge.change(|_| {}).await;
+    assert!(edge.applied.borrow().routing_errors["/web"][0].reason.contains("not on the cluster network"));
+    edge.change(|services| services.subnet = Some("10.208.0.0/23".parse().unwrap())).await;
+    assert_eq!((get(http, "web").unwrap(), edge.applied.borrow().routing_errors.len()), ((200, "one".to_owned()), 0));
+
+    let load = Load::start(http);
+    edge.change(|services| Arc::make_mut(services.apps.get_mut("/web").unwrap()).definition.routes = route(&two)).await;
+    edge.until("HAProxy has reloaded", |edge| edge.reloads() == Some(1)).await;
+    edge.change(|_| {}).await;
+    assert_eq!(load.end().1, [""; 0]);
+    let mut visitor = TcpStream::connect((LOOPBACK, http)).unwrap();
+    visitor.write_all(b"GET /held HTTP/1.1\r\nhost: web\r\n\r\n").unwrap();
+    assert!(visitor.read(&mut [0; 4096]).unwrap() > 0, "the response starts");
+    edge.change(|services| {
+        Arc::make_mut(services.apps.get_mut("/web").unwrap()).definition = Default::default();
+        instances_of(services, "/web").get_mut(&task).unwrap().state = InstanceState::Draining;
+    })
+    .await;
+    assert!(!edge.applied.borrow().drained.contains(&task), "a visitor is there");
+    two.held.lock().unwrap().iter_mut().for_each(|stream| stream.write_all(b"!").unwrap());
+    edge.until("the instance is drained", |edge| edge.applied.borrow().drained.contains(&task)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_is_reported_only_when_haproxy_responds_to_its_challenges() {
+    let (http, client) = (free_port(), Instance::start("proof"));
+    let mut edge = Edge::start_for_names(Services::default(), Some((http, client.address))).await;
+    let held = edge.directory.path().join(HELD);
+    std::fs::write(&held, "").unwrap();
+    edge.change(|services| {
+        services.thumbprint = Some("print".to_owned());
+        services.certificates.insert("new.example".to_owned(), 0);
+    })
+    .await;
+    let report = |edge: &Edge| edge.applied.borrow().certificates.clone().unwrap();
+    assert_eq!(report(&edge), Default::default());
+    std::fs::remove_file(held).unwrap();
+    edge.until("the name is reported", |edge| report(edge).awaited.contains("new.example")).await;
+    assert_eq!(report(&edge).thumbprint.unwrap(), "print");
+    let token = "t".repeat(43);
+    let response = get_path(http, "new.example", &format!("/.well-known/acme-challenge/{token}")).unwrap();
+    assert_eq!(response, (200, format!("{token}.print")));
 }
 
 #[tokio::test(flavor = "multi_thread")]

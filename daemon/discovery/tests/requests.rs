@@ -3,7 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
 use drover_core::ids::{AppId, TaskId};
-use drover_core::services::{InstanceState, Service, ServiceInstance, ServicePort, Services};
+use drover_core::route::Route;
+use drover_core::services::{InstanceState, Service, ServiceInstance, ServicePort, ServiceRoute, Services, Target};
 use drover_discovery::{Certificate, EdgeConfig, NodeConditions, render};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -14,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-/// An app with its labels, without `HAPROXY_0_`.
+/// An app with its labels, without `HAPROXY_0_`. `ROUTE` is a route to its port instead, and `PLAIN` one without the redirect.
 type App<'a> = (&'a str, &'a [(&'a str, &'a str)]);
 
 const WEB: (&str, &str) = ("VHOST", "web.example,www.example");
@@ -100,10 +101,20 @@ impl Edge {
         let mut node = NodeConditions { certificates, ..NodeConditions::default() };
         configure(&mut config, &mut node);
         let (mut services, mut service_ports) = (Services::default(), Vec::new());
+        services.thumbprint = Some("Thumb-print_1".to_owned());
+        services.certificates.insert("web.example".to_owned(), 7);
+        services.certificates.insert("new.example".to_owned(), 0);
         for (app, labels) in apps {
             let (mut service, port) = (Service::default(), free_port());
-            service.definition.labels =
-                labels.iter().map(|(name, value)| (format!("HAPROXY_0_{name}"), (*value).to_owned())).collect();
+            for (name, value) in *labels {
+                if ["ROUTE", "PLAIN"].contains(name) {
+                    let (host, path) = value.split_at(value.find('/').unwrap());
+                    let route = Route { path: path.to_owned(), redirect: *name == "ROUTE", ..Route::new(host.to_owned()) };
+                    service.definition.routes.push(ServiceRoute { route, target: Target::Declared(0) });
+                } else {
+                    service.definition.labels.insert(format!("HAPROXY_0_{name}"), (*value).to_owned());
+                }
+            }
             service.definition.ports.push(ServicePort {
                 port,
                 name: None,
@@ -262,6 +273,77 @@ fn only_clients_without_tls_are_redirected_to_it() {
     check(edge.http, "web.example", "x-forwarded-proto: http", "https://web.example/a?b", false);
     check(edge.http, "web.example", "x-forwarded-proto: https", "", true);
     check(edge.http, "web.example", "", "", false);
+}
+
+#[test]
+fn a_route_matches_whole_segments_and_a_label_any_prefix() {
+    let marked = |host, path| [host, ("PATH", path), ("HTTP_BACKEND_PROXYPASS_PATH", "/api")];
+    let apps: [App<'_>; 3] = [
+        ("/route", &[("PLAIN", "web.example/api"), ("PLAIN", "www.example/")]),
+        ("/below", &marked(WEB, "/api/v")),
+        ("/closed", &[("PLAIN", "web.example/in"), ("BACKEND_NETWORK_ALLOWED_ACL", "192.0.2.1")]),
+    ];
+    let edge = Edge::start(&apps, |_, _| {});
+    for (target, expect) in [
+        ("web.example/api", "200 /api"),
+        ("web.example/api?a", "200 /api?a"),
+        ("web.example/api/", "200 /api/"),
+        ("web.example/api/x", "200 /api/x"),
+        ("web.example/api/v2", "200 /v2"),
+        ("web.example/apis", "404 "),
+        ("web.example/", "404 "),
+        ("www.example/apis", "200 /apis"),
+        ("web.example/in", "403 "),
+    ] {
+        let response = get(edge.http, target, "");
+        assert_eq!(format!("{} {}", &response.0[9..12], response.header("got-path")), expect, "{target}");
+    }
+}
+
+#[test]
+fn a_route_redirects_once_all_edges_can_have_its_certificate() {
+    let routes = ["web.example/", "none.example/", "new.example/", "a.all.example/", "old.example/"].map(|at| ("ROUTE", at));
+    let edge = Edge::start(&[("/web", &[&routes[..], &[("PLAIN", "web.example/plain")]].concat())], |config, node| {
+        let made = |name: &str, is_valid| certificate(&config.directory, &name.replace('*', "x"), &[name], is_valid);
+        let new = Certificate { is_managed: true, is_new: true, ..made("new.example", true) };
+        node.certificates.extend([new, made("*.all.example", true), made("old.example", false)]);
+    });
+    for (target, redirects) in [
+        ("web.example/", true),
+        ("a.all.example/", true),
+        ("old.example/", true),
+        ("web.example/plain", false),
+        ("none.example/", false),
+        ("new.example/", false),
+    ] {
+        let expect =
+            if redirects { format!("https://{}:{}/", target.trim_end_matches('/'), edge.https) } else { String::new() };
+        let response = get(edge.http, target, "");
+        assert_eq!((response.header("location"), response.header("instance").is_empty()), (expect, redirects), "{target}");
+        assert_ne!(get(edge.tls, target, "").header("instance"), "", "{target}");
+    }
+    assert_eq!(get(edge.tls, "new.example/", "sni: new.example").header("shown"), "new.example");
+}
+
+#[test]
+fn only_challenges_for_the_names_of_the_cluster_get_its_thumbprint() {
+    let token = "0123456789-abcdefghij_ABCDEFGHIJ";
+    for has_client in [false, true] {
+        let edge = Edge::start(&[("/web", &[("ROUTE", "web.example/")])], |config, _| {
+            config.acme_challenges = has_client.then(|| ([127, 0, 0, 1], instance()).into());
+        });
+        let responds = |host: &str, token: &str| {
+            let response = get(edge.http, &format!("{host}/.well-known/acme-challenge/{token}"), "");
+            assert_eq!(response.0.contains("Thumb"), response.0.ends_with(&format!("\r\n\r\n{token}.Thumb-print_1")));
+            response.0.contains("Thumb")
+        };
+        assert!(responds("new.example", token) && responds("NEW.example:80", token));
+        assert_eq!(responds("web.example", token), !has_client, "the operator's client renews the operator's certificate");
+        assert!(!responds("other.example", token));
+        for wrong in ["", "short", &format!("{token}<b>"), &format!("{token}/x")] {
+            assert!(!responds("new.example", wrong), "{wrong}");
+        }
+    }
 }
 
 #[test]
