@@ -232,8 +232,10 @@ fn plan(
         replaced.map(|id| format!("deployment {id} is cancelled; the new one continues it")).collect();
     warnings.order();
     warnings.dedup();
-    if !is_key_of(state, key) {
-        let cause = if state.secret_key.is_some() { "no master had the former key, so " } else { "" };
+    // A key that the leader has made for certificates must be saved from the first secret on.
+    if !is_key_of(state, key) || (state.secrets.is_empty() && state.certificates.account.is_some()) {
+        let was_lost = state.secret_key.is_some() && !is_key_of(state, key);
+        let cause = if was_lost { "no master had the former key, so " } else { "" };
         warnings.push(format!(
             "{cause}the masters have made a key for the secrets. No backup contains it: save it with `drover cluster snapshot \
              save-key FILE`"
