@@ -101,7 +101,7 @@ mod tests {
             (json!({"cmd": "a"}), json!({"args": ["a"]}), "args (unset)>[a]; cmd a>(unset)"),
             (json!({"args": ["a", "1"]}), json!({"cmd": "b"}), "args [a,1]>(unset); cmd (unset)>b"),
             (json!({"image": "a:1", "args": ["x"]}), json!({"image": "a:2", "args": ["y"]}), "args [x]>[y]; image a:1>a:2"),
-            (json!({"image": "a:1"}), json!({"container": {"image": "a:2"}}), "container.image a:1>a:2"),
+            (json!({"image": "a:1"}), json!({"container": {"image": "a:2", "network": "USER"}}), "container.image a:1>a:2"),
             (
                 json!({"cmd": "a"}),
                 json!({"cmd": "a", "constraints": [["rack", "IS", "a"]]}),

@@ -184,7 +184,7 @@ fn all_errors_are_reported_together_with_their_paths() {
                 "cpus": -1, "mem": "much", "retries": 1.5, "disabled": "perhaps", "epsilon": "60", "arguments": "x",
                 "constraints": [["rack", "UNIQUE", ""], ["rack", "LIKE", "("], ["rack"]],
                 "environmentVariables": [{"value": "x"}, {"name": "A=B", "value": ""}, 7],
-                "container": {"network": "USER", "volumes": [{"hostPath": "/"}]}, "uris": ["http://x"], "async": 2, "executor": "mine",
+                "container": {"network": "OVERLAY", "volumes": [{"hostPath": "/"}]}, "uris": ["http://x"], "async": 2, "executor": "mine",
                 "unit": {"ExecStart": "/bin/sh"}, "runAsUser": "a b", "parents": ["c"], "description": {},
             }),
             vec![

@@ -75,6 +75,12 @@ fn an_app_that_a_cluster_without_the_network_has_created_stays_in_the_network_of
 }
 
 #[test]
+fn another_spelling_of_its_image_does_not_move_an_app() {
+    let before = app(&json!({}), None);
+    assert_eq!(app(&json!({ "image": null, "container": { "docker": { "image": "nginx" } } }), Some(&before)), before);
+}
+
+#[test]
 fn a_change_of_routes_or_of_who_reaches_an_app_keeps_its_instances() {
     let before = app(&json!({}), None);
     let after = app(&json!({ "reachableFrom": ["../b", "/a"], "routes": [{ "host": "A.org", "port": 80 }] }), Some(&before));
