@@ -6,6 +6,7 @@ use crate::namespace::{Namespace, OWN};
 use crate::plan::{Plan, ROUTER_NAMESPACE, TASK_NAMESPACES};
 use crate::programs::{ip, ip_where_possible, remove_connections};
 use crate::surroundings::read_links;
+use ipnet::Ipv4Net;
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::Ipv4Addr;
@@ -109,9 +110,10 @@ impl TaskLinks {
         }
         let marks = addresses.iter().map(|address| format!("link set {} group {DELETED_GROUP}\n", link_name(*address)));
         let commands: String = marks.chain([format!("link delete group {DELETED_GROUP}\n")]).collect();
-        // The next task with the address must not inherit connections, nor their translations.
+        // The next task with the address must not inherit connections. Each filter takes a pass over all of them, so neighbours share one.
+        let blocks = Ipv4Net::aggregate(&addresses.iter().map(|address| Ipv4Net::from(*address)).collect());
         let filters: Vec<String> =
-            addresses.iter().flat_map(|address| [format!("--orig-src {address}"), format!("--reply-src {address}")]).collect();
+            blocks.iter().flat_map(|block| [format!("--orig-src {block}"), format!("--orig-dst {block}")]).collect();
         router.enter(&mut || ip_where_possible(&commands).and_then(|_| remove_connections(&filters)))?;
         remove_connections(&filters)?;
         let mut names = addresses.iter().filter_map(|address| self.0.remove(address)).filter(|name| !name.is_empty());

@@ -196,11 +196,21 @@ fn a_container_is_attached_and_the_next_holder_of_its_address_inherits_nothing()
     assert_eq!([attached("box", pid), attached("box", pid)], [Ok(()), Ok(())]);
     let _open = node.place.at(&format!("/proc/{pid}/ns/net")).reaches("10.208.1.3:80", "10.208.1.4");
 
-    let tracked = |node: &Node| node.place.at(ROUTER_NAMESPACE).sh("conntrack -L").contains("10.208.1.4");
-    assert!(tracked(&node));
-    node.plan.tasks.remove("box");
+    node.add("neighbour", task("10.208.1.5", "shop"));
+    node.add("stays", task("10.208.1.6", "shop"));
+    let _others = ["10.208.1.5:80", "10.208.1.6:80"].map(|target| node.place.reaches(target, "10.208.1.2"));
+
+    let tracked = |node: &Node| {
+        let listing = node.place.at(ROUTER_NAMESPACE).sh("conntrack -L");
+        [4, 5, 6].map(|host| listing.contains(&format!("10.208.1.{host}")))
+    };
+    assert_eq!(tracked(&node), [true; 3]);
+    node.plan.tasks.retain(|name, _| name != "box" && name != "neighbour");
     node.add("next", task("10.208.1.4", "other")).does_not_reach("10.208.1.3:80");
-    assert!(!tracked(&node));
+    assert_eq!(tracked(&node), [false, false, true]);
+    node.plan.tasks.remove("stays");
+    node.apply();
+    assert_eq!(tracked(&node), [false; 3]);
 }
 
 #[test]
