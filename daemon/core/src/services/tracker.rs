@@ -124,6 +124,10 @@ impl Tracker {
             }
         }
         agents.extend(state.subnets.changes_since(&self.subnets).map(|(agent, ..)| agent.clone()));
+        if state.is_range_full() && !agents.is_empty() {
+            // Another node may have got the last subnet.
+            agents.extend(state.agents.keys().filter(|id| !self.services.nodes.contains_key(*id)).cloned());
+        }
         self.subnets = state.subnets.clone();
         for id in agents {
             let (agent, before) = (state.agents.get(&id), self.services.nodes.get(&id));

@@ -355,6 +355,22 @@ fn a_node_that_joins_a_thousand_costs_the_others_one_change() {
 }
 
 #[test]
+fn a_node_that_gets_no_subnet_has_a_name() {
+    let mut sim = Sim::new(&[]);
+    let settings = NetworkSettings { range: "10.9.0.0/23".parse().unwrap(), ..NetworkSettings::default() };
+    assert_eq!(sim.apply(Command::SetNetwork { settings, at: sim.now }).result, Ok(()));
+    let mut other = Edge::new(&sim);
+    for host in ["a1", "b1"] {
+        admit_with_network(&mut sim, AgentInfo { address: Some([10, 0, 0, 1].into()), ..test_agent(host) }, true);
+    }
+    assert_eq!(other.update(&mut sim), []);
+    let assign = Command::AssignSubnet { agent: AgentId::new("a1"), subnet: settings.subnet(0), at: sim.now };
+    apply_quickly(&mut sim, &assign);
+    other.update(&mut sim);
+    assert_eq!(other.copy.nodes.values().map(|node| node.peer.is_some()).collect::<Vec<_>>(), [true, false]);
+}
+
+#[test]
 fn only_edges_get_the_names_that_need_a_certificate() {
     let mut sim = Sim::new(&[]);
     let mut edge = Edge { tracker: Tracker::for_edges(&sim.state, sim.now), copy: Services::default() };
