@@ -41,6 +41,8 @@ pub struct Discovery {
     /// What the edge has applied. The leader waits for that before it stops an instance or gives its port to another
     /// app. `None`: this node only answers DNS queries, for which the leader does not wait.
     pub applied: Option<watch::Receiver<EdgeReport>>,
+    /// Whether the node has neither, so that only the cluster network needs the services.
+    pub is_only_for_network: bool,
     /// Its metrics, which this agent's `/metrics` includes.
     pub metrics: &'static [&'static dyn Instrument],
 }
@@ -49,6 +51,14 @@ impl fmt::Debug for Discovery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Discovery").field("applied", &self.applied).finish_non_exhaustive()
     }
+}
+
+/// The copy, as the session sees it.
+#[derive(Debug)]
+pub(crate) struct Follower {
+    pub(crate) updates: mpsc::Sender<Update>,
+    /// Whether it needs updates although the node has no subnet.
+    pub(crate) is_needed: bool,
 }
 
 /// An update of the leader.
@@ -89,12 +99,14 @@ impl Stored {
 }
 
 /// Publishes the copy on disk, if there is one, and returns the channel for updates.
-pub(crate) fn open(discovery: Discovery, directory: &Path) -> (ServiceCopy, mpsc::Sender<Update>) {
+pub(crate) fn open(discovery: Discovery, directory: &Path) -> (ServiceCopy, Follower) {
     let (file, services) = ServicesFile::open(directory);
     discovery.services.send_replace(ServicesRevision { number: 0, services: Arc::clone(&services) });
     let (updates, from_session) = mpsc::channel(UPDATES_MAX);
+    // A node must also learn that it has lost its subnet.
+    let follower = Follower { updates, is_needed: !discovery.is_only_for_network || services.subnet.is_some() };
     let file = Arc::new(Mutex::new(file));
-    (ServiceCopy { discovery, file, services, revision: 0, from_session, is_synced: true, synced_at: Instant::now() }, updates)
+    (ServiceCopy { discovery, file, services, revision: 0, from_session, is_synced: true, synced_at: Instant::now() }, follower)
 }
 
 /// The copy; see the module's diagram.
@@ -223,7 +235,8 @@ mod tests {
     fn start(directory: &Path) -> Handles {
         let (offered, services) = watch::channel(ServicesRevision::default());
         let (applied, from_edge) = watch::channel(EdgeReport::default());
-        let (copy, updates) = open(Discovery { services: offered, applied: Some(from_edge), metrics: &[] }, directory);
+        let discovery = Discovery { services: offered, applied: Some(from_edge), is_only_for_network: false, metrics: &[] };
+        let (copy, Follower { updates, .. }) = open(discovery, directory);
         let (sender, to_leader) = mpsc::channel(8);
         let (leader, found) = watch::channel(None);
         Handles { services, applied, updates, to_leader, leader, copy: tokio::spawn(copy.run(sender, found)) }

@@ -12,7 +12,7 @@ use crate::background;
 use crate::last_contact::since_boot;
 use crate::masters::LearnedMasters;
 use crate::metrics;
-use crate::services::{Stored, Update};
+use crate::services::{Follower, Stored, Update};
 use crate::streams::{StreamConnection, StreamOpener};
 use drover_api::agent::{AgentMessage, MasterMessage, NotLeader, Protocols, SESSION_PATH};
 use drover_api::membership_status::MembershipStatus;
@@ -107,7 +107,7 @@ pub(crate) fn start(
     configured: Vec<String>,
     learned: LearnedMasters,
     info: AgentInfo,
-    services: Option<mpsc::Sender<Update>>,
+    services: Option<Follower>,
     line_bytes_max: usize,
     shutdown: CancellationToken,
 ) -> SessionHandles {
@@ -161,7 +161,7 @@ struct Session {
     stream_connection: watch::Sender<Option<Arc<StreamConnection>>>,
     leader_expiry: LeaderExpiry,
     /// Receives changes of the service discovery data ([`crate::services`]), if an edge or DNS server runs on this node.
-    services: Option<mpsc::Sender<Update>>,
+    services: Option<Follower>,
     membership_status: watch::Sender<MembershipStatus>,
     leader_address: watch::Sender<Option<IpAddr>>,
     address_lookup: JoinSet<()>,
@@ -312,10 +312,10 @@ impl Session {
                             self.renew_if_due(&client);
                         }
                         MasterMessage::Services { revision, full, changes, more, confirm } => {
-                            if let Some(services) = &self.services {
+                            if let Some(Follower { updates, .. }) = &self.services {
                                 let _stored = Some(services_stored.next());
                                 // An error means that nothing on this node uses the services any more.
-                                services.send(Update { revision, is_full: full, changes, has_more: more, _stored }).await.ok();
+                                updates.send(Update { revision, is_full: full, changes, has_more: more, _stored }).await.ok();
                             }
                             if confirm {
                                 let received = EdgeReport { revision, ..EdgeReport::default() };
@@ -413,7 +413,7 @@ impl Session {
     fn hello_message(&mut self) -> AgentMessage {
         let HelloContent { info, generation } = self.hello.borrow_and_update().clone();
         let Protocols { oldest, newest } = Protocols::ours();
-        let follows_services = self.services.is_some();
+        let follows_services = self.services.as_ref().is_some_and(|services| services.is_needed);
         AgentMessage::Hello {
             protocol: newest,
             oldest: Some(oldest),
@@ -555,7 +555,8 @@ pub(crate) mod tests {
         let agent = Credentials::load(directory.path(), Role::Agent).unwrap();
         let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
         let (to_services, mut updates) = mpsc::channel(8);
-        let session = start(agent, vec![address], learned, info(), Some(to_services), 1 << 10, shutdown.clone());
+        let follower = Follower { updates: to_services, is_needed: true };
+        let session = start(agent, vec![address], learned, info(), Some(follower), 1 << 10, shutdown.clone());
         let confirmation = tokio::time::timeout(Duration::from_secs(60), confirmations.recv()).await.unwrap();
         assert_eq!(confirmation, Some(EdgeReport { revision: 8, ..EdgeReport::default() }));
         assert_eq!([updates.recv().await.unwrap().revision, updates.recv().await.unwrap().revision], [7, 8]);

@@ -6,6 +6,7 @@ use crate::clock::{now, sleep_until};
 use crate::config::Limits;
 use crate::last_contact::since_boot;
 use crate::masters::LearnedMasters;
+use crate::services::Follower;
 use crate::session::{self, FromLeader};
 use drover_api::agent::{AgentMessage, AssignedTask, CgroupUsage, MasterMessage, UsageReport};
 use drover_core::agent::AgentInfo;
@@ -54,7 +55,7 @@ pub async fn simulate(
     shutdown: CancellationToken,
 ) {
     let learned = LearnedMasters::open(credentials.dir().parent().expect("credentials are in <data dir>/agent/pki"));
-    let (to_services, mut services) = mpsc::channel(64);
+    let (updates, mut services) = mpsc::channel(64);
     let mut tasks = Tasks::new(info.id.as_str());
     let line_bytes_max = Limits::default().message;
     let mut session = session::start(
@@ -62,7 +63,7 @@ pub async fn simulate(
         Vec::new(),
         learned,
         info,
-        has_dns.then_some(to_services),
+        has_dns.then_some(Follower { updates, is_needed: true }),
         line_bytes_max,
         shutdown.clone(),
     );

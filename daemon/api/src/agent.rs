@@ -129,7 +129,7 @@ pub enum AgentMessage {
         info: Box<AgentInfo>,
         /// Generation of the agent's current assignment.
         generation: u64,
-        /// Whether the agent wants [`MasterMessage::Services`]. Edges always get them.
+        /// Whether the agent wants [`MasterMessage::Services`]. Edges and agents with a subnet always get them.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         follows_services: bool,
         /// Whether the agent replies to [`MasterMessage::Query`]. Older agents close the session when they receive one.

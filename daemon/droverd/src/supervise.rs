@@ -52,7 +52,8 @@ impl Running {
             let (sender, receiver) = watch::channel(false);
             ready.push(receiver);
             let (services, current) = watch::channel(ServicesRevision::default());
-            let needs_services = config.edge.is_some() || config.dns.is_some() || agent.network.is_enabled;
+            let is_only_for_network = config.edge.is_none() && config.dns.is_none();
+            let needs_services = !is_only_for_network || agent.network.is_enabled;
             let managed_certificates = Some(drover_agent::certificates_directory(&agent.data_dir));
             let edge = config.edge.map(|edge| EdgeConfig { managed_certificates, ..edge });
             let applied = start_edge(edge, current.clone(), shutdown, &mut roles);
@@ -63,7 +64,7 @@ impl Running {
                 None => _ = sockets.keep_only_at(None),
             }
             let metrics = if applied.is_some() { drover_discovery::METRICS } else { &[] };
-            let discovery = drover_agent::Discovery { services, applied, metrics };
+            let discovery = drover_agent::Discovery { services, applied, is_only_for_network, metrics };
             let discovery = needs_services.then_some(discovery);
             let run = drover_agent::run(agent, permissions, discovery, api_socket, executor_socket, sender, shutdown.clone());
             roles.spawn::<Role>(Box::pin(async move {

@@ -152,6 +152,8 @@ struct Session {
 /// How a connected agent gets the services.
 enum ServiceFeed {
     None,
+    /// It only needs them once it has a subnet.
+    Deferred,
     /// An edge: it forwards requests to the services. Kill requests and the reuse of ports wait for it.
     Edge(Box<ServiceWatcher>),
     /// Another agent: it needs them for its DNS server or for the cluster network.
@@ -289,8 +291,15 @@ impl Session {
         }
     }
 
+    fn subscribe(&self) -> ServiceFeed {
+        ServiceFeed::Subscription(self.agents.service_publisher.subscribe(|| self.agents.follow_services(&self.consensus)))
+    }
+
     /// Queues a new subnet, and sends the held messages if the services have left.
     fn send_what_is_due(&mut self) -> Result<(), CloseReason> {
+        if matches!(self.services, ServiceFeed::Deferred) && self.subnet.is_some() {
+            self.services = self.subscribe();
+        }
         if let Some(index) = self.services_entry
             && self.subnet != self.sent_subnet
             && self.unsent_services.is_empty()
@@ -423,7 +432,7 @@ impl Session {
                     ServiceFeed::Edge(_) => {
                         self.agents.update_edges(|edges| edges.received(self.logic.agent(), self.number, report));
                     }
-                    ServiceFeed::Subscription(_) | ServiceFeed::None => self.unconfirmed = None,
+                    ServiceFeed::Subscription(_) | ServiceFeed::Deferred | ServiceFeed::None => self.unconfirmed = None,
                 }
                 return Ok(());
             }
@@ -466,9 +475,8 @@ impl Session {
         if let ServiceFeed::None = self.services {
             self.services = match (is_edge, gets_services) {
                 (true, _) => ServiceFeed::Edge(Box::new(self.agents.follow_services(&self.consensus).for_edge())),
-                (false, true) => ServiceFeed::Subscription(
-                    self.agents.service_publisher.subscribe(|| self.agents.follow_services(&self.consensus)),
-                ),
+                (false, true) => self.subscribe(),
+                (false, false) if is_hello => ServiceFeed::Deferred,
                 (false, false) => ServiceFeed::None,
             };
         }
@@ -536,7 +544,7 @@ impl ServiceFeed {
     /// immediately. Cancel safe.
     async fn next(&mut self, needed: Option<u64>) -> EncodedUpdate {
         match (self, needed) {
-            (Self::None, _) => std::future::pending().await,
+            (Self::None | Self::Deferred, _) => std::future::pending().await,
             (Self::Edge(watcher), _) => watcher.next().await.into(),
             (Self::Subscription(subscription), Some(entry)) => subscription.up_to(entry).await,
             (Self::Subscription(subscription), None) => subscription.next().await,
