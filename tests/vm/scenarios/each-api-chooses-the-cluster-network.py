@@ -13,8 +13,11 @@ def get(machine, address):
     return machine.wait_until_succeeds(f"curl --silent --fail --max-time 1 {address}", timeout=SOON).strip()
 
 
-def apply(app):
+def apply(app, effect=None):
     write_file(master, "/root/app.json", json.dumps({"image": IMAGE, **SMALL, **app}))
+    if effect:
+        plan = drover_on(master, "plan -f /root/app.json", code=1)[0]
+        assert effect in plan, plan
     drover_on(master, "apply -f /root/app.json --timeout 1min")
     return wait_running(app["id"], 1)[0]
 
@@ -25,17 +28,20 @@ with subtest("a file that uses $PORT0 and declares no port is reached on its nod
     task = apply({"id": "/old", "cmd": f"{SERVE} $PORT0", "healthChecks": [CHECK]})
     assert task["clusterAddress"] and get(master, f"{node.name}:{task['ports'][0]}") == task["id"], task
 
-with subtest("an app stays in its node's network until its file names another one"):
+with subtest("an app stays in its node's network until its file names another one, and a rollback moves it back"):
     app = {"id": "/kept", "cmd": f"{SERVE} $PORT0"}
     task = apply({**app, "network": "host"})
     assert "clusterAddress" not in task and apply(app)["id"] == task["id"]
-    assert "clusterAddress" in apply({**app, "network": "cluster"})
+    assert "clusterAddress" in apply({**app, "network": "cluster"}, "it runs on the cluster network")
+    ask("PUT", "/v2/apps/kept", {"version": task["version"]})
+    assert "clusterAddress" not in wait_running("/kept", 1)[0]
 
 with subtest("an app without a declared port takes none of its node, and keeps its instance when routes and reachableFrom change"):
     app = {"id": "/shop/web", "cmd": f"{SERVE} 80", "healthChecks": [{**CHECK, "port": 80}]}
     web = apply(app)
     assert web["ports"] == [] and get(node, web["clusterAddress"]) == web["id"], web
-    assert apply({**app, "reachableFrom": ["/"], "routes": [{"host": "shop.example.org", "port": 80}]})["id"] == web["id"]
+    app.update(reachableFrom=["/"], routes=[{"host": "shop.example.org", "port": 80}])
+    assert apply(app, "no instance is replaced")["id"] == web["id"]
     shown = ask("GET", "/v2/apps/shop/web")["app"]
     del shown["version"]
     ask("PUT", "/v2/apps/shop/web", shown)
