@@ -974,9 +974,12 @@ MAKE_POSTGRES_IMAGE = """
 cd /root && umoci new --image oci:postgres && umoci unpack --image oci:postgres postgres
 for link in /bin /sbin /lib*; do mkdir -p postgres/rootfs/usr$link && ln -s usr$link postgres/rootfs$link; done
 pg=$(echo /usr/lib/postgresql/*)
-programs="/bin/sh /bin/id /bin/chown /bin/chmod /bin/setpriv $pg/bin/postgres $pg/bin/initdb $pg/bin/pg_isready $pg/bin/psql /bin/sleep $pg/lib/plpgsql.so $pg/lib/dict_snowball.so"
-libraries=$(ldd $programs | grep -o ' /lib[^ ]*\\|\t/lib[^ ]*' | sort -u)
-cp --parents --dereference --recursive $programs $libraries /usr/share/postgresql/*/ /usr/share/zoneinfo/UTC postgres/rootfs
+tools=$(type -P sh id chown chmod setpriv sleep)
+programs="$pg/bin/postgres $pg/bin/initdb $pg/bin/pg_isready $pg/bin/psql $pg/lib/plpgsql.so $pg/lib/dict_snowball.so"
+libraries=$(bash "$(type -P ldd)" $tools $programs | grep -o ' /lib[^ ]*\\|\t/lib[^ ]*' | sort -u)
+cp --parents --dereference --recursive $programs $libraries /usr/share/postgresql/*/ postgres/rootfs
+zones=/usr/share/zoneinfo && test -d $zones || zones=/etc/zoneinfo
+install $tools postgres/rootfs/usr/bin && install -D -m 644 $zones/UTC postgres/rootfs/usr/share/zoneinfo/UTC
 cd postgres/rootfs && chmod 755 . && install /root/start start && mkdir -p etc && printf '%s:x:%s:999::/:/bin/sh\\n' root 0 postgres 999 > etc/passwd
 install -d -o 999 -g 999 -m 1777 var/lib/postgresql/data
 cd /root && umoci repack --image oci:postgres postgres

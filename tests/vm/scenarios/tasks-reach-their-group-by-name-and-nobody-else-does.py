@@ -1,4 +1,4 @@
-# nodes: masters=1 agents=2 vm=false images=true alone=true
+# nodes: masters=1 agents=2 vm=false images=true alone=true nixos=true
 """Tasks with and without an image reach those of their group on other nodes, by name and on any port, and the packets are encrypted.
 Another group and a machine outside get no connection. Neither a restart of the agents nor a reload of the firewall cuts one."""
 
@@ -55,14 +55,10 @@ def get(machine, address):
     return machine.execute(f"curl --silent --max-time 1 {address}")[1].strip()
 
 
-def network_of(machine):
-    return machine.succeed("ip -brief link; nft list tables")
-
-
 bring_up_with_images()
 
 with subtest("a node's network is not touched before a definition uses the cluster's"):
-    assert "drover" not in network_of(left), network_of(left)
+    left.fail("ip link show drover-node", "nft list table ip drover", "test -e /run/drover-network/router")
 
 with subtest("tasks become healthy on low ports, and take no port of their node"):
     apply_file(stack())
@@ -96,7 +92,7 @@ with subtest("the same holds for tasks in their node's network"):
 
 with subtest("a connection lasts through a restart of the agents and a reload of the firewall"):
     talk = "while sleep 0.1; do echo line; done | nc db 7"
-    right.succeed(f"systemd-run --unit=talk --property=StandardOutput=file:/root/talk nsenter --target={pid} --mount --net /bin/sh -c '{talk}'")
+    right.succeed(f"systemd-run --unit=talk --setenv=PATH=/bin --property=StandardOutput=file:/root/talk $(command -v nsenter) --target={pid} --mount --net /bin/sh -c '{talk}'")
 
     def talks():
         before = int(right.succeed("wc -l < /root/talk"))
