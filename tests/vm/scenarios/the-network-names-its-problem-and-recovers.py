@@ -67,7 +67,8 @@ reports("network", 0, "10.208.0.0/12  not in use", "2048 nodes")
 
 with subtest("a node with a route into the range gets no task until the route is removed"):
     third.succeed("ip route add 10.209.5.0/24 dev host0")
-    apply_file(STACK, "--no-wait")
+    write_file(master, "/root/stack.toml", STACK)
+    assert output("apply -f /root/stack.toml --timeout 1s")[0] != 0
     for command, code in [("network", 0), ("why /shop/web", 3), ("status", 0)]:
         reports(command, code, third.name, "collides with the route to 10.209.5.0/24")
     third.succeed("ip route del 10.209.5.0/24")
