@@ -10,6 +10,9 @@ use drover_core::ordered::Collect;
 use drover_core::services::Services;
 use std::collections::BTreeSet;
 
+/// Precedes the token in the path of a challenge.
+const PREFIX: &str = "/.well-known/acme-challenge/";
+
 /// The challenges to which an edge responds.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Challenges {
@@ -32,10 +35,13 @@ impl Challenges {
     pub(crate) fn rule(&self, add_file: impl FnOnce(String) -> String) -> Option<String> {
         let thumbprint = self.thumbprint.as_ref().filter(|_| !self.hosts.is_empty())?;
         let hosts = add_file(self.hosts.iter().map(|host| format!("{host}\n")).collect());
-        // A token has at least 128 bits, in base64url.
+        // A token has at least 128 bits, in base64url. No regular expression checks that: HAProxy compiles those to machine code,
+        // which the agent's unit forbids to `haproxy -c`.
+        let token = format!("path,bytes({})", PREFIX.len());
         Some(format!(
-            "http-request return status 200 content-type text/plain lf-string %[path,field(4,/)].{thumbprint} \
-             if {{ path_reg '^/[.]well-known/acme-challenge/[A-Za-z0-9_-]{{22,256}}$' }} {{ var(txn.host) -m str -f {hosts} }}"
+            "http-request return status 200 content-type text/plain lf-string %[{token}].{thumbprint} \
+             if {{ path_beg {PREFIX} }} {{ {token} -m len 22:256 }} {{ {token},ub64dec -m found }} !{{ {token} -m sub / + = . }} \
+             {{ var(txn.host) -m str -f {hosts} }}"
         ))
     }
 
