@@ -126,6 +126,9 @@ with subtest("a node that reboots without masters is on the network again"):
 with subtest("the database has its address again after a reboot of its node"):
     machine_of(db).shutdown()
     machine_of(db).start()
+    log = machine_of(db).succeed("journalctl --output=cat")
+    assert "ordering cycle" not in log and "Failed unmounting run-drover" not in log
+    assert log.index(f"Stopped drover-{db['id']}") < log.index("Stopping droverd-wireguard"), "it has its network while it stops"
     eventually("another db runs", lambda: set(ids(running("/shop/db"))) - {db["id"]})
     has_every_row()
     assert front.succeed("dig +short @127.0.0.1 -p 8653 db.shop.drover.internal").strip() == address

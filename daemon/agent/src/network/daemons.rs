@@ -1,7 +1,7 @@
 //! The transient units of the cluster network. They outlive the agent, so it records what it has started them with, and replaces a unit
 //! only if that has changed: after an upgrade, or with another configuration.
 
-use drover_core::unit::{PropertyValue, exec};
+use drover_core::unit::{NETWORK_TARGET, PropertyValue, exec};
 use drover_pki::client::error_chain;
 use drover_systemd::{Error, Systemd};
 use std::fs;
@@ -61,7 +61,7 @@ pub(super) fn identity(path: &Path) -> String {
 }
 
 /// The properties of a service that tasks depend on. `own` has the rest of its sandbox.
-pub(super) fn service(description: &str, argv: Vec<String>, task_slice: &str, own: Vec<(&str, PropertyValue)>) -> Properties {
+pub(super) fn service(description: &str, argv: Vec<String>, own: Vec<(&str, PropertyValue)>) -> Properties {
     use PropertyValue as V;
     let text = |text: &str| V::Text(text.to_owned());
     let common = [
@@ -71,9 +71,10 @@ pub(super) fn service(description: &str, argv: Vec<String>, task_slice: &str, ow
         ("RestartUSec", V::U64(500_000)),
         ("StartLimitIntervalUSec", V::U64(0)),
         ("CollectMode", text("inactive-or-failed")),
-        // At a shutdown, tasks have their network until they have stopped.
-        ("Before", V::Texts(vec![task_slice.to_owned()])),
-        ("After", V::Texts(vec!["network.target".to_owned()])),
+        // At a shutdown, the agent and the tasks stop before this target, so they have their network until then.
+        ("Wants", V::Texts(vec![NETWORK_TARGET.to_owned()])),
+        ("Before", V::Texts(vec![NETWORK_TARGET.to_owned()])),
+        after_router(),
         ("OOMScoreAdjust", V::I32(-900)),
         ("NoNewPrivileges", V::Bool(true)),
         ("LockPersonality", V::Bool(true)),
@@ -82,6 +83,11 @@ pub(super) fn service(description: &str, argv: Vec<String>, task_slice: &str, ow
         ("SystemCallArchitectures", V::Texts(vec!["native".to_owned()])),
     ];
     named(common.into_iter().chain(own).collect())
+}
+
+/// At a shutdown, systemd cannot unmount the router's namespace while a unit has it open.
+pub(super) fn after_router() -> (&'static str, PropertyValue) {
+    ("After", PropertyValue::Texts(vec![r"run-drover\x2dnetwork-router.mount".to_owned()]))
 }
 
 pub(super) fn named(properties: Vec<(&str, PropertyValue)>) -> Properties {

@@ -94,8 +94,8 @@ impl Keeper {
             own,
             config: config.clone(),
             task_slice: facts.task_slice.clone(),
-            router: router::router(config, &droverd, &runtime.join(PLAN), &directory.join(PRIVATE_KEY), &facts.task_slice)?,
-            resolver: Resolver::new(&droverd, &services, &config.resolver_arguments, &facts.task_slice),
+            router: router::router(config, &droverd, &runtime.join(PLAN), &directory.join(PRIVATE_KEY))?,
+            resolver: Resolver::new(&droverd, &services, &config.resolver_arguments),
             resolv_confs: ResolvConfs::new(&facts.runtime, &config.domain),
             plan: fs::read(runtime.join(PLAN)).ok().and_then(|text| serde_json::from_slice(&text).ok()),
             sources: None,
@@ -184,7 +184,7 @@ impl Keeper {
         let mut status = refresh().await?;
         if status.needs_wireguard_go {
             let is_new = !self.running.contains_key(router::TUNNEL);
-            self.ensure(router::tunnel(&self.config, &self.task_slice)?, systemd).await?;
+            self.ensure(router::tunnel(&self.config)?, systemd).await?;
             let deadline = Instant::now() + TUNNEL_TIMEOUT;
             while is_new && status.problem.is_some() && Instant::now() < deadline {
                 tokio::time::sleep(TUNNEL_INTERVAL).await;

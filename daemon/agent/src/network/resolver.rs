@@ -1,7 +1,7 @@
 //! The units of the name server of the node's tasks. systemd opens its sockets in the router's namespace. The process has no privilege, and
 //! is in the node's namespace, where it reaches the node's name servers.
 
-use super::daemons::{Daemon, identity, named, service};
+use super::daemons::{Daemon, after_router, identity, named, service};
 use drover_core::unit::PropertyValue;
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -18,7 +18,7 @@ pub(super) struct Resolver(Daemon);
 
 impl Resolver {
     /// `services`: the directory with `services.json`. `arguments`: those that follow from `[dns]`.
-    pub(super) fn new(droverd: &str, services: &Path, arguments: &[String], task_slice: &str) -> Self {
+    pub(super) fn new(droverd: &str, services: &Path, arguments: &[String]) -> Self {
         use PropertyValue as V;
         let texts = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
         let argv = [&texts(&[droverd, "resolver", "--services", &format!("{VIEW}/services.json")])[..], arguments].concat();
@@ -34,7 +34,7 @@ impl Resolver {
         let switches =
             ["DynamicUser", "MemoryDenyWriteExecute", "PrivateDevices", "ProtectControlGroups", "ProtectKernelTunables"];
         own.extend(switches.map(|name| (name, V::Bool(true))));
-        let activated = Some((SERVICE, service("drover: name server of tasks", argv, task_slice, own)));
+        let activated = Some((SERVICE, service("drover: name server of tasks", argv, own)));
         Self(Daemon { unit: SOCKET, properties: Vec::new(), activated, revision: identity(Path::new(droverd)) })
     }
 
@@ -46,6 +46,7 @@ impl Resolver {
             ("NetworkNamespacePath", V::Text(namespace.to_string_lossy().into_owned())),
             ("Listen", V::Pairs(["Datagram", "Stream"].map(|kind| (kind.to_owned(), format!("{router}:53"))).into())),
             ("FreeBind", V::Bool(true)),
+            after_router(),
             ("CollectMode", V::Text("inactive-or-failed".to_owned())),
         ]);
         Daemon { properties, revision: format!("{} {}", self.0.revision, identity(namespace)), ..self.0.clone() }

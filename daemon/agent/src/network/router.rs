@@ -17,13 +17,7 @@ const CAP_SYS_PTRACE: u64 = 1 << 19;
 const CAP_SYS_ADMIN: u64 = 1 << 21;
 
 /// The unit that applies the file `plan`. `key`: the file of the node's private key. The error says which program is missing.
-pub(super) fn router(
-    config: &NetworkConfig,
-    droverd: &str,
-    plan: &Path,
-    key: &Path,
-    task_slice: &str,
-) -> Result<Daemon, String> {
+pub(super) fn router(config: &NetworkConfig, droverd: &str, plan: &Path, key: &Path) -> Result<Daemon, String> {
     use PropertyValue as V;
     let mut directories: Vec<String> = Vec::new();
     for name in PROGRAMS {
@@ -43,12 +37,12 @@ pub(super) fn router(
         ("SystemCallErrorNumber", V::I32(nix::errno::Errno::EPERM as i32)),
         ("MemoryDenyWriteExecute", V::Bool(true)),
     ];
-    let properties = service("drover: cluster network", argv.into(), task_slice, own);
+    let properties = service("drover: cluster network", argv.into(), own);
     Ok(Daemon { unit: SERVICE, properties, activated: None, revision: identity(Path::new(droverd)) })
 }
 
 /// The unit of wireguard-go. Packets pass through it, so an upgrade of drover does not restart it.
-pub(super) fn tunnel(config: &NetworkConfig, task_slice: &str) -> Result<Daemon, String> {
+pub(super) fn tunnel(config: &NetworkConfig) -> Result<Daemon, String> {
     use PropertyValue as V;
     let text = |text: &str| V::Text(text.to_owned());
     let program = find("wireguard-go", config).map_err(|why| format!("the kernel has no WireGuard, and {why}"))?;
@@ -69,7 +63,7 @@ pub(super) fn tunnel(config: &NetworkConfig, task_slice: &str) -> Result<Daemon,
         ("ProtectKernelTunables", V::Bool(true)),
         ("InaccessiblePaths", V::Texts(["-/etc/drover", "-/run/drover", "-/var/lib/droverd"].map(str::to_owned).into())),
     ];
-    let properties = service("drover: WireGuard of the cluster network", argv.into(), task_slice, own);
+    let properties = service("drover: WireGuard of the cluster network", argv.into(), own);
     Ok(Daemon { unit: TUNNEL, properties, activated: None, revision: String::new() })
 }
 

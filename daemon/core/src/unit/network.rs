@@ -19,6 +19,9 @@ pub const NAMES_FILES: [&str; 2] = ["resolv.conf", "stub-resolv.conf"];
 /// Directory below [`NodeFacts::runtime`] with each [`names_directory`].
 pub const NAMES: &str = "names";
 
+/// Tasks are ordered after it, and the units of the cluster network before it.
+pub const NETWORK_TARGET: &str = "network.target";
+
 /// The directory with the network namespaces of tasks without an image.
 const NAMESPACES: &str = "/run/drover-network/tasks";
 
@@ -54,6 +57,11 @@ pub(super) fn check(spec: &TaskSpec) -> Option<PropertyError> {
 pub(super) fn variables(spec: &TaskSpec) -> Vec<(String, String)> {
     let Some(address) = spec.cluster_address() else { return Vec::new() };
     ["DROVER_IP", "MESOS_CONTAINER_IP"].map(|name| (name.to_owned(), address.to_string())).into()
+}
+
+/// The property with which a task keeps the network while it stops at a shutdown.
+pub(super) fn order(spec: &TaskSpec) -> Option<(String, PropertyValue)> {
+    spec.uses_cluster_resolver().then(|| ("After".to_owned(), PropertyValue::Texts(vec![NETWORK_TARGET.to_owned()])))
 }
 
 /// Adds the properties of a task without an image. What the sandbox hides must be in them already.
@@ -104,6 +112,7 @@ mod tests {
             let targets: Vec<&str> = own.map(|(_, target, _)| target.as_str()).collect();
             assert_eq!(targets, if has_names { vec![OF_RESOLVED, RESOLV_CONF] } else { Vec::new() });
             assert_eq!(properties.contains_key("NetworkNamespacePath"), has_namespace);
+            assert_eq!(properties.contains_key("After"), has_names);
             assert_eq!(environment.content.contains("DROVER_IP=\"10.208.0.3\""), has_namespace);
             assert_eq!(environment.content.contains("DROVER_ADDR"), !has_namespace, "it is on the node's loopback interface");
         }

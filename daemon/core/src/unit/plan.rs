@@ -159,6 +159,7 @@ pub fn plan_with_devices(
         mount_volumes(&mut properties, task, spec, facts);
         network::add(&mut properties, task, spec, facts);
     }
+    properties.extend(network::order(spec));
     contents::add(&mut properties, task, spec, facts);
     let properties = properties.into_iter().collect();
     Ok(UnitPlan {
