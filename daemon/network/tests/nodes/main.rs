@@ -30,7 +30,7 @@ fn check_who_reaches_whom(transport: Transport) {
     let [mut one, mut two] = pair(&switch, transport);
     let (web, other) =
         (one.add("web", task("10.208.1.3", "shop")), one.add("other", task("10.208.1.4", "a \"b\"; flush ruleset")));
-    two.add("db", task("10.208.2.3", "shop"));
+    let db = two.add("db", task("10.208.2.3", "shop"));
     echoes(&web.reaches("10.208.2.3:80", "10.208.1.3"));
     echoes(&one.place.reaches("10.208.2.3:80", "10.208.1.2"));
     one.place.reaches("10.208.1.4:80", "10.208.1.2");
@@ -45,14 +45,15 @@ fn check_who_reaches_whom(transport: Transport) {
         assert_eq!(refused.map_err(|error| error.kind()), Err(std::io::ErrorKind::ConnectionRefused));
     }
 
-    // A task cannot use the address of another, nor that of its node.
-    let receiver =
-        one.place.at("/run/drover-network/tasks/web").run(|| UdpSocket::bind("0.0.0.0:53")).expect("the port is free");
-    other.sh("ip address add 10.208.2.3/32 dev eth0");
-    other.run(|| UdpSocket::bind("10.208.2.3:0")?.send_to(b"forged", "10.208.1.3:53")).expect("it is sent");
-    one.place.run(|| UdpSocket::bind("0.0.0.0:0")?.send_to(b"true", "10.208.1.3:53")).expect("it is sent");
-    assert_eq!(receiver.recv(&mut [0; 9]).ok(), Some(4));
-    other.sh("ip address del 10.208.2.3/32 dev eth0");
+    // A task cannot use the address of another.
+    let receiver = db.run(|| UdpSocket::bind("0.0.0.0:53")).expect("the port is free");
+    receiver.set_read_timeout(Some(Duration::from_secs(20))).expect("it is not zero");
+    other.sh("ip address add 10.208.1.3/32 dev eth0");
+    for (sender, text) in [(&other, "forged"), (&web, "true")] {
+        sender.run(|| UdpSocket::bind("10.208.1.3:0")?.send_to(text.as_bytes(), "10.208.2.3:53")).expect("it is sent");
+    }
+    assert_eq!(receiver.recv(&mut [0; 9]).ok(), Some("true".len()));
+    other.sh("ip address del 10.208.1.3/32 dev eth0");
 
     // A client that is quicker than the plan gets its connection.
     std::thread::scope(|scope| {
