@@ -423,7 +423,7 @@ class Page:
         self.cluster.wait_for("the deployment", lambda: self.cluster.is_settled(app))
         page = self.open(f"edit{app}")
         page.get_by_role("combobox", name="Network").select_option("cluster")
-        page.get_by_label("Also reachable from").fill("/reports")
+        page.get_by_label("Reachable from").fill("/reports")
         page.get_by_label("Routes").fill("shop.example.org port=8000")
         page.get_by_role("button", name="Deploy", exact=True).click()
         expect(page.locator("main")).to_contain_text(re.compile(r"from /shop and /reports.*https://shop\.example\.org/ to port 8000", re.DOTALL))

@@ -247,7 +247,7 @@ const PORTS = {
   hint: (app) => networkOf(app) === "cluster" ? "open on the node, to all who reach it; tasks and edges need none" : `${app.portDefinitions?.length === 0 ? "none" : `on each node $PORT0${(app.portDefinitions?.length ?? 1) > 1 ? ", $PORT1, …" : ""}`}; example: http metrics:9100`,
 };
 
-const NETWORKS = { host: "that of the node", cluster: "the cluster network", bridge: "a bridge of the node", none: "none" };
+const NETWORKS = { host: "host", cluster: "cluster", bridge: "bridge", none: "none" };
 
 /** @type {Field} */
 const JOB_NETWORK = {
@@ -269,7 +269,7 @@ const APP_NETWORK = {
 
 /** @type {Field} */
 const REACHABLE = {
-  id: "reachable", member: "reachableFrom", label: "Also reachable from",
+  id: "reachable", member: "reachableFrom", label: "Reachable from",
   show: (app) => (app.reachableFrom ?? []).join(" "),
   read: (text, app) => set(app, "reachableFrom", text.trim() ? parts(text) : undefined),
   fits: ({ reachableFrom = [] }) => Array.isArray(reachableFrom),
@@ -387,7 +387,7 @@ export const PARTS = [
   ["Limits", "above what is reserved", () => LIMITS],
   ["Program", "", (app) => [app.args && !app.cmd ? ARGUMENTS : COMMAND, IMAGE, USER, ENVIRONMENT, SECRETS]],
   ["Data", "", (app) => [VOLUMES, hasImage(app) ? MOUNTS : WRITES, DOWNLOADS]],
-  ["Network", "", (app) => [APP_NETWORK, REACHABLE, PORTS, ROUTES, ...(HOSTS.show(app) ? [HOSTS] : []), HEALTH]],
+  ["Network", "", (app) => [APP_NETWORK, REACHABLE, PORTS, HEALTH, ROUTES, ...(HOSTS.show(app) ? [HOSTS] : [])]],
   ["Placement", "", () => [SPREAD, ONLY, AFTER]],
   ["Updates", "", () => [
     share("minimumHealthCapacity", "Must stay up", (instances, of) => `${number(Math.ceil(instances * of))} of ${number(instances)}`),
