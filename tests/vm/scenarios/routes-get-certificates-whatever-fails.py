@@ -193,7 +193,8 @@ with subtest("a name that points elsewhere is explained, and the operator's cert
     assert authority.succeed(f"curl --silent --fail --header 'Host: {WRONG}' http://{edges[0].name}/") in instances
     assert len(challenges(WRONG)) == 1, "the next attempt waits"
     point(WRONG, edges[1])
-    drover_on(masters[0], f"proxy certificates --retry {WRONG}")
+    # Pebble caches the old record for 5 s, and the pause after a failure is longer than this wait.
+    masters[0].wait_until_succeeds(f"drover proxy certificates --retry {WRONG} | grep -E '{WRONG} +valid'", timeout=50)
     wait_served(WRONG)
     wait_state(OWN, "supplied")
     wait_served(OWN, trust="/root/own.crt")
