@@ -18,8 +18,8 @@ mod task;
 
 pub use call::Call;
 pub use container::{
-    ContainerInfo, ContainerStatus, ContainerType, DockerImage, DockerInfo, DockerNetwork, Image, IpAddress, LinuxInfo,
-    MesosInfo, NetworkInfo, Parameter, PortMapping,
+    ContainerInfo, ContainerStatus, ContainerType, DockerImage, DockerInfo, DockerNetwork, Image, IpAddress, IpProtocol,
+    LinuxInfo, MesosInfo, NetworkInfo, Parameter, PortMapping,
 };
 pub use event::Event;
 pub use offer::{
@@ -32,8 +32,8 @@ pub use resource::{
 };
 pub use status::{OperationState, OperationStatus, Reason, Source, TaskState, TaskStatus};
 pub use task::{
-    CheckType, CommandInfo, Environment, ExecutorInfo, ExecutorType, HealthCheck, HttpCheck, IpProtocol, KillPolicy, TaskInfo,
-    TcpCheck, Uri, Variable, VariableType,
+    CheckType, CommandInfo, Environment, ExecutorInfo, ExecutorType, HealthCheck, HttpCheck, KillPolicy, TaskInfo, TcpCheck,
+    Uri, Variable, VariableType,
 };
 
 use super::json::OptionalName;

@@ -1,6 +1,6 @@
 //! The container of a task.
 
-use super::{Id, IpProtocol, Labels, Unread, Volume};
+use super::{Id, Labels, Unread, Volume};
 use crate::mesos::json::OptionalName;
 use serde::{Deserialize, Serialize};
 
@@ -59,6 +59,14 @@ pub struct IpAddress {
     #[prost(string, optional, tag = "2")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ip_address: Option<String>,
+}
+
+/// The version of the Internet Protocol.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]
+#[repr(i32)]
+pub enum IpProtocol {
+    IPv4 = 1,
+    IPv6 = 2,
 }
 
 /// Where a task runs.

@@ -1,6 +1,6 @@
 //! The description of a task, and of its executor.
 
-use super::{ContainerInfo, Id, Labels, Nanoseconds, Resource, Scalar, Unread};
+use super::{ContainerInfo, Id, IpProtocol, Labels, Nanoseconds, Resource, Scalar, Unread};
 use crate::mesos::json::{OptionalBase64, OptionalName};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -219,12 +219,4 @@ pub struct TcpCheck {
     #[prost(enumeration = "IpProtocol", optional, tag = "2")]
     #[serde(default, with = "OptionalName::<IpProtocol>")]
     pub protocol: Option<i32>,
-}
-
-/// The version of the Internet Protocol.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]
-#[repr(i32)]
-pub enum IpProtocol {
-    IPv4 = 1,
-    IPv6 = 2,
 }
