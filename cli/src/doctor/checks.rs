@@ -415,7 +415,8 @@ fn network(facts: &Facts) -> Vec<Outcome> {
         Some(Ok(test)) if !test.paths.is_empty() => vec![ok(crate::network::summary(&test.paths))],
         // Masters of earlier releases do not have the route.
         Some(Err(failure)) if failure.exit != Exit::NotFound => {
-            vec![(Status::Ok, format!("not tested: {}", failure.error), Some("drover doctor   # on a master".to_owned()))]
+            let remedy = "drover doctor   # on a master, or here with --api-token-file";
+            vec![(Status::Ok, format!("not tested: {}", failure.error), Some(remedy.to_owned()))]
         }
         _ => Vec::new(),
     }

@@ -3,7 +3,7 @@
 use crate::client::{Access, Client};
 use crate::context::CommandContext;
 use crate::endpoint::LOOPBACK;
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use crate::machine::host_name;
 use crate::service::{Service, UnitState, is_nixos, run, systemctl};
 use drover_api::agent::JOURNAL_ERROR_FILE;
@@ -115,6 +115,9 @@ impl Facts {
         let is_required = masters.len() == 1;
         let is_on_network = matches!(agent_api, Some(Ok(()))) && Path::new(NETWORK_LINK).exists();
         let network = match members.is_some() || is_on_network {
+            true if members.is_none() && context.client.token().is_none() => {
+                Some(Err(Failure::new(Exit::Failed, "on a node without a master, that needs an API token")))
+            }
             true => {
                 let own = identities().find(|identity| identity.role == Role::Agent && !is_master);
                 let test = routes::TestNetwork::at();

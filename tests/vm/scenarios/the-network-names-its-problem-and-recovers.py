@@ -80,7 +80,9 @@ with subtest("a closed port is named, with its node"):
     drop(second, "udp dport 7072")
     for command, code in [("network test", 1), ("doctor", 1), ("why /shop/web", 0)]:
         reports(command, code, f"passes between {second.name} and {first.name}, {third.name}", "Open UDP port 7072")
-    reports("doctor", 1, "Open UDP port 7072", machine=first)
+    write_file(first, "/root/token", master.succeed("drover access create doctor --role viewer"))
+    reports("doctor --api-token-file /root/token", 1, "Open UDP port 7072", machine=first)
+    assert "not tested" in output("doctor", first)[1]
     second.succeed("nft delete table inet provider")
     works()
 

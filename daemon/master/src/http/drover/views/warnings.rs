@@ -324,14 +324,15 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
     }
 }
 
-/// The warning about an app that edges do not serve as its labels ask, if there are such errors.
+/// The warning about an app that edges do not serve as its definition asks, if there are such errors.
 pub(super) fn routing_warning(id: &AppId, routing_errors: &[NotServed]) -> Option<Warning> {
     let errors: Vec<String> = routing_errors.iter().map(|error| format!("{}: {}.", error.path, error.message)).collect();
+    let what = if routing_errors.iter().any(|error| error.path.starts_with("/routes")) { "routes" } else { "labels" };
     (!errors.is_empty()).then(|| Warning {
         because: Some(errors.join(" ")),
-        next: Some("Requests are still routed by its other labels, if there are any.".to_owned()),
+        next: Some(format!("Requests are still routed by its other {what}, if there are any.")),
         remedy: Some(format!("drover why {id}")),
-        ..warning(SubjectKind::App, id.as_str(), Severity::Warning, format!("{id} is not served as its labels ask"))
+        ..warning(SubjectKind::App, id.as_str(), Severity::Warning, format!("{id} is not served as its {what} ask"))
     })
 }
 
