@@ -433,6 +433,7 @@ class Page:
         expect(self.open(f"tasks/{task['id']}").locator("main")).to_contain_text(task["clusterAddress"])
         page.get_by_role("link", name="cluster network").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("1 task has an address on the cluster network")
+        self.cluster.wait_for("all nodes have their peers", lambda: not self.cluster.ask("GET", "/drover/v1/network/test")["warnings"])
         page.get_by_role("button", name="Test from node to node").click()
         expect(page.locator("main")).to_contain_text("6 of 6 paths")
 

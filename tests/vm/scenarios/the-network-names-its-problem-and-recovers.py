@@ -64,9 +64,11 @@ def configure_network(settings):
 
 bring_up_cluster()
 reports("network", 0, "10.208.0.0/12  not in use", "2048 nodes")
+old = network_node(third)["endpoint"].partition(":")[0]
+link = third.succeed(f"ip -oneline address show to {old}").split()[1]
 
 with subtest("a node with a route into the range gets no task until the route is removed"):
-    third.succeed("ip route add 10.209.5.0/24 dev host0")
+    third.succeed(f"ip route add 10.209.5.0/24 dev {link}")
     write_file(master, "/root/stack.toml", STACK)
     assert output("apply -f /root/stack.toml --timeout 1s")[0] != 0
     for command, code in [("network", 0), ("why /shop/web", 3), ("status", 0)]:
@@ -95,8 +97,7 @@ with subtest("a path that loses large packets is named, and the suggested MTU wo
     second.succeed("nft delete table inet provider")
 
 with subtest("a node gets another address"):
-    old = network_node(third)["endpoint"].partition(":")[0]
-    third.succeed(f"ip address del {old}/24 dev host0 && ip address add {old}4/24 dev host0")
+    third.succeed(f"ip address del {old}/24 dev {link} && ip address add {old}4/24 dev {link}")
     eventually("the others get it", lambda: network_node(third)["endpoint"] == f"{old}4:7072", timeout=60)
     works()
 

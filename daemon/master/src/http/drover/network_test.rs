@@ -116,12 +116,28 @@ fn choose_paths<'a>(members: &'a [Member], may_send: &dyn Fn(&AgentId) -> bool) 
 }
 
 async fn test(api: &Api, members: &[Member], may_send: &(dyn Fn(&AgentId) -> bool + Sync)) -> NetworkTest {
-    let chosen = choose_paths(members, may_send);
+    let (mut paths, mut warnings) = (Vec::new(), Vec::new());
+    // One direction at a time: WireGuard handshakes that cross each other may be lost, and are only repeated after 5 s.
+    for is_ascending in [true, false] {
+        let mut chosen = choose_paths(members, may_send);
+        chosen.retain_mut(|(from, targets)| {
+            targets.retain(|to| (from.router < to.router) == is_ascending);
+            let has_failed = |found: &Warning| found.subject.as_ref().is_some_and(|node| node.name == from.host);
+            !targets.is_empty() && !warnings.iter().any(has_failed)
+        });
+        probe(api, &chosen, &mut paths, &mut warnings).await;
+    }
+    let settings = api.read(|state| state.network_settings().copied()).unwrap_or_default();
+    warnings.splice(..0, explain(&paths, members, &settings));
+    NetworkTest { api_version: ApiVersion, paths, warnings }
+}
+
+/// Adds the result for each path, or a warning about its sender.
+async fn probe(api: &Api, chosen: &[(&Member, Vec<&Member>)], paths: &mut Vec<NetworkPath>, warnings: &mut Vec<Warning>) {
     let queries = chosen.iter().map(|(from, targets)| {
         api.agents.query(&from.id, NodeQuery::ProbeNetwork { routers: targets.iter().map(|to| to.router).collect() })
     });
     let queries: Vec<_> = queries.collect();
-    let (mut paths, mut warnings) = (Vec::new(), Vec::new());
     let replies = join_all(queries).await;
     for ((from, targets), reply) in chosen.iter().zip(replies) {
         match reply {
@@ -140,9 +156,6 @@ async fn test(api: &Api, members: &[Member], may_send: &(dyn Fn(&AgentId) -> boo
             }
         }
     }
-    let settings = api.read(|state| state.network_settings().copied()).unwrap_or_default();
-    warnings.splice(..0, explain(&paths, members, &settings));
-    NetworkTest { api_version: ApiVersion, paths, warnings }
 }
 
 fn explain(paths: &[NetworkPath], members: &[Member], settings: &NetworkSettings) -> Vec<Warning> {
