@@ -140,13 +140,26 @@ fn a_lost_notice_is_detected() {
     assert_eq!(failure.unwrap().invariant, "each failure is notified at least once, and no other");
 }
 
+/// Another app is launched on a node that returns with an expunged task. Random plans rarely have that.
+fn lost_address() -> Plan {
+    serde_json::from_str(include_str!("lost-address.json")).expect("it is a plan")
+}
+
+#[test]
+fn a_shared_address_is_detected() {
+    assert_eq!(run(&lost_address(), Options::default()).failure, None);
+    let failure = run(&lost_address(), Options { mutant: Some(Mutant::FreesLostAddresses), ..Options::default() }).failure;
+    assert_eq!(failure.unwrap().invariant, "no two live tasks share an address");
+}
+
 /// Prints which invariant detects each mutant.
 #[test]
 #[ignore = "takes minutes if it is optimised"]
 fn every_mutant_is_detected() {
     for (name, mutant) in Mutant::ALL {
         let needs_frameworks = matches!(mutant, Mutant::AcknowledgesUnread | Mutant::KeepsSubscriptions);
-        let mut plans = (0..SEEDS).map(Plan::from_seed).filter(|plan| !needs_frameworks || !plan.frameworks.is_empty());
+        let plans = std::iter::once(lost_address()).chain((0..SEEDS).map(Plan::from_seed));
+        let mut plans = plans.filter(|plan| !needs_frameworks || !plan.frameworks.is_empty());
         let fails = |plan: Plan| run(&plan, Options { mutant: Some(mutant), ..Options::default() }).failure;
         let failure = plans.find_map(fails);
         let failure = failure.unwrap_or_else(|| panic!("no invariant detects {name}"));
