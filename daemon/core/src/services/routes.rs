@@ -73,8 +73,34 @@ pub(super) fn target(app: &App, route: &Route) -> Result<Target, (String, &'stat
 /// The index of the declared TCP port on which the program listens under this number.
 fn declared(app: &App, number: u16) -> Option<usize> {
     let inner = |index: usize| match app.mappings().get(index) {
+        Some(mapping) if mapping.container_port == 0 => Some(mapping.host_port),
         Some(mapping) => Some(mapping.container_port),
         None => app.require_ports.then_some(app.ports[index].port),
     };
     (0..app.ports.len()).find(|index| inner(*index) == Some(number) && app.ports[*index].protocol.contains("tcp"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::app::PortDefinition;
+    use crate::container::PortMapping;
+    use crate::ids::AppId;
+    use crate::network::ClusterNetwork;
+    use crate::task::Program;
+
+    #[test]
+    fn a_number_does_not_bypass_the_labels_of_its_port() {
+        for (host_port, container_port, expect) in
+            [(0, 8080, Target::Declared(0)), (8080, 0, Target::Declared(0)), (8080, 80, Target::Number(8080))]
+        {
+            let mut app = App::new(AppId::parse("/web").unwrap(), Program::Shell("true".into()));
+            app.ports = vec![PortDefinition { port: 0, protocol: "tcp".into(), name: None, labels: Default::default() }];
+            app.labels.insert("HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL".into(), "10.0.0.0/8".into());
+            let mappings = vec![PortMapping { host_port, container_port, protocol: "tcp".into() }];
+            app.options.network = Some(ClusterNetwork { mappings, ..ClusterNetwork::default() });
+            let route = Route { port: Some(RoutePort::Number(8080)), ..Route::new("a.org".into()) };
+            assert_eq!(target(&app, &route), Ok(expect));
+        }
+    }
 }
