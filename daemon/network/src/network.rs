@@ -131,7 +131,9 @@ impl Network {
                 new.map(|(name, _)| (name.clone(), why.clone())).collect()
             }
         };
-        let others = [paths, self.apply_routes(plan, mtu), self.apply_node_rules(plan), self.apply_transport(plan, mtu)];
+        // Without the node's rules, its routes would let tasks in its own network reach every group.
+        let node = self.apply_node_rules(plan).and_then(|()| self.apply_routes(plan, mtu));
+        let others = [paths, node, self.apply_transport(plan, mtu)];
         let problem = self.surroundings.collision(plan.range).or(router.clone().err());
         let problem = problem.or(others.into_iter().find_map(Result::err).map(|error| error.to_string()));
         Status {
