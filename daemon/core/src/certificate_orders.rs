@@ -156,8 +156,9 @@ impl<'a> Planner<'a> {
     pub fn work(&self, has_key: bool) -> Vec<Work> {
         let Some(settings) = self.settings else { return Vec::new() };
         let certificates = &self.state.certificates;
-        let mut managed: Vec<(&String, &HostRecord)> =
-            certificates.hosts.iter().filter(|(_, record)| record.is_used && record.supplied.is_none()).collect();
+        let mut managed: Vec<(&String, &HostRecord)> = certificates.hosts.iter().collect();
+        // The reports count before they are committed.
+        managed.retain(|(host, record)| record.is_used && record.supplied.or(self.supplied(host).flatten()).is_none());
         managed.order_by_key(|(_, record)| record.served().map_or(i64::MAX, |validity| validity.not_after.0));
         let needs_account = match &certificates.setback {
             Some(setback) => setback.is_over(self.now),

@@ -185,6 +185,7 @@ fn nothing_is_ordered_while_all_edges_have_a_certificate_from_their_operator() {
     let (short, long) = (cluster.valid_for(30), cluster.valid_for(300));
     cluster.report("a1", &[HOST], Some(long));
     cluster.report("b1", &[HOST], Some(short));
+    assert_eq!(cluster.planner().work(true), [], "the reports are not committed yet");
     assert_eq!((cluster.work(), cluster.record().served()), (vec![], Some(short)));
     let edges = std::mem::take(&mut cluster.sim.edges);
     assert_eq!((cluster.work(), cluster.record().served()), (vec![], Some(short)), "a new leader has no reports yet");
