@@ -4,8 +4,9 @@ mod lab;
 
 use drover_network::{Peer, Protocol, PublishedPort, ROUTER_NAMESPACE, Task, Transport, attach, refresh};
 use lab::{KEY, Node, PLAN, Place, echoes, subnet, task, wait_until};
+use std::io::Write;
 use std::net::UdpSocket;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 const WIREGUARD: Transport = Transport::Wireguard { port: 7072 };
@@ -238,4 +239,20 @@ fn a_collision_changes_nothing_and_a_taken_port_is_reported() {
     (node.plan.subnet, node.wireguard_go) = (subnet(5), None);
     node.add("web", task("10.208.5.3", "shop"));
     node.place.reaches("10.208.5.3:80", "10.208.5.2");
+}
+
+#[test]
+#[ignore = "needs root"]
+fn a_node_whose_rules_cannot_be_loaded_gets_no_route_to_tasks() {
+    let switch = Place::switch();
+    let mut node = Node::new(&switch, 1, Transport::Routes);
+    // No other process can replace a table that has an owner.
+    let mut owner = node.place.spawn(Command::new("nft").arg("--interactive").stdin(Stdio::piped()));
+    owner.0.stdin.as_mut().unwrap().write_all(b"add table ip drover { flags owner; }\n").unwrap();
+    wait_until("the table exists", || node.place.sh("nft list tables").contains("drover"));
+    assert!(node.apply().problem.unwrap().contains("nft"));
+    let has_route = || node.place.sh("ip route").contains("10.208.1.0/24");
+    assert!(!has_route());
+    drop(owner);
+    wait_until("it has the route", has_route);
 }
