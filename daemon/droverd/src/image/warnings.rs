@@ -17,14 +17,15 @@ pub(super) fn warnings(bundle: &Bundle<'_>, image: &Image) -> Vec<String> {
     if let Some(signal) = image.config.stop_signal.as_ref().filter(|text| parse_signal(&text.to_ascii_uppercase()).is_none()) {
         all.push(format!("the image's stop signal {signal:.64} is unknown, so it gets SIGTERM unless `unit` has a KillSignal"));
     }
-    // On a bridge, the node's port and address are of no use for listening.
+    // With an address of its own, the node's port and address are of no use for listening.
+    let has_address = bundle.plan.cluster_address.is_some() || matches!(bundle.plan.image.options.network, Network::Bridge(_));
     let env = &bundle.plan.env;
     let is_any_address = env.get("HOST").is_some_and(|host| host == "::" || host == "0.0.0.0");
     let is_of_node = [("PORT", env.get("PORT") == env.get("PORT0")), ("HOST", !is_any_address)];
     for (name, _) in is_of_node.into_iter().filter(|(name, is_of_node)| *is_of_node && !bundle.options.env.contains_key(*name))
     {
         let of_image = image.config.env.iter().find_map(|variable| variable.strip_prefix(name)?.strip_prefix('='));
-        if let (Network::Bridge(_), Some(of_image), Some(own)) = (&bundle.plan.image.options.network, of_image, env.get(name))
+        if let (true, Some(of_image), Some(own)) = (has_address, of_image, env.get(name))
             && of_image != own
         {
             all.push(format!(
