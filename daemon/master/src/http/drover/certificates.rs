@@ -9,7 +9,7 @@ use drover_core::state::Command;
 
 pub(super) async fn retry(api: &Api, caller: &Caller, host: &str) -> Result<(), ProblemResponse> {
     let (certificates, at) = (api.read(|state| state.certificates.clone()), clock::now());
-    let missing = || ProblemResponse::not_found(format!("an order for {host}")).remedy("drover proxy certificates");
+    let missing = || ProblemResponse::not_found(format!("order for {host}")).remedy("drover proxy certificates");
     let record = certificates.hosts.get(host).filter(|record| record.is_used).ok_or_else(missing)?;
     let ended = |setback: &Setback| Setback { retry_at: setback.paused_until.unwrap_or(at), ..setback.clone() };
     let of_account = certificates.setback.as_ref().map(|setback| CertificateChange::DelayAccount { setback: ended(setback) });
