@@ -12,7 +12,8 @@ n1.succeed("apt install --yes /root/drover_*.deb", "drover cluster init --agent"
 # The machines of the lab do not install documentation.
 page = n1.succeed("dpkg-deb --fsys-tarfile /root/drover_*.deb | tar --extract --to-stdout ./usr/share/doc/drover/traffic.md.gz | zcat")
 become_edge, link_certificate, *_ = re.findall(r"^```sh\n((?s:.*?))^```$", page, re.MULTILINE)
-example = re.findall(r"^```toml\n(\[\[apps\]\](?s:.*?))^```$", page, re.MULTILINE)[0]
+examples = re.findall(r"^```toml\n(\[\[apps\]\](?s:.*?))^```$", page, re.MULTILINE)
+example = next(one for one in examples if "cmd =" in one and HOST in one)
 
 
 def visit(scheme):
