@@ -127,7 +127,7 @@ impl NodeQueries {
             NodeQuery::ProbeNetwork { routers } => {
                 return send(self.opener.clone(), name, self.network.clone().probe(routers).boxed());
             }
-            NodeQuery::Unknown => failed("its version of drover does not support this query"),
+            NodeQuery::Exec(_) | NodeQuery::Unknown => failed("its version of drover does not support this query"),
             NodeQuery::Unit { task, arguments } => match &self.systemd {
                 None => failed("its systemd does not respond"),
                 Some(systemd) => {

@@ -5,6 +5,7 @@ pub mod agent;
 pub mod chronos;
 pub mod drover;
 pub mod encoding;
+pub mod exec;
 pub mod files;
 pub mod json_value;
 pub mod members;

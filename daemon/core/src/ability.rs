@@ -32,6 +32,8 @@ pub enum Ability {
     Secrets,
     /// It gives tasks the files of their definition.
     Files,
+    /// It opens streams into tasks, or replies that its configuration forbids them.
+    Exec,
     /// It connects tasks to the [cluster network](crate::network).
     ClusterNetwork,
 }
@@ -59,7 +61,7 @@ macro_rules! named {
     };
 }
 
-named!(Init "init", JobGroups "job-groups", ResourceLimits "resource-limits", Devices "devices", Volumes "volumes", Downloads "downloads", Secrets "secrets", Files "files");
+named!(Init "init", JobGroups "job-groups", ResourceLimits "resource-limits", Devices "devices", Volumes "volumes", Downloads "downloads", Secrets "secrets", Exec "exec", Files "files");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -96,6 +98,7 @@ impl fmt::Display for Ability {
             Self::Volumes => ("volumes", "them"),
             Self::Downloads => ("downloads", "them"),
             Self::Secrets => ("secrets", "them"),
+            Self::Exec => ("exec", "exec, cp and forward"),
             Self::Files => ("files", "them"),
             Self::ContainerOptions => ("container", "networks, volumes and parameters"),
             Self::Init => ("container", "the parameter init"),

@@ -3,6 +3,7 @@
 use super::files::{FileError, FileList, FilePage, FileQuery};
 use super::transfers::NodeTransfer;
 use crate::drover::{ImageOperation, Images, Pressure, PullProgress, TaskProcess, TaskUnit, UsageSeries, Use};
+use crate::exec::NodeExec;
 use drover_core::ids::{TaskId, VolumeId};
 use drover_core::time::Millis;
 use serde::{Deserialize, Serialize};
@@ -127,6 +128,8 @@ pub enum NodeQuery {
     },
     /// Sends or receives the contents of a volume. The reply consists of [`TransferReport`](super::TransferReport)s.
     Transfer(NodeTransfer),
+    /// Opens a stream into a task. It has no reply: see [`exec`](crate::exec).
+    Exec(NodeExec),
     /// The images in the node's store.
     Images,
     /// Starts to pull an image. The reply does not wait for the end.
