@@ -13,9 +13,10 @@ use drover_core::ordered::Collect;
 use drover_core::sandbox::Manager;
 use drover_core::secret::SecretRef;
 use drover_core::secret_variables::secret_variables;
-use drover_core::task::TaskSpec;
+use drover_core::task::{TaskSpec, Workload};
 use drover_core::unit::{
-    CONTENTS_FILES, CONTENTS_REGISTRY, CONTENTS_VARIABLES, CONTENTS_VIEW, ContentsPlan, Ledger, container_name, has_contents,
+    CONTENTS_FILES, CONTENTS_REGISTRY, CONTENTS_VARIABLES, CONTENTS_VIEW, ContentsPlan, Ledger, NodeFacts, container_name,
+    has_contents, plan_contents,
 };
 use drover_pki::client::{error_chain, full};
 use hyper::{Request, StatusCode};
@@ -28,6 +29,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tracing::{debug, warn};
+
+/// The directory among a task's contents with the copies from which its files are restored.
+const COPIES: &str = "copies";
 
 /// Requests at a time. Each holds the contents of its task in this process.
 const REQUESTS_MAX: usize = 8;
@@ -140,19 +144,50 @@ fn store(spec: &TaskSpec, plan: &ContentsPlan, received: &[(&FileContent, &[u8])
         }
         DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
         own.iter().try_for_each(|(name, text)| write_file(&directory.join(name), text.as_bytes(), 0o600))?;
-        let (files, view) = (directory.join(CONTENTS_FILES), directory.join(CONTENTS_VIEW));
-        fs::create_dir(&files)?;
-        for (index, (file, in_view)) in options.files.iter().zip(&plan.files).enumerate() {
-            let path = files.join(index.to_string());
-            write_file(&path, bytes_of(&file.content), file.mode & 0o777)?;
-            if let Some(link) = in_view.as_ref().map(|in_view| view.join(in_view)) {
-                covers::create_directory(link.parent().unwrap_or(&view))?;
-                fs::hard_link(path, link)?;
-            }
+        let bytes: Vec<&[u8]> = options.files.iter().map(|file| bytes_of(&file.content)).collect();
+        if has_copies(spec) {
+            fs::create_dir(directory.join(COPIES))?;
+            let path = |index: usize| directory.join(COPIES).join(index.to_string());
+            bytes.iter().enumerate().try_for_each(|(index, bytes)| write_file(&path(index), bytes, 0o600))?;
         }
-        covers::link_to_node(&view, &plan.covers)
+        write_files(spec, plan, &bytes)
     };
     write().map_err(|error: io::Error| format!("the node cannot write them to {}: {error}", plan.directory))
+}
+
+/// Writes the files of a task again, before its restart.
+pub(crate) fn restore(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> io::Result<()> {
+    if !has_copies(spec) {
+        return Ok(());
+    }
+    let plan = plan_contents(task, spec, facts);
+    let directory = Path::new(&plan.directory);
+    let read = |index: usize| fs::read(directory.join(COPIES).join(index.to_string()));
+    let copies = (0..spec.options.files.len()).map(read).collect::<io::Result<Vec<_>>>()?;
+    for old in [CONTENTS_FILES, CONTENTS_VIEW].map(|name| directory.join(name)).iter().filter(|old| old.exists()) {
+        fs::remove_dir_all(old)?;
+    }
+    write_files(spec, &plan, &copies.iter().map(Vec::as_slice).collect::<Vec<_>>())
+}
+
+/// Whether a task may be restarted, and systemd gives its files to its user and removes them with its unit.
+fn has_copies(spec: &TaskSpec) -> bool {
+    matches!(spec.workload, Workload::App { .. }) && spec.image.is_none() && !spec.options.files.is_empty()
+}
+
+/// `bytes`: the content of each file of the definition.
+fn write_files(spec: &TaskSpec, plan: &ContentsPlan, bytes: &[&[u8]]) -> io::Result<()> {
+    let [files, view] = [CONTENTS_FILES, CONTENTS_VIEW].map(|name| Path::new(&plan.directory).join(name));
+    fs::create_dir(&files)?;
+    for (index, ((file, in_view), bytes)) in spec.options.files.iter().zip(&plan.files).zip(bytes).enumerate() {
+        let path = files.join(index.to_string());
+        write_file(&path, bytes, file.mode & 0o777)?;
+        if let Some(link) = in_view.as_ref().map(|in_view| view.join(in_view)) {
+            covers::create_directory(link.parent().unwrap_or(&view))?;
+            fs::hard_link(path, link)?;
+        }
+    }
+    covers::link_to_node(&view, &plan.covers)
 }
 
 /// Nobody else can open it meanwhile, because of the mode of the task's directory.

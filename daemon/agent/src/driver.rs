@@ -620,6 +620,9 @@ fn log_record(record: &Record) {
         Record::Started { task, invocation, .. } => {
             debug!(task_id = %task, invocation, "the unit of {task} has this invocation id")
         }
+        Record::Status(status) if status.is_provisional => {
+            info!(task_id = %status.task, "{} has exited: {}", status.task, status.message);
+        }
         Record::Status(status) => {
             metrics::STATUSES.inc([drover_api::drover::TaskState::from(status.state).label()]);
             let (task, state, message) = (&status.task, status.state.as_str(), &status.message);

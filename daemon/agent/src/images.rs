@@ -288,6 +288,12 @@ impl Images {
         });
     }
 
+    /// Removes the layer of a stopped container now. Afterwards no collection is in progress that would remove the next one with this name.
+    pub(crate) async fn remove_layer(&self, name: String, systemd: &Systemd) -> Result<(), String> {
+        let _due = self.0.due.lock().await;
+        self.collect(&["--layers-only".to_owned()].into(), &[name], systemd).await
+    }
+
     async fn collect(&self, options: &BTreeSet<String>, layers: &[String], systemd: &Systemd) -> Result<(), String> {
         use PropertyValue as V;
         const UNIT: &str = "droverd-images-collect.service";
@@ -351,7 +357,9 @@ fn stopped_layers(node: &NodeImages) -> Vec<String> {
 /// its tag names.
 fn references_to_start(ledger: &Ledger) -> impl Iterator<Item = &String> {
     let is_to_start = |task: &&LedgerTask| {
-        task.status.as_ref().is_none_or(|status| matches!(status.state, TaskState::Staging | TaskState::Starting))
+        task.status
+            .as_ref()
+            .is_none_or(|status| status.is_provisional || matches!(status.state, TaskState::Staging | TaskState::Starting))
     };
     ledger.tasks.values().filter(is_to_start).filter_map(|task| task.spec.image.as_ref()).map(|image| &image.source.reference)
 }

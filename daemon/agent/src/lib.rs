@@ -71,6 +71,7 @@ mod prober;
 mod programs;
 mod queries;
 mod reservations;
+mod restart;
 mod run_usage;
 mod services;
 mod services_file;

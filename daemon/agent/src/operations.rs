@@ -11,7 +11,7 @@ use crate::reservations::Reservations;
 use crate::run_usage::RunUsage;
 use crate::store::Store;
 use crate::volumes::Volumes;
-use crate::{executable, metrics, task_credentials};
+use crate::{executable, metrics, restart, task_credentials};
 use drover_core::ids::TaskId;
 use drover_core::node::{CallError, Completion, Effect, FetchOutcome, STARTS_MAX, StartOutcome};
 use drover_core::ordered::Collect;
@@ -20,8 +20,8 @@ use drover_core::resources::Scalars;
 use drover_core::sandbox::Manager;
 use drover_core::task::{TaskSpec, Workload};
 use drover_core::unit::{
-    ContentsPlan, DownloadPlan, FetchPlan, Ledger, ListedUnit, NodeFacts, ObservedUnit, PullPlan, UnitPlan, is_unit_of_a_task,
-    limits, sandbox_directory, slices_for_one, volume_directory,
+    ContentsPlan, DownloadPlan, FetchPlan, Ledger, ListedUnit, NodeFacts, ObservedUnit, PropertyValue, PullPlan, StartError,
+    UnitPlan, is_unit_of_a_task, limits, sandbox_directory, slices_for_one, volume_directory,
 };
 use drover_pki::client::error_chain;
 use drover_systemd::{Error, LogFieldFiles, StartResult, Systemd, UnitChangeReceiver, journal};
@@ -178,9 +178,12 @@ impl Operations {
                 if !plan.unenforced.is_empty() {
                     debug!(task_id = %task, "the kernel here does not enforce its limits on {}", plan.unenforced.join(", "));
                 }
-                let spec = ledger.tasks.get(&task).map(|known| known.spec.clone());
-                self.start(task, *plan, spec);
+                let known = ledger.tasks.get(&task);
+                let is_restart = known.is_some_and(|known| known.restarts().is_some());
+                let spec = known.map(|known| if is_restart { known.spec_for_restart() } else { known.spec.clone() });
+                self.start(task, *plan, spec, is_restart);
             }
+            Effect::Resize { task, unit, limits } => self.resize(task, unit, limits),
             Effect::Stop { task, unit, reason, kill_after } => {
                 match &task {
                     Some(task) => info!(task_id = %task, unit, "stopping {task}: {reason}"),
@@ -216,9 +219,10 @@ impl Operations {
         self.systemd.clone().expect("no call to systemd is decided before it is connected")
     }
 
-    fn start(&self, task: TaskId, mut plan: UnitPlan, spec: Option<Arc<TaskSpec>>) {
+    fn start(&self, task: TaskId, mut plan: UnitPlan, spec: Option<Arc<TaskSpec>>, is_restart: bool) {
         let (systemd, images, volumes) = (self.systemd(), self.images.clone(), self.volumes.clone());
         let (devices, network) = (self.devices.clone(), self.network.clone());
+        let restart = spec.clone().filter(|_| is_restart).map(|spec| (spec, self.facts.clone()));
         if let Some(spec) = &spec {
             bypass_nscd(&task, spec, &self.facts.runtime, &mut plan);
         }
@@ -226,11 +230,14 @@ impl Operations {
             let _guard = metrics::STARTING.inc_until_dropped([]);
             let started = Instant::now();
             let unit = plan.name.clone();
-            if let Some((images, image)) = images.zip(spec.as_ref().and_then(|spec| spec.image.as_ref())) {
+            if let Some((images, image)) = images.as_ref().zip(spec.as_ref().and_then(|spec| spec.image.as_ref())) {
                 let secret = spec.as_ref().and_then(|spec| spec.options.pull_secret.as_ref());
                 images.add_stop_signal(&image.source.reference, secret, &mut plan).await;
             }
             let result = async {
+                if let Some((spec, facts)) = &restart {
+                    restart::prepare(&task, spec, facts, images.as_ref(), &systemd).await.map_err(StartError::Missing)?;
+                }
                 task_credentials::check(&plan.properties).await?;
                 if let Some(spec) = spec.clone().filter(|spec| spec.image.is_none()) {
                     executable::check(spec).await?;
@@ -358,6 +365,15 @@ impl Operations {
                 }
             };
             OperationResult::Completed(Completion::GarbageCollected { tasks, volumes, succeeded })
+        });
+    }
+
+    fn resize(&self, task: TaskId, unit: String, limits: Vec<(String, PropertyValue)>) {
+        info!(task_id = %task, unit, "giving {task} the resources of its new version");
+        let systemd = self.systemd();
+        self.run(Some(&self.calls), async move {
+            let outcome = systemd.adjust_limits(&unit, &limits).await.map_err(|error| call_error(&unit, &error));
+            OperationResult::Completed(Completion::Resized { task, unit, outcome })
         });
     }
 

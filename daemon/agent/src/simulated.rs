@@ -195,6 +195,8 @@ impl Tasks {
                 usage: None,
                 health: Health::default(),
                 update: None,
+                restarts: None,
+                is_provisional: false,
             };
             statuses.push(status.clone());
             let usage = self.random_usage();
@@ -262,6 +264,7 @@ mod tests {
             spec: spec().into(),
             kill: kill.map(str::to_owned),
             committed_seq: 4,
+            backoff: None,
             ports: Vec::new(),
         };
         let mut tasks = Tasks::new("a");
@@ -290,6 +293,7 @@ mod tests {
             spec: TaskSpec { program: Program::Shell(command.into()), ..spec() }.into(),
             kill: None,
             committed_seq: 0,
+            backoff: None,
             ports: Vec::new(),
         };
         let mut tasks = Tasks::new("a");

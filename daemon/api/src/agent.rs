@@ -38,6 +38,7 @@ pub use transfers::{NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferProgres
 pub use usage::{CgroupUsage, NodeQuery, NodeReply, PROBED_ROUTERS_MAX, PeerProbe, TaskCounters, UsageReport, VolumeUsage};
 
 use drover_core::agent::AgentInfo;
+use drover_core::app::Backoff;
 use drover_core::ids::TaskId;
 use drover_core::reservation::VolumeKey;
 use drover_core::services::{EdgeReport, ServiceChange};
@@ -284,6 +285,9 @@ pub struct AssignedTask {
     /// it.
     #[serde(default, rename = "told")]
     pub committed_seq: u64,
+    /// The back-off with which the agent restarts the task while the masters are away; `None`: it never does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backoff: Option<Backoff>,
     /// Assigned host ports. The agent does not report them as taken by another program.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<u16>,
@@ -294,11 +298,12 @@ impl From<Assignment> for MasterMessage {
         let Assignment { generation, full, tasks, removed, volumes } = assignment;
         let tasks = tasks
             .into_iter()
-            .map(|TaskAssignment { id, spec, kill, committed_seq, ports }| AssignedTask {
+            .map(|TaskAssignment { id, spec, kill, committed_seq, backoff, ports }| AssignedTask {
                 id,
                 spec,
                 kill,
                 committed_seq,
+                backoff,
                 ports,
             })
             .collect();
@@ -307,8 +312,8 @@ impl From<Assignment> for MasterMessage {
 }
 
 impl From<AssignedTask> for TaskAssignment {
-    fn from(AssignedTask { id, spec, kill, committed_seq, ports }: AssignedTask) -> Self {
-        TaskAssignment { id, spec, kill, committed_seq, ports }
+    fn from(AssignedTask { id, spec, kill, committed_seq, backoff, ports }: AssignedTask) -> Self {
+        TaskAssignment { id, spec, kill, committed_seq, backoff, ports }
     }
 }
 

@@ -22,6 +22,10 @@ pub enum Ability {
     JobGroups,
     /// It gives tasks limits above their reservation.
     ResourceLimits,
+    /// It changes the limits of running tasks.
+    Resizes,
+    /// It [restarts](crate::restarts) instances while the masters are away.
+    Restarts,
     /// It gives tasks the devices that they name.
     Devices,
     /// It makes, mounts and copies the volumes of apps and jobs.
@@ -61,7 +65,7 @@ macro_rules! named {
     };
 }
 
-named!(Init "init", JobGroups "job-groups", ResourceLimits "resource-limits", Devices "devices", Volumes "volumes", Downloads "downloads", Secrets "secrets", Exec "exec", Files "files");
+named!(Init "init", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", Downloads "downloads", Secrets "secrets", Exec "exec", Files "files");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -94,6 +98,8 @@ impl fmt::Display for Ability {
             Self::HealthChecks => ("health checks", "them"),
             Self::JobGroups => ("group", "groups of jobs"),
             Self::ResourceLimits => ("resourceLimits", "them"),
+            Self::Resizes => ("changes without a restart", "them"),
+            Self::Restarts => ("restarts without masters", "them"),
             Self::Devices => ("devices", "them"),
             Self::Volumes => ("volumes", "them"),
             Self::Downloads => ("downloads", "them"),

@@ -97,6 +97,25 @@ pub struct Backoff {
     pub max: Millis,
 }
 
+impl Backoff {
+    /// The delay after `count` consecutive failures: `initial × factor^(count - 1)`, at most `max`.
+    pub(crate) fn delay(self, count: u32) -> Millis {
+        let mut delay = self.initial.0.min(self.max.0);
+        for _ in 1..count {
+            delay = (u128::from(delay) * u128::from(self.factor_milli) / 1000).min(u128::from(self.max.0)) as u64;
+            if delay == self.max.0 || delay == 0 {
+                break;
+            }
+        }
+        Millis(delay)
+    }
+
+    /// Failures that are closer together count as consecutive. It is at least 10 s, even if the maximum delay is shorter.
+    pub(crate) fn consecutive_within(self) -> Millis {
+        self.max.max(Millis::from_secs(10))
+    }
+}
+
 /// Limits for the number of instances while a deployment replaces them, in thousandths of `instances`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpgradeStrategy {
@@ -287,6 +306,17 @@ impl App {
         *self == copy
     }
 
+    /// Whether `other` only differs in CPUs, memory and their limits, and in what [instances can stay for](Self::can_keep_instances).
+    pub fn runs_same_program(&self, other: &App) -> bool {
+        if self.program != other.program || self.env != other.env || self.labels != other.labels {
+            return false;
+        }
+        let mut copy = other.clone();
+        (copy.resources.cpus_milli, copy.resources.mem_bytes) = (self.resources.cpus_milli, self.resources.mem_bytes);
+        copy.options.limits = self.options.limits;
+        self.can_keep_instances(&copy)
+    }
+
     /// Whether an instance of `other` can stay when this definition replaces it: they only differ in fields that masters, edges and routers use.
     pub fn can_keep_instances(&self, other: &App) -> bool {
         if self.program != other.program || self.env != other.env || self.labels != other.labels {
@@ -323,4 +353,12 @@ pub struct Failures {
     pub count: u32,
     /// Time of the last one.
     pub last_at: Timestamp,
+}
+
+impl Failures {
+    /// Adds a failure. It starts a new count if the previous one was longer ago than `consecutive_within`.
+    pub(crate) fn and_one(self, at: Timestamp, consecutive_within: Millis) -> Self {
+        let in_a_row = self.count > 0 && at.since(self.last_at) <= consecutive_within;
+        Self { count: if in_a_row { self.count.saturating_add(1) } else { 1 }, last_at: at }
+    }
 }

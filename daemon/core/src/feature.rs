@@ -116,6 +116,10 @@ pub enum Feature {
     Repairs,
     /// The cluster's private network.
     ClusterNetwork,
+    /// Instances get other resources without a restart.
+    Resizes,
+    /// Nodes restart instances while the masters are away.
+    Restarts,
     /// The routes of apps.
     Routes,
     /// Certificates from an ACME authority.
@@ -140,6 +144,7 @@ impl Feature {
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
+            Resizes | Restarts => 12,
             JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,

@@ -66,6 +66,7 @@ mod queue;
 mod quotas;
 mod replacements;
 mod reported;
+pub mod resizes;
 pub mod session;
 mod subnets;
 mod timers;
@@ -130,6 +131,8 @@ pub struct Scheduler {
     held_on: Table<AppId, Vec<AgentId>>,
     /// The instances with volumes that are killed as soon as their replacements will fit.
     outdated: Table<AppId, Vec<TaskId>>,
+    /// The agents that lack the resources to resize an instance of each app.
+    unresized: BTreeMap<AppId, Vec<AgentId>>,
     borrowers: Borrowers,
     drains: Drains,
     /// The index of the action that each deployment waits for.
@@ -210,6 +213,7 @@ impl Scheduler {
             unhealthy: Table::default(),
             held_on: Table::default(),
             outdated: Table::default(),
+            unresized: BTreeMap::new(),
             borrowers: Borrowers::default(),
             drains: Drains::default(),
             unfinished: BTreeMap::new(),
@@ -268,7 +272,7 @@ impl Scheduler {
         }
         let leading_since = self.leading_since;
         let last_contact = |agent: &AgentId| last_contact(agent).map_or(leading_since, |at| at.max(leading_since));
-        let changes = self.changes(state, now);
+        let mut changes = self.changes(state, now);
         self.decided_at = now;
         let mut agents_to_retry = self.update_agents(state, &changes, &last_contact, now);
         agents_to_retry.extend(self.hold_room(state, &changes));
@@ -289,8 +293,10 @@ impl Scheduler {
         let (expunged, expunge_at) = self.expunge(state, &changes, &last_contact, now);
         commands.extend(expunged);
         commands.extend(self.drains.kill_unmoved_tasks(state, &changes, now.time));
+        let (resized, scaled_apps) = self.resize_instances(state, &mut changes, &agents_to_retry, now.time);
+        commands.extend(resized);
         let mut scaling =
-            scaling::decide(state, &changes.apps, &changes.deployments, &mut self.unfinished, self.restart_pause, now.time);
+            scaling::decide(state, &scaled_apps, &changes.deployments, &mut self.unfinished, self.restart_pause, now.time);
         let mut runs = runs::decide(state, &changes.jobs, now.time);
         let alarms = alarms::decide(state, &changes.apps, &changes.jobs, now.time);
         scaling.wakes.extend(alarms.app_wakes);

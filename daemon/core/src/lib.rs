@@ -44,6 +44,7 @@ pub mod quota;
 pub mod repair;
 pub mod reservation;
 pub mod resource_limits;
+pub mod restarts;
 pub mod route;
 pub mod secret;
 pub mod task;

@@ -18,6 +18,7 @@ mod input;
 mod keepalive;
 mod master_detector;
 mod probes;
+mod resizes;
 mod state;
 mod status_texts;
 mod units;

@@ -436,6 +436,14 @@ pub struct Allocation {
 }
 
 impl Allocation {
+    /// The scalar resources that it has in addition to those of `other`, by pool.
+    pub(crate) fn beyond(&self, other: &Self) -> Self {
+        let mut scalars = self.scalars.clone();
+        scalars.iter_mut().for_each(|(pool, part)| *part = part.minus(other.scalars.get(pool).unwrap_or(&Scalars::ZERO)));
+        scalars.retain(|_, part| !part.is_zero());
+        Self { scalars, ports: Vec::new() }
+    }
+
     /// The sum of all pools, without the ranges and sets of custom resources.
     pub fn total(&self) -> Scalars {
         Scalars::sum(self.scalars.values())

@@ -321,7 +321,8 @@ impl<'a> Instances<'a> {
                     None => {}
                 }
             }
-            if matches!(instance.state(), TaskState::Staging | TaskState::Starting) {
+            // If its node restarts it, only systemd's timeout applies.
+            if matches!(instance.state(), TaskState::Staging | TaskState::Starting) && !instance.has_started() {
                 // A task that notifies systemd when it is ready has its own start timeout.
                 let own = Some(&instance.task().spec.properties).filter(|properties| sandbox::notifies_ready(properties));
                 let own = own.and_then(sandbox::start_timeout).unwrap_or_default();
@@ -420,19 +421,9 @@ impl<'a> Instances<'a> {
     }
 }
 
-/// The end of the back-off after the last failure. The delay is `initial × factor^(count - 1)`, at most `max`.
+/// The end of the back-off after the last failure.
 pub fn delayed_until(failures: Failures, backoff: Backoff) -> Option<Timestamp> {
-    if failures.count == 0 {
-        return None;
-    }
-    let mut delay = backoff.initial.0.min(backoff.max.0);
-    for _ in 1..failures.count {
-        delay = (u128::from(delay) * u128::from(backoff.factor_milli) / 1000).min(u128::from(backoff.max.0)) as u64;
-        if delay == backoff.max.0 || delay == 0 {
-            break;
-        }
-    }
-    Some(failures.last_at + Millis(delay))
+    (failures.count > 0).then(|| failures.last_at + backoff.delay(failures.count))
 }
 
 /// Selects `count` instances to kill when an app is scaled down: first those that the user selected, then those whose removal

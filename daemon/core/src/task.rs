@@ -179,6 +179,27 @@ pub struct TaskStatus {
     /// What the executor of the task has sent with the status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub update: Option<Box<ExecutorUpdate>>,
+    /// Set once its node has restarted it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarts: Option<Box<Restarts>>,
+    /// Whether the task has exited, and its node [may still restart it](crate::restarts). The masters only record the number of such a status.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_provisional: bool,
+}
+
+/// The [restarts](crate::restarts) of a task by its node, and the exit before the last of them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restarts {
+    /// Their number.
+    pub count: u32,
+    /// How many of the last ones followed consecutive failures, which determines the back-off.
+    pub consecutive: u32,
+    /// When the task exited, by the agent's clock.
+    pub at: Timestamp,
+    /// The terminal state that it would have had.
+    pub state: TaskState,
+    /// The reason as text.
+    pub message: String,
 }
 
 /// The part of an executor's status update that is passed to its framework unchanged.
@@ -297,7 +318,7 @@ pub enum Program {
     Argv(Vec<String>),
 }
 
-/// Everything that an agent needs to create the unit of a task. Created at launch and never changed.
+/// Everything that an agent needs to create the unit of a task. Created at launch; only a resize changes its resources and limits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskSpec {
     /// The app or job that it belongs to. Determines its slice, description and journal fields.
@@ -515,9 +536,12 @@ pub struct Task {
     pub unreachable_since: Option<Timestamp>,
     /// Exit status of its main process, after it has exited.
     pub exit: Option<Exit>,
-    /// The later version of its app that it has become an instance of, because nothing changed that concerns instances.
+    /// The later version of its app that it has become an instance of, because nothing changed that concerns instances, or it was resized.
     #[serde(default, rename = "kept_by", skip_serializing_if = "Option::is_none")]
     pub moved_to_version: Option<Timestamp>,
+    /// Set once its node has restarted it while the masters were away.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarts: Option<Box<Restarts>>,
     /// The role of its app when it was launched, if the app has a role of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_role: Option<Role>,

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Invariants of this module:
-//! * A task is started at most once. The intent is on disk before systemd is called, and the first start reserves the
+//! * A task is started at most once, unless it is [restarted](crate::restarts) after its exit. The intent is on disk before systemd is called, and the first start reserves the
 //!   unit's name.
 //! * Only the recorded start of a unit is adopted or stopped. Its invocation id distinguishes it from a later start
 //!   under the same name.
@@ -38,12 +38,11 @@ mod status;
 mod volumes;
 
 pub use container::{ContainerPlan, EXIT_NOT_STARTED, container_directory};
-pub(crate) use contents::plan_contents;
 #[cfg(test)]
 pub(crate) use contents::tests as contents_tests;
 pub use contents::{
     CONTENTS_FILES, CONTENTS_REGISTRY, CONTENTS_VARIABLES, CONTENTS_VIEW, ContentsPlan, FILES_COVERS, FILES_NODE,
-    contents_directory, has_contents,
+    contents_directory, has_contents, plan_contents,
 };
 pub use devices::{DEVICE_COPIES, DeviceGrant, FIELD_DEVICES, device_properties};
 pub(crate) use download::plan_download;
@@ -58,7 +57,7 @@ pub(crate) use ledger::GENERATIONS_LOST;
 pub use ledger::{
     Assignment, CorruptLedger, FORMAT, Ledger, LedgerTask, LedgerText, Phase, Record, TaskAssignment, ledger_text, read_ledger,
 };
-pub use limits::{limits, memory_reservations};
+pub use limits::{limits, limits_of_running, memory_reservations};
 pub use missing_program::{EXIT_NOT_FOUND, missing_program_hint};
 pub(crate) use name::fetch_unit_name;
 pub use name::{

@@ -35,6 +35,7 @@ impl CommandLog {
                 }
             }
             Command::KillTask { task, .. }
+            | Command::ResizeTask { task, .. }
             | Command::KillUnhealthy { task, .. }
             | Command::KillDrained { task, .. }
             | Command::ReportAttempt { task, .. }
@@ -180,6 +181,7 @@ fn describe(command: &Command) -> String {
             let launches: Vec<String> = launches.iter().map(|launch| format!("{} on {}", launch.task, launch.agent)).collect();
             format!("launch a group: {}", launches.join(", "))
         }
+        Command::ResizeTask { task, version, .. } => format!("give {task} the resources of version {version}"),
         Command::KillTask { task, why, .. }
         | Command::KillUnhealthy { task, why, .. }
         | Command::KillDrained { task, why, .. } => format!("kill {task}: {why}"),

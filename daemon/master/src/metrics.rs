@@ -149,6 +149,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::ResetFailures { .. } => "reset-failures",
         Command::LaunchTask { .. } => "launch-task",
         Command::LaunchGroup { .. } => "launch-group",
+        Command::ResizeTask { .. } => "resize-task",
         Command::KillTask { .. } => "kill-task",
         Command::KillUnhealthy { .. } => "kill-unhealthy",
         Command::KillDrained { .. } => "kill-drained",

@@ -159,6 +159,9 @@ pub struct Coverage {
     pub lost_messages: u64,
     pub recovered_node_losses: u64,
     pub kept_instances: u64,
+    pub resizes: u64,
+    /// Instances that their node has started again.
+    pub restarts: u64,
     /// Tasks with an address of the cluster network.
     pub addresses: u64,
     pub returns_to_volumes: u64,
@@ -189,6 +192,7 @@ impl Coverage {
         sum!(unsupported_versions version_raises rejected_raises fired_slots agent_starts goodbyes crashes_during_writes);
         sum!(disk_failures stale_assignments starts executed left_processes stops journal_queries fetches lost_messages);
         sum!(recovered_node_losses kept_instances addresses probes notices unhealthy drained_tasks);
+        sum!(resizes restarts);
         sum!(returns_to_volumes moved_volumes deleted_volumes skipped_slots stopped_runs repaired_runs);
         sum!(offers rescinds framework_tasks not_launched group_kills updates removed_frameworks);
         self.longest_recovery_ms = self.longest_recovery_ms.max(other.longest_recovery_ms);
@@ -228,6 +232,7 @@ pub fn run(plan: &Plan, options: Options) -> Report {
     coverage.addresses = world.reference.addresses.count();
     (coverage.fired_slots, coverage.kept_instances) = (world.reference.slots_fired, world.reference.kept_instances);
     (coverage.skipped_slots, coverage.stopped_runs, coverage.repaired_runs) = world.reference.policy_counts;
+    (coverage.resizes, coverage.restarts) = (world.reference.resizes, world.reference.restarts);
     coverage.group_kills = world.reference.group_kills;
     coverage.version_raises = u64::from(world.reference.state.version.0 > STATE_VERSION);
     coverage.removed_frameworks = world.reference.state.removed_frameworks.len() as u64;

@@ -30,7 +30,7 @@ use drover_core::settling::Settling;
 use drover_core::state::{Applied, ClusterState, Command};
 use drover_core::task::{Task, TaskState, Workload};
 use drover_core::time::Timestamp;
-use drover_core::unit::{Ledger, Phase, unit_name};
+use drover_core::unit::{Ledger, LedgerTask, Phase, unit_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -64,8 +64,13 @@ pub(crate) struct Reference {
     pub(crate) group_kills: u64,
     /// Tasks that are to be killed, or are no longer in the state.
     killed: BTreeSet<TaskId>,
-    /// Tasks whose unit was started.
-    started: BTreeSet<TaskId>,
+    /// How often the unit of each task was started.
+    started: BTreeMap<TaskId, u32>,
+    /// Tasks of which an agent has sent a terminal status.
+    pub(crate) reported_terminal: BTreeSet<TaskId>,
+    /// Numbers of restarts by nodes, and of resized instances.
+    pub(crate) restarts: u64,
+    pub(crate) resizes: u64,
     /// Slots that have fired: name and creation time of the job, and time of the slot.
     slots: BTreeSet<(JobName, Timestamp, Timestamp)>,
     /// Attempts of jobs whose runs must not overlap, with the name and creation time of the job, and the node of a run for one node.
@@ -203,6 +208,23 @@ impl Reference {
                 Command::KillTask { task, .. } | Command::KillUnhealthy { task, .. } | Command::KillDrained { task, .. } => {
                     self.killed.insert(task.clone());
                 }
+                Command::ResizeTask { task, .. } => {
+                    let (before, after) = (&state_before.tasks[task], &self.state.tasks[task]);
+                    let app = &self.state.apps[after.spec.workload.name()].app;
+                    let is_same = self
+                        .definitions
+                        .get(task)
+                        .is_some_and(|launched| launched.runs_same_program(app) && launched.version >= self.restarted[&app.id]);
+                    if !is_same || after.spec.resources.mem_bytes < before.spec.resources.mem_bytes {
+                        return Err(("a resized instance runs its app's program, with no less memory", task.to_string()));
+                    }
+                    resources_are_never_over_committed(&self.state, &after.agent)?;
+                    if after.spec.resources.cpus_milli > before.spec.resources.cpus_milli {
+                        no_role_exceeds_its_limit(&self.state, task)?;
+                    }
+                    self.definitions.insert(task.clone(), app.clone());
+                    self.resizes += 1;
+                }
                 Command::RemoveJob { .. } | Command::ChangeVolumes { .. } => self.record_kills(),
                 Command::RemoveFramework { id, disconnected_since, at } => {
                     self.record_kills();
@@ -274,14 +296,30 @@ impl Reference {
         }
     }
 
-    /// `agent` has started a unit for `task`.
-    pub(crate) fn unit_started(&mut self, agent: &AgentId, task: &TaskId) -> Result<(), Violation> {
+    /// `agent` has started a unit for `task`. `recorded`: reads the task from the agent's ledger.
+    pub(crate) fn unit_started(
+        &mut self,
+        agent: &AgentId,
+        task: &TaskId,
+        recorded: &dyn Fn() -> Option<LedgerTask>,
+    ) -> Result<(), Violation> {
         if self.launched.get(task) != Some(agent) {
             return Err(("an agent starts only tasks that were launched on it", format!("{task} on {agent}")));
         }
-        if !self.started.insert(task.clone()) {
+        let starts = self.started.entry(task.clone()).or_default();
+        *starts += 1;
+        if *starts == 1 {
+            return Ok(());
+        }
+        // Each further start is a recorded restart of an instance. The model of systemd has one unit with its name.
+        let restarts = recorded().and_then(|known| Some(known.restarts()?.count)).unwrap_or(0);
+        if *starts > restarts + 1 || !self.definitions.contains_key(task) {
             return Err(("a task is started at most once", format!("{task} on {agent}")));
         }
+        if self.reported_terminal.contains(task) {
+            return Err(("no task is restarted after its terminal status", format!("{task} on {agent}")));
+        }
+        self.restarts += 1;
         Ok(())
     }
 
@@ -425,7 +463,11 @@ pub(crate) fn every_queued_launch_has_reasons(
     let launched: BTreeSet<&str> = launches.collect();
     for (id, record) in &state.apps {
         let is_lacking = (state.tasks_of_app(id).count() as u64) < u64::from(record.app.instances);
-        let is_excused = state.deployments_of(id).next().is_some() || launched.iter().any(|task| is_instance(id, task));
+        let is_resized =
+            |command: &Command| matches!(command, Command::ResizeTask { task, .. } if is_instance(id, task.as_str()));
+        let is_excused = state.deployments_of(id).next().is_some()
+            || decision.commands.iter().any(is_resized)
+            || launched.iter().any(|task| is_instance(id, task));
         if is_lacking && !is_excused && decision.queue.get(&LaunchKey::App(id.clone())).is_none() {
             return Err((NAME, format!("{id} lacks instances and is not in the launch queue")));
         }

@@ -56,6 +56,8 @@ struct Unit {
     has_processes: bool,
     /// Milliseconds from SIGTERM to SIGKILL.
     grace: u64,
+    /// `MemoryMax=`; 0 without a limit.
+    memory_max: u64,
     frozen_until: u64,
     /// The call that started the unit, while its unit job runs.
     starter: Option<(CallId, TaskId)>,
@@ -144,6 +146,11 @@ impl Systemd {
         self.units.values().filter(is_up).filter_map(|unit| unit.observed.task.as_ref())
     }
 
+    /// The limit of a unit's memory.
+    pub(crate) fn memory_max(&self, unit: &str) -> Option<u64> {
+        self.units.get(unit).map(|unit| unit.memory_max)
+    }
+
     /// Number of loaded units.
     pub(crate) fn loaded(&self) -> usize {
         self.units.len()
@@ -171,6 +178,10 @@ impl Systemd {
                     }
                 };
                 output.replies.push((call, Completion::Stopped { unit, outcome }));
+            }
+            Effect::Resize { task, unit, limits } => {
+                let outcome = self.units.get_mut(&unit).map(|known| known.memory_max = memory_max(&limits));
+                output.replies.push((call, Completion::Resized { task, unit, outcome: outcome.ok_or(CallError::NoSuchUnit) }));
             }
             Effect::QueryUnit { unit } => {
                 let outcome = Ok(self.observe(&unit));
@@ -254,6 +265,7 @@ impl Systemd {
             stops_with_main,
             has_processes: false,
             grace,
+            memory_max: memory_max(&properties),
             frozen_until: 0,
             starter,
             stoppers: Vec::new(),
@@ -480,6 +492,13 @@ impl Systemd {
         if let Some(name) = self.nth_up(nth) {
             self.units.get_mut(&name).expect("the unit runs").frozen_until = until;
         }
+    }
+}
+
+fn memory_max(properties: &[(String, PropertyValue)]) -> u64 {
+    match properties.iter().find(|(name, _)| name == "MemoryMax") {
+        Some((_, PropertyValue::U64(bytes))) => *bytes,
+        _ => 0,
     }
 }
 

@@ -65,6 +65,8 @@ pub(crate) fn ledger(tasks: usize, probe: &Probe) -> Ledger {
             usage: None,
             health: Health::default(),
             update: None,
+            restarts: None,
+            is_provisional: false,
         };
         let task = LedgerTask {
             spec: TaskSpec { checks: Checks { health: vec![check.clone()], readiness: None }, ..spec() }.into(),
@@ -77,6 +79,8 @@ pub(crate) fn ledger(tasks: usize, probe: &Probe) -> Ledger {
             ports: vec![31_000],
             earlier: Vec::new(),
             update_ids: Vec::new(),
+            backoff: None,
+            is_resized: false,
         };
         (id, task)
     };

@@ -102,6 +102,9 @@ pub struct Task {
     /// When it was first reported as running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,
+    /// How often its node has restarted it while the masters were away.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarts: Option<u32>,
     /// Whether it is an instance of an app and has passed the settling time.
     #[serde(default)]
     pub up: bool,

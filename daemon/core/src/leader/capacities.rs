@@ -320,6 +320,11 @@ impl AgentCapacities {
         });
     }
 
+    /// Subtracts what a task that is about to be resized needs in addition.
+    pub(super) fn record_growth(&mut self, id: &AgentId, growth: &Allocation) {
+        self.change(id, |capacity| _ = Arc::make_mut(&mut capacity.free).subtract(growth));
+    }
+
     /// Gives an agent the subnet that is about to be assigned to it.
     pub(super) fn record_subnet(&mut self, id: &AgentId, subnet: Subnet) {
         if let Some(capacity) = self.by_id.get_known_mut(id) {

@@ -120,7 +120,7 @@ impl Changes {
         let is_as_launched = |task: &Task| task.state == TaskState::Staging && task.seq == 0 && task.kill.is_none();
         let mut launched = BTreeSet::new();
         for (id, old, new) in now.tasks.changes_since(&before.tasks) {
-            // The workload, the agent and the allocation of a task never change.
+            // The workload and the agent of a task never change.
             let Some(task) = new.or(old) else { continue };
             self.agents.insert(task.agent.clone());
             // The task of a run has the same id in each proposal, and an earlier one may have been applied instead.
@@ -143,6 +143,10 @@ impl Changes {
             }
             if old.into_iter().chain(new).any(|task| task.unreachable_since.is_some()) {
                 self.unreachable_tasks.push(id.clone());
+            }
+            if let Some((old, new)) = old.zip(new).filter(|(old, new)| old.allocation != new.allocation) {
+                let (added, removed) = self.usage.entry(WorkloadId::of(task)).or_default();
+                (*added, *removed) = (added.plus(&new.allocation.total()), removed.plus(&old.allocation.total()));
             }
             if !was_proposed && (old.is_none() || new.is_none()) {
                 let (added, removed) = self.usage.entry(WorkloadId::of(task)).or_default();
@@ -233,7 +237,7 @@ impl Changes {
             Command::KillTask { task, .. } | Command::KillUnhealthy { task, .. } => {
                 state.tasks.get(task).into_iter().for_each(|task| self.add(WorkloadId::of(task)));
             }
-            Command::KillDrained { task, .. } => {
+            Command::KillDrained { task, .. } | Command::ResizeTask { task, .. } => {
                 if let Some(task) = state.tasks.get(task) {
                     self.add(WorkloadId::of(task));
                     self.agents.insert(task.agent.clone());

@@ -112,6 +112,7 @@ fn limit_custom(pools: &mut Pools) {
 /// Limits the status of a task that has `checks` health checks.
 pub(super) fn limit_status(status: &mut TaskStatus, checks: usize) {
     shorten(&mut status.message, MESSAGE_BYTES_MAX);
+    status.restarts.iter_mut().for_each(|restarts| shorten(&mut restarts.message, CAUSE_BYTES_MAX));
     if let Some(invocation) = &mut status.invocation {
         shorten(invocation, NAME_BYTES_MAX);
     }
@@ -287,6 +288,8 @@ mod tests {
                 status_text: long(),
             },
             update: Some(Box::new(ExecutorUpdate { id: long(), data: Some(long().repeat(2)), healthy: None })),
+            restarts: None,
+            is_provisional: false,
         };
         limit_status(&mut status, 2);
         assert_eq!((status.health.checks.len(), status.message.len()), (2, MESSAGE_BYTES_MAX / 3 * 3));

@@ -6,14 +6,16 @@
 
 use super::edges::{Drain, Edges};
 use super::reported::{limit_info, limit_status};
+use crate::ability::Ability;
 use crate::agent::{ABSENCE_MAX, AgentInfo, Reachability};
+use crate::app::Backoff;
 use crate::feature::Feature;
 use crate::health::Health;
 use crate::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
 use crate::ordered::Collect;
 use crate::reservation::volume_keys;
 use crate::state::{ClusterState, ClusterVersion, Command, supported_version};
-use crate::task::{Task, TaskState, TaskStatus, Workload};
+use crate::task::{Task, TaskSpec, TaskState, TaskStatus, Workload};
 use crate::time::{Millis, Now};
 use crate::unit::{Assignment, TaskAssignment};
 use crate::written_paths::WrittenPaths;
@@ -102,15 +104,24 @@ enum Pending {
     Absence,
 }
 
+/// What can change in the assignment of a task.
+#[derive(Debug, PartialEq, Eq)]
+struct SentTask {
+    is_killed: bool,
+    spec: Arc<TaskSpec>,
+    backoff: Option<Backoff>,
+}
+
 /// The session with one agent.
 #[derive(Debug)]
 pub struct Session {
     agent: AgentId,
     heartbeat: Duration,
     is_welcomed: bool,
-    /// The last assignment that was sent: its generation, and for each task whether it contained a kill request. `None` before
-    /// the first one.
-    sent: Option<(u64, BTreeMap<TaskId, bool>)>,
+    /// The last assignment that was sent: its generation, and its tasks. `None` before the first one.
+    sent: Option<(u64, BTreeMap<TaskId, SentTask>)>,
+    /// Whether the agent was known to [restart](crate::restarts) instances then.
+    has_sent_backoffs: bool,
     pending: Option<Pending>,
     /// The agent's information and the cluster version when it arrived, if that version is older than the newest that this
     /// master supports.
@@ -131,6 +142,7 @@ impl Session {
             heartbeat: heartbeat.to_duration(),
             is_welcomed: false,
             sent: None,
+            has_sent_backoffs: false,
             pending: None,
             hello: None,
             last_message_at: now.monotonic,
@@ -204,6 +216,9 @@ impl Session {
                     }
                     if !state.has(Feature::Executors) {
                         status.update = None;
+                    }
+                    if !state.has(Feature::Restarts) {
+                        (status.restarts, status.is_provisional) = (None, false);
                     }
                     if let Some(usage) = status.usage.as_mut().filter(|_| !state.has(Feature::RunRecords)) {
                         (usage.io_read_bytes, usage.io_write_bytes) = (None, None);
@@ -306,23 +321,35 @@ impl Session {
         let before = self.sent.as_ref();
         let (edges, _, edges_at) = &self.edges;
         let is_over = |(task, drain): (&TaskId, &Drain)| drain.is_over(task, edges, edges_at.monotonic);
-        if before.is_some_and(|(generation, _)| *generation >= agent.generation) && !self.drains.iter().any(is_over) {
+        let restarts = state.has(Feature::Restarts) && agent.info.can(Ability::Restarts);
+        let is_current = std::mem::replace(&mut self.has_sent_backoffs, restarts) == restarts;
+        if is_current
+            && before.is_some_and(|(generation, _)| *generation >= agent.generation)
+            && !self.drains.iter().any(is_over)
+        {
             return None;
         }
         let before = before.map(|(_, tasks)| tasks);
-        let was_sent = |id: &TaskId| before.is_some_and(|before| before.get(id) == Some(&true));
+        let was_sent = |id: &TaskId| before.and_then(|before| before.get(id)).is_some_and(|sent| sent.is_killed);
         let all = || state.tasks_of_agent(&self.agent);
         let to_kill = all().filter(|task| task.kill.is_some() && !was_sent(&task.id));
         let drains: BTreeMap<TaskId, Drain> =
             to_kill.filter_map(|task| Some((task.id.clone(), self.drain(state, task)?))).collect_map();
         let is_killed = |task: &Task| task.kill.is_some() && !drains.contains_key(&task.id);
-        let now: BTreeMap<TaskId, bool> = all().map(|task| (task.id.clone(), is_killed(task))).collect_map();
-        let has_changed = |id: &TaskId, is_killed: bool| before.is_none_or(|before| before.get(id) != Some(&is_killed));
-        let tasks = all().filter(|task| has_changed(&task.id, is_killed(task))).map(|task| TaskAssignment {
+        let backoff = |task: &Task| match &task.spec.workload {
+            Workload::App { app, .. } if restarts => state.apps.get(app).map(|record| record.app.backoff),
+            _ => None,
+        };
+        let to_send =
+            |task: &Task| SentTask { is_killed: is_killed(task), spec: Arc::clone(&task.spec), backoff: backoff(task) };
+        let now: BTreeMap<TaskId, SentTask> = all().map(|task| (task.id.clone(), to_send(task))).collect_map();
+        let has_changed = |id: &TaskId| before.is_none_or(|before| before.get(id) != now.get(id));
+        let tasks = all().filter(|task| has_changed(&task.id)).map(|task| TaskAssignment {
             id: task.id.clone(),
             spec: task.spec.clone(),
             kill: task.kill.as_ref().filter(|_| is_killed(task)).map(|kill| kill.why.clone()),
             committed_seq: task.seq,
+            backoff: backoff(task),
             ports: task.allocation.ports.clone(),
         });
         let assignment = Assignment {

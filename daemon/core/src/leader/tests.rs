@@ -325,6 +325,8 @@ fn status_at(at: Timestamp, task: &TaskId, seq: u64, state: TaskState) -> TaskSt
         usage: None,
         health: Default::default(),
         update: None,
+        restarts: None,
+        is_provisional: false,
     }
 }
 

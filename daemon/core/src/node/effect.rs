@@ -3,7 +3,7 @@
 use crate::ids::{FrameworkTaskId, TaskId};
 use crate::reservation::VolumeKey;
 use crate::resources::Scalars;
-use crate::unit::{ContentsPlan, DownloadPlan, FetchPlan, PullPlan, UnitPlan};
+use crate::unit::{ContentsPlan, DownloadPlan, FetchPlan, PropertyValue, PullPlan, UnitPlan};
 use std::time::Duration;
 
 /// An operation to execute. Each results in one [`Completion`](super::Completion) and may be repeated.
@@ -31,6 +31,15 @@ pub enum Effect {
         /// When to kill all processes of a task that can extend systemd's stop timeout
         /// ([`may_notify`](crate::sandbox::may_notify)).
         kill_after: Option<Duration>,
+    },
+    /// Change the limits of a running unit.
+    Resize {
+        /// The task.
+        task: TaskId,
+        /// Its unit.
+        unit: String,
+        /// The properties to set.
+        limits: Vec<(String, PropertyValue)>,
     },
     /// Have systemd unload an exited unit.
     Unload {

@@ -410,6 +410,8 @@ fn report(
             usage: None,
             health: Default::default(),
             update: update.map(Box::new),
+            restarts: None,
+            is_provisional: false,
         }),
     }
 }

@@ -119,6 +119,15 @@ pub enum Completion {
         /// The result.
         outcome: Result<(), CallError>,
     },
+    /// The limits of a unit were changed.
+    Resized {
+        /// The task.
+        task: TaskId,
+        /// Its unit.
+        unit: String,
+        /// The result.
+        outcome: Result<(), CallError>,
+    },
     /// A unit was queried.
     Observed {
         /// The unit.

@@ -4,6 +4,7 @@ use super::effect::{Effect, ExecutorEffect};
 use super::executors::{Decision, Executors};
 use super::fetches::{Fetches, Needs};
 use super::input::{Completion, Ignored, Input, StartOutcome};
+use super::resizes::Resizes;
 use super::status_texts::StatusTexts;
 use super::units::Units;
 use crate::health::Health;
@@ -11,6 +12,7 @@ use crate::ids::TaskId;
 use crate::ordered::Collect;
 use crate::permissions::Permissions;
 use crate::reservation::VolumeKey;
+use crate::restarts::MASTERS_AWAY;
 use crate::sandbox;
 use crate::store_paths::StorePath;
 use crate::task::TaskStatus;
@@ -82,11 +84,14 @@ pub struct AgentState {
     /// Rate limits for the `STATUS=` texts of tasks.
     status_texts: StatusTexts,
     fetches: Fetches,
+    resizes: Resizes,
     executors: Executors,
     has_full_assignment: bool,
     has_leader: bool,
     /// When the leader was lost. A restart of the agent does not reset it, because the masters' timeouts continue too.
     leaderless_since: Option<Duration>,
+    /// When this process last started to look for a leader.
+    searching_since: Duration,
     /// Whether the units were reconciled at least once.
     has_reconciled: bool,
     /// Tasks whose newest status has not been sent to this leader.
@@ -125,6 +130,8 @@ impl AgentState {
             health: BTreeMap::new(),
             status_texts: StatusTexts::default(),
             fetches: Fetches::default(),
+            resizes: Resizes::default(),
+            searching_since: now.monotonic,
             executors: Executors::default(),
             has_full_assignment: false,
             has_leader: false,
@@ -171,7 +178,9 @@ impl AgentState {
                 self.send_at = (!self.outbox.is_empty()).then_some(now.monotonic);
             }
             Input::LeaderLost { since } => {
-                self.has_leader = false;
+                if std::mem::take(&mut self.has_leader) {
+                    self.searching_since = now.monotonic;
+                }
                 self.leaderless_since.get_or_insert(since.min(now.monotonic));
                 self.outbox.clear();
                 self.send_at = None;
@@ -371,10 +380,12 @@ impl AgentState {
             removed
         };
         let is_new = |assigned: &TaskAssignment| {
-            ledger
-                .tasks
-                .get(&assigned.id)
-                .is_none_or(|known| !known.is_assigned || known.kill.is_none() && assigned.kill.is_some())
+            ledger.tasks.get(&assigned.id).is_none_or(|known| {
+                !known.is_assigned
+                    || known.kill.is_none() && assigned.kill.is_some()
+                    || known.backoff != assigned.backoff
+                    || known.is_resized_by(assigned)
+            })
         };
         let tasks: Vec<TaskAssignment> = tasks.into_iter().filter(is_new).collect();
         let volumes = (volumes != ledger.volumes).then_some(volumes);
@@ -396,6 +407,13 @@ impl AgentState {
                 self.units.end_operation(&unit);
                 if let Err(error) = outcome {
                     self.units.handle_error(unit, error);
+                }
+            }
+            Completion::Resized { task, unit, outcome } => {
+                self.units.end_operation(&unit);
+                if outcome.is_err() {
+                    self.resizes.repeat(&task);
+                    self.units.back_off(unit);
                 }
             }
             Completion::Observed { unit, outcome } => {
@@ -528,6 +546,7 @@ impl AgentState {
                 facts: &self.facts,
                 has_full_assignment: self.has_full_assignment,
                 leaderless_for: self.leaderless_since.map_or(Duration::ZERO, |since| now.monotonic.saturating_sub(since)),
+                are_masters_away: !self.has_leader && now.monotonic >= self.searching_since + MASTERS_AWAY,
                 now: now.time,
             });
             if actions.is_empty() {
@@ -535,6 +554,7 @@ impl AgentState {
             }
             actions.into_iter().for_each(|action| self.execute(action, now));
         }
+        self.resizes.reconcile(&self.ledger, &mut self.units, &self.facts, &mut self.pending_effects);
         let decision = self.executors.reconcile(&self.ledger, &self.units, now);
         self.execute_decision(decision, now);
         if self.units.have_recent_leftover_processes(now.time) {
@@ -559,6 +579,8 @@ impl AgentState {
             UnitAction::Start { task, plan, reason } => {
                 self.append(Record::Starting { task: task.clone(), manager_run });
                 self.unconfirmed_starts.remove(&task);
+                self.rejected_starts.remove(&task);
+                self.health.remove(&task);
                 self.journal_results.remove(&task);
                 self.failed_queries.remove(&task);
                 self.units.add_planned(&plan);
@@ -585,7 +607,11 @@ impl AgentState {
                     self.status_texts.reported(&status.task, now.monotonic);
                 }
                 self.outbox.insert(status.task.clone());
-                self.send_at.get_or_insert(now.monotonic + STATUS_DELAY);
+                // The replacement of a crashed instance waits for two statuses, one after the other.
+                let last = self.ledger.tasks.get(&status.task).and_then(|task| task.status.as_ref());
+                let is_urgent = status.is_provisional || last.is_some_and(|last| last.is_provisional);
+                let at = if is_urgent { now.monotonic } else { now.monotonic + STATUS_DELAY };
+                self.send_at = Some(self.send_at.map_or(at, |earlier| earlier.min(at)));
                 self.append(Record::Status(status));
             }
             UnitAction::Unload { unit, has_failed, reason } => {

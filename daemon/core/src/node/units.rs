@@ -52,6 +52,11 @@ impl Units {
         self.in_progress.union(&self.backing_off).cloned().collect_set()
     }
 
+    /// Whether the unit is not among the [unavailable](Self::unavailable) ones.
+    pub(super) fn is_available(&self, name: &str) -> bool {
+        !self.in_progress.contains(name) && !self.backing_off.contains(name)
+    }
+
     /// Whether some processes have outlived their main process so recently that they may still exit by themselves.
     pub(super) fn have_recent_leftover_processes(&self, now: Timestamp) -> bool {
         self.known.values().any(|unit| unit.has_recent_leftover_processes(now))

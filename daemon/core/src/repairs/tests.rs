@@ -159,6 +159,8 @@ impl Story {
                 usage: None,
                 health: Default::default(),
                 update: None,
+                restarts: None,
+                is_provisional: false,
             };
             self.apply(&Command::RecordStatus { agent: agent.clone(), status: Box::new(status), at: self.now });
             self.now = self.now + Millis::from_secs(1);

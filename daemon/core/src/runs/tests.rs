@@ -190,6 +190,8 @@ impl TestCluster {
             usage: None,
             health: Default::default(),
             update: None,
+            restarts: None,
+            is_provisional: false,
         };
         self.apply(Command::RecordStatus { agent: AgentId::new("a1"), status: Box::new(status), at: self.now });
     }

@@ -72,6 +72,7 @@ impl ClusterState {
                 }
                 Some((app, bytes)) => {
                     self.move_instances_to(app);
+                    self.reassign_for_backoff(app);
                     let mut record = AppRecord::redefined(self.apps.get(&change.id), app);
                     if change.ownership.is_some() {
                         record.ownership.clone_from(&change.ownership);
@@ -109,6 +110,14 @@ impl ClusterState {
         for id in self.instances_to_keep(app) {
             let task = self.take_task(&id).expect("it was just found");
             self.insert_task(Task { moved_to_version: Some(app.version), ..task });
+        }
+    }
+
+    /// Agents [restart](crate::restarts) instances with the back-off in their assignment.
+    fn reassign_for_backoff(&mut self, app: &App) {
+        if self.has(Feature::Restarts) && self.apps.get(&app.id).is_some_and(|record| record.app.backoff != app.backoff) {
+            let agents = self.tasks_of_app(&app.id).map(|task| task.agent.clone()).collect_set();
+            agents.iter().for_each(|agent| self.raise_generation(agent));
         }
     }
 

@@ -23,6 +23,7 @@ use crate::principal::Principal;
 use crate::quota::Quota;
 use crate::repair::RepairChange;
 use crate::reservation::ReservationChange;
+use crate::resources::Allocation;
 use crate::secret::SealedValue;
 use crate::task::{TaskGroup, TaskState, TaskStatus};
 use crate::time::{Millis, Timestamp};
@@ -91,6 +92,8 @@ pub enum Command {
     LaunchTask { launch: Box<Launch>, at: Timestamp },
     /// Launches the tasks of a group on one agent, all or none. Before them their executor, if it is new.
     LaunchGroup { group: Box<TaskGroup>, launches: Vec<Launch>, at: Timestamp },
+    /// Gives an instance the CPUs, the memory and the limits of this version of its app, which it then belongs to.
+    ResizeTask { task: TaskId, version: Timestamp, allocation: Box<Allocation>, at: Timestamp },
     /// Kills a task.
     KillTask { task: TaskId, why: String, at: Timestamp },
     /// Kills a task whose health checks have failed too often. Rejected if it has recovered.
@@ -285,6 +288,7 @@ impl Command {
             | Self::ResetFailures { at, .. }
             | Self::LaunchTask { at, .. }
             | Self::LaunchGroup { at, .. }
+            | Self::ResizeTask { at, .. }
             | Self::KillTask { at, .. }
             | Self::KillUnhealthy { at, .. }
             | Self::KillDrained { at, .. }

@@ -72,11 +72,13 @@ impl Command {
                 used.add_if(launches.iter().any(|launch| launch.spec.executor.is_some()), Feature::ExecutorGroups);
                 launches.iter().for_each(|launch| add_launch(launch, used));
             }
+            Self::ResizeTask { .. } => used.add(Feature::Resizes),
             Self::KillUnhealthy { .. } => used.add(Feature::HealthChecks),
             Self::RecordStatus { status, .. } => {
                 used.add_if(!status.health.is_empty(), Feature::HealthChecks);
                 used.add_if(status.update.is_some(), Feature::Executors);
                 used.add_if(status.usage.is_some_and(|usage| usage.has_io()), Feature::RunRecords);
+                used.add_if(status.restarts.is_some() || status.is_provisional, Feature::Restarts);
                 used.add_if(status.reason == Reason::AgentDraining, Feature::Drains);
             }
             Self::SetOwners { .. } => used.add(Feature::Owners),

@@ -30,6 +30,7 @@ mod removed;
 mod repairs;
 mod replaced;
 mod reservations;
+mod resizes;
 mod run_policies;
 mod runs;
 mod secrets;
@@ -389,6 +390,7 @@ impl ClusterState {
             Command::ResetFailures { app, at: _ } => self.reset_failures(app),
             Command::LaunchTask { launch, at } => self.launch_task(launch, None, *at, events),
             Command::LaunchGroup { group, launches, at } => self.launch_group(group, launches, *at, events),
+            Command::ResizeTask { task, version, allocation, at: _ } => self.resize_task(task, *version, allocation, events),
             Command::KillTask { task, why, at } => self.kill_task(task, why, *at, events),
             Command::KillUnhealthy { task, why, at } => self.kill_unhealthy(task, why, *at, events),
             Command::KillDrained { task, why, at } => self.kill_drained(task, why, *at, events),

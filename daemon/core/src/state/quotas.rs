@@ -3,7 +3,7 @@
 use super::{ClusterState, Rejection, RoleRecord};
 use crate::feature::Feature;
 use crate::ids::{AppId, Role, TaskId};
-use crate::quota::{Quota, unreserved_part};
+use crate::quota::Quota;
 use crate::resources::Scalars;
 use crate::task::Task;
 use std::collections::BTreeMap;
@@ -61,13 +61,13 @@ impl ClusterState {
         Ok(())
     }
 
-    /// Checks that the role of a new task stays within its limit.
-    pub(super) fn check_limit(&self, task: &Task) -> Result<(), Rejection> {
-        let name = task.role().split('/').next().unwrap_or_default();
+    /// Checks that a role stays within its limit if it uses these unreserved resources in addition.
+    pub(super) fn check_limit(&self, role: &str, wanted: &Scalars) -> Result<(), Rejection> {
+        let name = role.split('/').next().unwrap_or_default();
         let Some((role, record)) = self.roles.get_key_value(name) else { return Ok(()) };
         let Some(quota) = &record.quota else { return Ok(()) };
-        let (used, wanted) = (self.consumed_by(role), unreserved_part(&task.allocation.scalars));
-        quota.limit_reason(role, &used, &wanted).map_or(Ok(()), |reason| Err(Rejection::LimitReached(reason.to_string())))
+        let used = self.consumed_by(role);
+        quota.limit_reason(role, &used, wanted).map_or(Ok(()), |reason| Err(Rejection::LimitReached(reason.to_string())))
     }
 
     /// The role of an app for its new tasks, if it has a role of its own. Must only be recorded with [`Feature::Quotas`].

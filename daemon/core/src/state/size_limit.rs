@@ -99,6 +99,7 @@ impl ClusterState {
             | Command::AdvanceDeployment { .. }
             | Command::CancelDeployment { .. }
             | Command::ResetFailures { .. }
+            | Command::ResizeTask { .. }
             | Command::KillTask { .. }
             | Command::KillUnhealthy { .. }
             | Command::KillDrained { .. }

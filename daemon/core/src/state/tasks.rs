@@ -1,7 +1,7 @@
 //! Commands about tasks.
 
 use super::{ClusterState, EventSink, Rejection};
-use crate::app::{Failures, UnreachableStrategy};
+use crate::app::UnreachableStrategy;
 use crate::event::EventKind;
 use crate::feature::Feature;
 use crate::framework::Launch;
@@ -10,13 +10,11 @@ use crate::ids::{AgentId, TaskId};
 use crate::job::{Attempt, RunState};
 use crate::json::json_bytes;
 use crate::notice::Cause;
+use crate::quota::unreserved_part;
 use crate::reservation::VolumeKey;
 use crate::task::{KillRequest, Reason, Task, TaskFailure, TaskGroup, TaskState, TaskStatus, Workload};
-use crate::time::{Millis, Timestamp};
+use crate::time::Timestamp;
 use std::sync::Arc;
-
-/// Failures that are closer together always count as consecutive, even if the app's maximum back-off is shorter.
-const CONSECUTIVE_WITHIN_MIN: Millis = Millis::from_secs(10);
 
 impl ClusterState {
     pub(super) fn launch_task(
@@ -82,11 +80,12 @@ impl ClusterState {
             unreachable_since: None,
             exit: None,
             moved_to_version: None,
+            restarts: None,
             app_role,
             group: group.cloned().map(Box::new),
             health: Health::default(),
         };
-        self.check_limit(&task)?;
+        self.check_limit(task.role(), &unreserved_part(&task.allocation.scalars))?;
         if let Workload::Run { run, .. } = &task.spec.workload {
             self.record_run_launch(run);
             let run = self.runs.get_mut(run).expect("checked above");
@@ -217,7 +216,7 @@ impl ClusterState {
         });
         if !task.health.has_passed() && version >= record.app.last_config_change_at {
             let backoff_max = record.app.backoff.max;
-            record.failures = after_failure(record.failures, at, backoff_max.max(CONSECUTIVE_WITHIN_MIN));
+            record.failures = record.failures.and_one(at, record.app.backoff.consecutive_within());
             record.failures_by_agent.record(&task.agent, at, backoff_max);
         }
     }
@@ -240,7 +239,13 @@ impl ClusterState {
         if !task.spec.options.volumes.is_empty() {
             self.record_volume_use(&status.task, Some(status));
         }
+        let is_restarted = self.record_restarts(status, events.at);
         let Some(task) = self.tasks.get_known_mut(&status.task) else { return Ok(()) };
+        // The next status is the terminal one, or that of a restart.
+        if status.is_provisional {
+            task.seq = status.seq;
+            return Ok(());
+        }
         let previous_state = task.visible_state();
         // The agent does not know why it kills a task.
         let reason = match status.reason {
@@ -256,11 +261,12 @@ impl ClusterState {
             self.terminate_task(&status.task, status.state, reason, &status.message, Some(status), events);
             return Ok(());
         }
-        if status.state == TaskState::Running && task.started_at.is_none() {
+        let has_exited_since = |started_at| task.restarts.as_ref().is_some_and(|restarts| started_at < restarts.at);
+        if status.state == TaskState::Running && task.started_at.is_none_or(has_exited_since) {
             task.started_at = Some(status.at);
             task.running_since = has_task_times.then_some(events.at);
         }
-        let is_same_state = (task.state, task.reason) == (status.state, reason);
+        let is_same_state = (task.state, task.reason) == (status.state, reason) && !is_restarted;
         // A task that is being killed is not checked any more and keeps its last results.
         let is_checked = matches!(status.state, TaskState::Starting | TaskState::Running);
         let before = is_checked.then(|| std::mem::replace(&mut task.health, status.health.clone()));
@@ -300,6 +306,34 @@ impl ClusterState {
             events.push(EventKind::TaskChanged(Box::new(task)));
         }
         Ok(())
+    }
+
+    /// Records the restarts in a status, and the exit before them as a failure of the app. Returns whether they are new.
+    fn record_restarts(&mut self, status: &TaskStatus, at: Timestamp) -> bool {
+        let Some(restarts) = &status.restarts else { return false };
+        let Some(task) = self.tasks.get_known_mut(&status.task).filter(|task| task.restarts != status.restarts) else {
+            return false;
+        };
+        task.restarts.clone_from(&status.restarts);
+        if let (Workload::App { app, .. }, Some(version)) = (&task.spec.workload, task.app_version())
+            && let Some(record) = self.apps.get_mut(app)
+        {
+            if version >= record.app.last_config_change_at {
+                record.failures = record.failures.and_one(at, record.app.backoff.consecutive_within());
+            }
+            if restarts.state != TaskState::Finished {
+                record.last_failure = Some(TaskFailure {
+                    task: task.id.clone(),
+                    agent: task.agent.clone(),
+                    host: task.host.clone(),
+                    state: restarts.state,
+                    message: restarts.message.clone(),
+                    at: restarts.at,
+                    version,
+                });
+            }
+        }
+        true
     }
 
     pub(super) fn expunge_task(
@@ -356,8 +390,8 @@ impl ClusterState {
                     if version >= record.app.last_config_change_at {
                         let backoff_max = record.app.backoff.max;
                         let consecutive_within =
-                            if counts_by_agent { backoff_max.max(CONSECUTIVE_WITHIN_MIN) } else { backoff_max };
-                        record.failures = after_failure(record.failures, events.at, consecutive_within);
+                            if counts_by_agent { record.app.backoff.consecutive_within() } else { backoff_max };
+                        record.failures = record.failures.and_one(events.at, consecutive_within);
                         if implicates_agent {
                             record.failures_by_agent.record(&task.agent, events.at, backoff_max);
                         }
@@ -434,12 +468,6 @@ fn counts_as_failure(task: &Task) -> bool {
 /// works as before.
 fn implicates_agent(task: &Task) -> bool {
     task.kill.is_none() && matches!(task.state, TaskState::Failed | TaskState::Error | TaskState::Dropped)
-}
-
-/// Adds a failure. It starts a new count if the previous one was longer ago than `consecutive_within`.
-fn after_failure(failures: Failures, at: Timestamp, consecutive_within: Millis) -> Failures {
-    let in_a_row = failures.count > 0 && at.since(failures.last_at) <= consecutive_within;
-    Failures { count: if in_a_row { failures.count.saturating_add(1) } else { 1 }, last_at: at }
 }
 
 impl UnreachableStrategy {

@@ -128,6 +128,8 @@ fn command(state: &ClusterState, kind: u8, which: u8, letters: &str, turn: usize
                 usage: None,
                 health: crate::health::Health::default(),
                 update: None,
+                restarts: None,
+                is_provisional: false,
             };
             Command::RecordStatus { agent: AgentId::new("node"), status: Box::new(status), at: NOW }
         }

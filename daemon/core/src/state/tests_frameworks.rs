@@ -146,6 +146,8 @@ fn status_with(task: &str, seq: u64, state: TaskState, health: Health) -> Comman
         usage: None,
         health,
         update: None,
+        restarts: None,
+        is_provisional: false,
     };
     Command::RecordStatus { agent: AgentId::new("node"), status: Box::new(status), at: NOW }
 }

@@ -101,6 +101,8 @@ impl Cluster {
             usage: None,
             health: Health::default(),
             update: None,
+            restarts: None,
+            is_provisional: false,
         };
         let command = Command::RecordStatus { agent: task.agent.clone(), status: Box::new(status), at: NOW };
         assert_eq!(self.apply(&command), Ok(()));

@@ -101,6 +101,7 @@ impl ClusterState {
 /// Whether a status shows that the agent has started the unit, or leaves that open although it is the last one.
 fn may_have_started(task: &Task, status: &TaskStatus) -> bool {
     status.invocation.is_some()
+        || status.restarts.is_some()
         || match status.state {
             TaskState::Staging | TaskState::Starting | TaskState::Killing | TaskState::Error | TaskState::Dropped => false,
             // The pull of its image has failed, or systemd has rejected the unit.

@@ -5,6 +5,7 @@
 //! variables           the variables that are secrets: for `EnvironmentFile=`, or with an image as JSON
 //! registry            `user:password` for the pull of the image
 //! files/0, 1, …       its files, in the order of the definition
+//! copies/0, 1, …      of an instance without an image: the same, for a restart
 //! view/               without an image: what the task sees as /run/drover-files, with hard links to the files
 //!   task/ linked/       the targets of links in its directory, and of those at absolute paths
 //!   covers/etc/         what it sees as /etc
@@ -90,7 +91,7 @@ pub fn has_contents(spec: &TaskSpec) -> bool {
 }
 
 /// Plans where the contents of a task are written.
-pub(crate) fn plan_contents(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> ContentsPlan {
+pub fn plan_contents(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> ContentsPlan {
     let mut plan = ContentsPlan { directory: contents_directory(task, facts), files: Vec::new(), covers: BTreeSet::new() };
     for file in &spec.options.files {
         let path = match spec.image.is_none().then(|| place_on_node(&file.path, spec, facts)) {

@@ -200,8 +200,14 @@ mod tests {
         ] {
             let mut ledger = Ledger::default();
             if is_in_ledger {
-                let task =
-                    TaskAssignment { id: id.clone(), spec: spec(1, &[]).into(), kill: None, committed_seq: 0, ports: vec![] };
+                let task = TaskAssignment {
+                    id: id.clone(),
+                    spec: spec(1, &[]).into(),
+                    kill: None,
+                    committed_seq: 0,
+                    backoff: None,
+                    ports: vec![],
+                };
                 ledger.apply(&Record::Assigned {
                     generation: 1,
                     full: true,

@@ -8,11 +8,14 @@
 //!     ├──────────────────────┴──── Status (terminal) ──────────────────────▲                                               ▲
 //!     └─────────────────────────────────────────── unassigned before its start ────────────────────────────────────────────┘
 //! ```
+//!
+//! A [restart](crate::restarts) is another `Starting`, after a status with the exit that is not terminal.
 
+use crate::app::Backoff;
 use crate::ids::{AgentId, TaskId};
 use crate::ordered::Collect;
 use crate::reservation::VolumeKey;
-use crate::task::{Reason, TaskSpec, TaskState, TaskStatus};
+use crate::task::{Reason, Restarts, TaskSpec, TaskState, TaskStatus};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,6 +48,9 @@ pub struct TaskAssignment {
     /// ledger that the task may have been started before.
     #[serde(default, rename = "told", skip_serializing_if = "crate::is_default")]
     pub committed_seq: u64,
+    /// Set if the node may [restart](crate::restarts) it while the masters are away: the back-off of its app.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backoff: Option<Backoff>,
     /// Host ports of the task.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<u16>,
@@ -220,6 +226,12 @@ pub struct LedgerTask {
     /// The ids of the last updates that its executor has sent, because it may repeat them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub update_ids: Vec<String>,
+    /// See [`TaskAssignment::backoff`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backoff: Option<Backoff>,
+    /// Whether its resources have changed, so that its unit may have been started with others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_resized: bool,
 }
 
 impl LedgerTask {
@@ -240,6 +252,26 @@ impl LedgerTask {
     /// Its newest status, unless the masters have acknowledged it.
     pub fn unacknowledged(&self) -> Option<&TaskStatus> {
         self.status.as_ref().filter(|status| status.seq > self.acknowledged_seq)
+    }
+
+    /// Whether the assignment gives it other resources or limits.
+    pub(crate) fn is_resized_by(&self, assigned: &TaskAssignment) -> bool {
+        self.spec.resources != assigned.spec.resources || self.spec.options.limits != assigned.spec.options.limits
+    }
+
+    /// Its restarts, if it has any.
+    pub fn restarts(&self) -> Option<&Restarts> {
+        self.status.as_ref()?.restarts.as_deref()
+    }
+
+    /// What to start after it has exited. It may have written its volumes, so the node must not make them again.
+    pub fn spec_for_restart(&self) -> Arc<TaskSpec> {
+        let mut spec = Arc::clone(&self.spec);
+        if !spec.options.volumes.is_empty() {
+            let volumes = Arc::make_mut(&mut spec).options.volumes.iter_mut();
+            volumes.filter_map(|request| request.bound.as_mut()).for_each(|bound| bound.is_new = false);
+        }
+        spec
     }
 
     /// Whether it uses a volume.
@@ -435,8 +467,14 @@ impl Ledger {
                 ports: assigned.ports.clone(),
                 earlier: Vec::new(),
                 update_ids: Vec::new(),
+                backoff: None,
+                is_resized: false,
             });
             task.is_assigned = true;
+            task.backoff = assigned.backoff;
+            if task.is_resized_by(assigned) {
+                (task.spec, task.is_resized) = (Arc::clone(&assigned.spec), true);
+            }
             // A kill is never revoked.
             if task.kill.is_none() {
                 task.kill.clone_from(&assigned.kill);

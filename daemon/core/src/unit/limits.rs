@@ -8,6 +8,7 @@ use super::facts::NodeFacts;
 use super::ledger::Ledger;
 use super::name::{slice_for_one, slice_of, unit_name};
 use super::observed::ObservedUnit;
+use crate::ordered::Collect;
 use crate::resource_limits::UNLIMITED;
 use crate::resources::Scalars;
 use crate::sandbox::PropertyValue;
@@ -24,6 +25,16 @@ pub fn limits(resources: Scalars) -> Vec<(String, PropertyValue)> {
         limits.push(("MemorySwapMax".to_owned(), PropertyValue::U64(0)));
     }
     limits
+}
+
+/// The properties that give a running unit the resources and the limits of its task. Those that the task sets itself stay.
+pub fn limits_of_running(spec: &TaskSpec, facts: &NodeFacts) -> Vec<(String, PropertyValue)> {
+    let mut properties = limits(spec.resources.clone()).into_iter().collect_map();
+    if !spec.properties.contains_key("CPUQuota") {
+        properties.insert("CPUQuotaPerSecUSec".to_owned(), PropertyValue::U64(UNLIMITED));
+    }
+    add(&mut properties, spec, facts);
+    properties.into_iter().filter(|(name, _)| !["MemorySwapMax", "OOMScoreAdjust"].contains(&name.as_str())).collect()
 }
 
 /// The memory that is reserved for each running unit, and for each slice from `task_slice` down to theirs. The kernel only protects what
@@ -161,6 +172,7 @@ mod tests {
             spec: spec(None, Some(UNLIMITED)).into(),
             kill: None,
             committed_seq: 0,
+            backoff: None,
             ports: Vec::new(),
         };
         let mut ledger = Ledger::default();

@@ -196,7 +196,7 @@ fn base_properties(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> [(&'sta
         ("CollectMode", text("inactive")),
         // The unit is active until its last process has exited. Until then it keeps its resources.
         ("ExitType", text("cgroup")),
-        // Only the masters restart tasks.
+        // Only drover decides about restarts.
         ("Restart", text("no")),
         // Without this, a child process that ran out of memory would be killed unnoticed.
         ("OOMPolicy", text("kill")),

@@ -115,6 +115,8 @@ mod tests {
             ports: Vec::new(),
             earlier: Vec::new(),
             update_ids: Vec::new(),
+            backoff: None,
+            is_resized: false,
         }
     }
 

@@ -17,7 +17,7 @@ use crate::health::Health;
 use crate::ids::TaskId;
 use crate::ordered::{Collect, Order};
 use crate::sandbox;
-use crate::task::{Reason, TaskState, TaskStatus};
+use crate::task::{Reason, Restarts, TaskState, TaskStatus};
 use crate::time::Timestamp;
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +56,8 @@ pub struct ReconcileInput<'a> {
     pub has_full_assignment: bool,
     /// How long the node has had no leader; zero if it has one.
     pub leaderless_for: Duration,
+    /// Whether this process has looked for a leader in vain for [`MASTERS_AWAY`](crate::restarts::MASTERS_AWAY).
+    pub are_masters_away: bool,
     /// The current time.
     pub now: Timestamp,
 }
@@ -256,7 +258,7 @@ impl<'a> TaskInput<'a> {
                 actions.extend(self.report(&status, None));
             }
             Phase::Starting { .. } => self.handle_unknown_start(starts, actions),
-            Phase::Started { invocation, .. } => self.handle_started(invocation, actions),
+            Phase::Started { invocation, .. } => self.handle_started(invocation, starts, actions),
             Phase::Terminated { invocation } => self.handle_terminated(invocation.as_deref(), actions),
         }
     }
@@ -408,8 +410,13 @@ impl<'a> TaskInput<'a> {
         if let Some(expired) = self.expired_lease() {
             return actions.extend(self.report(&DerivedStatus { state: TaskState::Lost, ..expired }, None));
         }
+        let restart = self.next_restart().map(Box::new);
+        let has_run = restart.is_some() || self.task.restarts().is_some();
+        let spec = if has_run { self.task.spec_for_restart() } else { self.task.spec.clone() };
         let grant = match self.grant_devices(budget) {
             Ok(grant) => grant,
+            // The status with its exit must stay the last one.
+            Err(NoGrant::Taken(_)) if restart.is_some() => return,
             Err(NoGrant::Taken(message)) => {
                 return actions.extend(self.report(&DerivedStatus::new(TaskState::Staging, Reason::Normal, message), None));
             }
@@ -417,13 +424,19 @@ impl<'a> TaskInput<'a> {
                 return actions.extend(self.report(&DerivedStatus::new(TaskState::Failed, Reason::Resources, message), None));
             }
         };
-        match plan_with_devices(self.id, &self.task.spec, self.input.facts, &budget.units_per_slice, &grant) {
+        match plan_with_devices(self.id, &spec, self.input.facts, &budget.units_per_slice, &grant) {
             Ok(plan) => {
                 budget.devices.extend(grant.paths.into_iter().map(|path| (path, plan.name.clone())));
                 budget.starts -= 1;
                 *budget.units_per_slice.entry(plan.slice.clone()).or_default() += 1;
                 actions.push(UnitAction::Start { task: self.id.clone(), plan: Box::new(plan), reason });
-                actions.extend(self.report(&DerivedStatus::new(TaskState::Starting, Reason::Normal, ""), None));
+                if let Some(mut status) = self.next_status(&DerivedStatus::new(TaskState::Starting, Reason::Normal, ""), None) {
+                    if let Some(restarts) = restart {
+                        (status.message, status.invocation) = (restarts.to_string(), None);
+                        status.restarts = Some(restarts);
+                    }
+                    actions.push(UnitAction::Report { status: Box::new(status) });
+                }
             }
             Err(errors) => actions.extend(self.report_invalid(&errors)),
         }
@@ -448,13 +461,16 @@ impl<'a> TaskInput<'a> {
             Some(unit) if unit.is_loaded && self.is_own(unit) => {
                 actions.extend(self.adopt(unit));
             }
+            _ if self.reported_exit().is_some() => self.handle_missing_unit(None, starts, actions),
             Some(unit) if !unit.is_loaded && unit.invocation.is_some() && unit.has_exited() => {
                 let derived = status_of(unit, &self.task.spec, self.task.kill_reason());
-                actions.extend(derived.and_then(|derived| self.report(&derived, Some(unit))));
+                if let Some(derived) = derived {
+                    self.report_or_restart(&derived, Some(unit), starts, actions);
+                }
             }
             _ if self.has_operation => {}
             _ if let Some(error) = self.input.rejected_starts.get(self.id) => {
-                actions.extend(self.report(&status_of_rejected_start(error), None));
+                self.report_or_restart(&status_of_rejected_start(error), None, starts, actions);
             }
             Some(unit) if unit.is_loaded => actions.extend(self.report_name_conflict()),
             // This process made the call, so nothing was lost in a crash. Without any trace of the unit, the task was
@@ -473,17 +489,17 @@ impl<'a> TaskInput<'a> {
                     }
                 }
             }
-            _ => self.handle_missing_unit(None, actions),
+            _ => self.handle_missing_unit(None, starts, actions),
         }
     }
 
-    fn handle_started(&self, invocation: &str, actions: &mut Vec<UnitAction>) {
+    fn handle_started(&self, invocation: &str, starts: &mut Vec<StartCandidate<'a>>, actions: &mut Vec<UnitAction>) {
         // The last state of a unit that no longer exists is only used if it includes the exit.
         let current =
             self.unit.filter(|unit| unit.invocation.as_deref() == Some(invocation) && (unit.is_loaded || unit.has_exited()));
         let Some(unit) = current else {
             if !self.has_operation {
-                self.handle_missing_unit(Some(invocation), actions);
+                self.handle_missing_unit(Some(invocation), starts, actions);
             }
             return;
         };
@@ -514,7 +530,50 @@ impl<'a> TaskInput<'a> {
         {
             actions.push(UnitAction::Stop { task: Some(self.id.clone()), unit: self.name.to_owned(), reason: why.to_owned() });
         }
-        actions.extend(derived.and_then(|derived| self.report(&derived, Some(unit))));
+        if let Some(derived) = derived {
+            self.report_or_restart(&derived, Some(unit), starts, actions);
+        }
+    }
+
+    /// Reports a status. But after a crash, an instance that [may be restarted](crate::restarts) only gets its terminal status when a leader has
+    /// acknowledged its exit.
+    fn report_or_restart(
+        &self,
+        derived: &DerivedStatus,
+        unit: Option<&ObservedUnit>,
+        starts: &mut Vec<StartCandidate<'a>>,
+        actions: &mut Vec<UnitAction>,
+    ) {
+        let loaded = self.unit.filter(|unit| unit.is_loaded);
+        let is_crash = matches!(derived.state, TaskState::Failed | TaskState::Finished)
+            && self.task.kill_reason().is_none()
+            && self.task.status.as_ref().is_none_or(|last| last.reason != Reason::StoppedOnNode)
+            // Otherwise an operator has started the unit again.
+            && loaded.is_none_or(|unit| unit.has_exited() && self.is_own(unit));
+        let Some(backoff) = self.task.backoff.filter(|_| is_crash) else { return actions.extend(self.report(derived, unit)) };
+        let Some(restarts) = self.next_restart() else {
+            let status = self.next_status(&DerivedStatus { state: TaskState::Killing, ..derived.clone() }, unit);
+            let status = status.map(|status| Box::new(TaskStatus { is_provisional: true, ..status }));
+            return actions.extend(status.map(|status| UnitAction::Report { status }));
+        };
+        if self.input.leaderless_for.is_zero() && self.task.unacknowledged().is_none() {
+            actions.extend(self.report(derived, unit));
+        } else if self.input.are_masters_away && restarts.is_due(backoff, self.input.now) && !self.has_operation {
+            match loaded {
+                Some(unit) => actions.push(UnitAction::Unload {
+                    unit: self.name.to_owned(),
+                    has_failed: unit.active == ActiveState::Failed,
+                    reason: "it is started again",
+                }),
+                None => starts.push(StartCandidate { task_input: *self, reason: "it has exited, and the masters are away" }),
+            }
+        }
+    }
+
+    /// Its restarts with one more, if its exit is recorded and it may be restarted.
+    fn next_restart(&self) -> Option<Restarts> {
+        let exit = self.reported_exit()?;
+        Some(Restarts::after(self.task.restarts(), self.task.backoff?, exit.at?, exit.state, &exit.message))
     }
 
     /// Derives the status of a started task from its unit. `None`: nothing has changed.
@@ -565,14 +624,19 @@ impl<'a> TaskInput<'a> {
         }
     }
 
-    fn handle_missing_unit(&self, invocation: Option<&str>, actions: &mut Vec<UnitAction>) {
+    fn handle_missing_unit(
+        &self,
+        invocation: Option<&str>,
+        starts: &mut Vec<StartCandidate<'a>>,
+        actions: &mut Vec<UnitAction>,
+    ) {
         if let Some(exit) = self.reported_exit() {
-            return actions.extend(self.report(&exit, None));
+            return self.report_or_restart(&exit, None, starts, actions);
         }
         match self.input.journal_results.get(self.id) {
             Some(result) => {
                 let derived = status_of_missing_unit(result, &self.task.spec, self.task.kill_reason(), invocation.is_some());
-                actions.extend(self.report(&derived, None));
+                self.report_or_restart(&derived, None, starts, actions);
             }
             None => actions.push(UnitAction::QueryJournal {
                 task: self.id.clone(),
@@ -594,8 +658,12 @@ impl<'a> TaskInput<'a> {
         Some(UnitAction::Adopt { task: self.id.clone(), invocation })
     }
 
-    /// Returns the task's next status, unless it equals the last one.
     fn report(&self, derived: &DerivedStatus, unit: Option<&ObservedUnit>) -> Option<UnitAction> {
+        self.next_status(derived, unit).map(|status| UnitAction::Report { status: Box::new(status) })
+    }
+
+    /// Returns the task's next status, unless it equals the last one.
+    fn next_status(&self, derived: &DerivedStatus, unit: Option<&ObservedUnit>) -> Option<TaskStatus> {
         let last = self.task.status.as_ref();
         // A kill because of an expired lease is reported to the masters as a lost task, not as a requested kill.
         let derived = &match self.task.is_killed_by_node() {
@@ -622,20 +690,23 @@ impl<'a> TaskInput<'a> {
                 && !(self.input.changed_texts.contains(self.id) && last.health.status_text != health.status_text)
         };
         let is_new = !last.is_some_and(is_last);
-        is_new.then(|| UnitAction::Report {
-            status: Box::new(TaskStatus {
-                task: self.id.clone(),
-                seq: last.map_or(self.task.acknowledged_seq, |last| last.seq) + 1,
-                state: derived.state,
-                reason: derived.reason,
-                message: message_with_hint(derived, &self.task.spec, self.input.facts),
-                at: derived.at.unwrap_or(self.input.now),
-                exit: derived.exit,
-                invocation,
-                usage: unit.filter(|_| derived.state.is_terminal()).and_then(|unit| unit.usage),
-                health,
-                update: None,
-            }),
+        is_new.then(|| TaskStatus {
+            task: self.id.clone(),
+            seq: last.map_or(self.task.acknowledged_seq, |last| last.seq) + 1,
+            state: derived.state,
+            reason: derived.reason,
+            message: match self.task.restarts() {
+                Some(restarts) if derived.message.is_empty() => restarts.to_string(),
+                _ => message_with_hint(derived, &self.task.spec, self.input.facts),
+            },
+            at: derived.at.unwrap_or(self.input.now),
+            exit: derived.exit,
+            invocation,
+            usage: unit.filter(|_| derived.state.is_terminal()).and_then(|unit| unit.usage),
+            health,
+            update: None,
+            restarts: last.and_then(|last| last.restarts.clone()),
+            is_provisional: false,
         })
     }
 }

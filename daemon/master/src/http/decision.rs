@@ -239,6 +239,7 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::LaunchGroup { .. }
         | Command::KillTask { .. }
         | Command::KillUnhealthy { .. }
+        | Command::ResizeTask { .. }
         | Command::KillDrained { .. }
         | Command::RecordStatus { .. }
         | Command::ExpungeTask { .. }
@@ -296,6 +297,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::LaunchTask { .. }
         | Command::LaunchGroup { .. }
         | Command::KillUnhealthy { .. }
+        | Command::ResizeTask { .. }
         | Command::KillDrained { .. }
         | Command::RecordStatus { .. }
         | Command::ExpungeTask { .. }

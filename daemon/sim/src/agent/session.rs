@@ -162,6 +162,8 @@ impl World {
         if let Phase::Connected { conn, is_welcomed: true, .. } = proc.phase
             && !statuses.is_empty()
         {
+            let terminal = statuses.iter().filter(|status| status.state.is_terminal());
+            self.reference.reported_terminal.extend(terminal.map(|status| status.task.clone()));
             self.send(conn, Direction::ToMaster, Item::ToMaster(SessionInput::Statuses(statuses)));
         }
     }

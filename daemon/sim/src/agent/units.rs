@@ -106,7 +106,8 @@ impl World {
         let id = self.agents[number].id();
         if let Some(task) = &output.started {
             self.coverage.starts += 1;
-            let verdict = self.reference.unit_started(&id, task);
+            let recorded = || read_ledger(&self.agents[number].written).ok()?.ledger.tasks.remove(task);
+            let verdict = self.reference.unit_started(&id, task, &recorded);
             self.check(verdict);
             let others = self.agents.iter().filter(|machine| machine.enforces_leases(self.now));
             // A unit that an operator has restarted is not a run.
@@ -268,6 +269,7 @@ fn failed(effect: Effect) -> Completion {
     match effect {
         Effect::Start { task, plan, .. } => Completion::Started { task, unit: plan.name, outcome: StartOutcome::Unknown },
         Effect::Stop { unit, .. } | Effect::Unload { unit, .. } => Completion::Stopped { unit, outcome: Err(CallError::Other) },
+        Effect::Resize { task, unit, .. } => Completion::Resized { task, unit, outcome: Err(CallError::Other) },
         Effect::QueryUnit { unit } => Completion::Observed { unit, outcome: Err(CallError::Other) },
         Effect::ReadUsage { unit, .. } => Completion::UsageRead { unit, usage: Usage::default() },
         Effect::List => Completion::Listed { units: None },

@@ -202,6 +202,7 @@ fn describe(command: &Command) -> String {
         Command::LaunchGroup { group, launches, .. } => {
             format!("launch {} tasks in the group of {}", launches.len(), group.first)
         }
+        Command::ResizeTask { task, .. } => format!("resize {task}"),
         Command::KillTask { task, why, .. }
         | Command::KillUnhealthy { task, why, .. }
         | Command::KillDrained { task, why, .. } => format!("kill {task} ({why})"),

@@ -18,6 +18,7 @@ use drover_core::settling::{self, Settling};
 use drover_core::state::{ClusterState, RoleRecord};
 use drover_core::task::{Program, Task, Workload};
 use drover_core::time::{Millis, Timestamp};
+use drover_core::unit::unit_name;
 use drover_core::volume::VolumeOwner;
 use drover_core::volume_places::VolumePlaces;
 use std::collections::BTreeSet;
@@ -339,6 +340,12 @@ impl World {
             let up: BTreeSet<&TaskId> = machine.systemd.up().filter(|id| self.is_permanent(id)).collect();
             if up != assigned {
                 return Some(format!("{id} runs {up:?}, and {assigned:?} is assigned"));
+            }
+            let has_other_limit = |task: &&Task| {
+                up.contains(&task.id) && machine.systemd.memory_max(&unit_name(&task.id)) != Some(task.spec.resources.mem_bytes)
+            };
+            if let Some(task) = state.tasks_of_agent(&id).find(has_other_limit) {
+                return Some(format!("the unit of {} has another limit of memory than its task", task.id));
             }
             if let Some(orphan) =
                 machine.systemd.up().find(|task| !state.tasks.contains_key(*task) && !ledger.tasks.contains_key(*task))

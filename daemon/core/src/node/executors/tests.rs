@@ -30,7 +30,7 @@ fn assignment(id: &str, kill: bool) -> TaskAssignment {
         )
     };
     let (id, kill) = (TaskId::new(format!("{id}.1")), kill.then(|| "why".to_owned()));
-    TaskAssignment { id, spec: spec.into(), kill, committed_seq: 0, ports: vec![] }
+    TaskAssignment { id, spec: spec.into(), kill, committed_seq: 0, backoff: None, ports: vec![] }
 }
 
 /// The agent, and the time of its clocks in milliseconds.

@@ -46,6 +46,8 @@ fn ledger_of(app: &str, tasks: usize, check: &HealthCheck) -> Ledger {
             usage: None,
             health: Health::default(),
             update: None,
+            restarts: None,
+            is_provisional: false,
         };
         let task = LedgerTask {
             spec: spec.into(),
@@ -58,6 +60,8 @@ fn ledger_of(app: &str, tasks: usize, check: &HealthCheck) -> Ledger {
             ports: vec![31_000],
             earlier: Vec::new(),
             update_ids: Vec::new(),
+            backoff: None,
+            is_resized: false,
         };
         (id, task)
     };

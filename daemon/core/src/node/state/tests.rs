@@ -40,8 +40,14 @@ fn assigned(generation: u64, tasks: Vec<TaskAssignment>) -> Input {
 }
 
 fn assign(agent: &mut AgentState, generation: u64, tasks: &[&str]) -> Result<(), Ignored> {
-    let wanted =
-        |id: &&str| TaskAssignment { id: TaskId::new(*id), spec: spec().into(), kill: None, committed_seq: 0, ports: vec![] };
+    let wanted = |id: &&str| TaskAssignment {
+        id: TaskId::new(*id),
+        spec: spec().into(),
+        kill: None,
+        committed_seq: 0,
+        backoff: None,
+        ports: vec![],
+    };
     let tasks = tasks.iter().map(wanted).collect();
     agent.handle(assigned(generation, tasks), at(0))
 }
@@ -68,7 +74,8 @@ fn the_directory_of_a_destroyed_volume_is_removed_once_no_task_uses_it() {
     let volume = VolumeKey { reservation: 1, id: "data".into(), created_at: Timestamp(1) };
     let mount = VolumeMount { volume: volume.clone(), path: "data".into() };
     let spec = TaskSpec { volumes: vec![mount], ..spec() };
-    let task = TaskAssignment { id: TaskId::new("a"), spec: spec.into(), kill: None, committed_seq: 0, ports: vec![] };
+    let task =
+        TaskAssignment { id: TaskId::new("a"), spec: spec.into(), kill: None, committed_seq: 0, backoff: None, ports: vec![] };
     for (generation, tasks, volumes, removed) in [
         (1, vec![task.clone()], BTreeSet::from([volume.clone()]), vec![]),
         (2, vec![task], BTreeSet::new(), vec![]),
@@ -294,7 +301,8 @@ fn a_unit_that_changes_during_a_query_is_queried_again() {
 fn a_restart_of_the_agent_does_not_prolong_a_lease() {
     let (task, minute) = (TaskId::new("a"), 60_000);
     let leased = TaskSpec { lease: Some(Millis(5 * minute)), ..spec() };
-    let wanted = TaskAssignment { id: task.clone(), spec: leased.into(), kill: None, committed_seq: 0, ports: vec![] };
+    let wanted =
+        TaskAssignment { id: task.clone(), spec: leased.into(), kill: None, committed_seq: 0, backoff: None, ports: vec![] };
     let mut ledger = Ledger::default();
     ledger.apply(&Record::Assigned { generation: 1, full: true, tasks: vec![wanted], removed: vec![], volumes: None });
     ledger.apply(&Record::Started { task: task.clone(), manager_run: "boot/1".into(), invocation: "i1".into() });
@@ -325,8 +333,14 @@ fn a_pause_of_the_agent_does_not_prolong_a_lease() {
             .handle(Input::Completed(Completion::Connected { manager_started_at: 1, units: vec![running(&task)] }), at(0))
             .unwrap();
         agent.handle(Input::LeaderConnected, at(0)).unwrap();
-        let tasks =
-            vec![TaskAssignment { id: task.clone(), spec: leased.clone().into(), kill: None, committed_seq: 0, ports: vec![] }];
+        let tasks = vec![TaskAssignment {
+            id: task.clone(),
+            spec: leased.clone().into(),
+            kill: None,
+            committed_seq: 0,
+            backoff: None,
+            ports: vec![],
+        }];
         agent.handle(assigned(1, tasks), at(0)).unwrap();
         agent.reconcile_if_due(at(10));
         agent.handle(Input::LeaderLost { since: at(since * minute).monotonic }, at(14 * minute)).unwrap();
@@ -427,7 +441,14 @@ fn a_change_of_health_is_reported_once() {
 fn with_notifying_task() -> (AgentState, TaskId) {
     let (mut agent, task) = (agent(), TaskId::new("a"));
     let spec = TaskSpec { properties: [("Type".to_owned(), "notify".to_owned())].into(), ..spec() };
-    let tasks = vec![TaskAssignment { id: task.clone(), spec: spec.into(), kill: None, committed_seq: 0, ports: vec![] }];
+    let tasks = vec![TaskAssignment {
+        id: task.clone(),
+        spec: spec.into(),
+        kill: None,
+        committed_seq: 0,
+        backoff: None,
+        ports: vec![],
+    }];
     agent.handle(Input::LeaderConnected, at(0)).unwrap();
     agent.handle(assigned(1, tasks), at(0)).unwrap();
     agent
@@ -494,7 +515,7 @@ fn assign_with_paths(agent: &mut AgentState, generation: u64, tasks: &[(&str, &s
     let wanted = |(id, paths): &(&str, &str)| {
         let paths: Vec<String> = paths.chars().map(|hash| crate::store_paths::tests::path(hash, "x")).collect();
         let spec = TaskSpec { program: Program::Shell(paths.join(" ")), ..spec() };
-        TaskAssignment { id: TaskId::new(*id), spec: spec.into(), kill: None, committed_seq: 0, ports: vec![] }
+        TaskAssignment { id: TaskId::new(*id), spec: spec.into(), kill: None, committed_seq: 0, backoff: None, ports: vec![] }
     };
     let tasks = tasks.iter().map(wanted).collect();
     agent.handle(assigned(generation, tasks), at(0)).unwrap();
@@ -600,6 +621,7 @@ fn with_contents(tasks: Vec<(&str, TaskSpec)>) -> AgentState {
         spec: spec.into(),
         kill: None,
         committed_seq: 0,
+        backoff: None,
         ports: vec![],
     };
     agent.handle(assigned(1, tasks.into_iter().map(wanted).collect()), at(0)).unwrap();
@@ -655,7 +677,8 @@ fn a_task_that_waits_for_its_contents_can_be_killed() {
     let mut agent = with_contents(vec![("a", spec.clone())]);
     assert_eq!(after(&mut agent, Input::Tick, 0), ["contents for a"]);
     let kill = Some("scaled down".to_owned());
-    let killed = TaskAssignment { id: TaskId::new("a"), spec: spec.into(), kill, committed_seq: 0, ports: vec![] };
+    let killed =
+        TaskAssignment { id: TaskId::new("a"), spec: spec.into(), kill, committed_seq: 0, backoff: None, ports: vec![] };
     assert_eq!(after(&mut agent, assigned(2, vec![killed]), 100), [""; 0]);
     assert_eq!(states(&agent)[0].0, TaskState::Killed);
     assert_eq!(after(&mut agent, Input::Tick, 1000), [""; 0]);
@@ -696,7 +719,8 @@ fn downloads_come_last_need_the_grants_of_their_task_and_stop_with_it() {
     assert_eq!(states(&agent)[1..3], expected.map(|(state, message)| (state, message.to_owned())));
     assert_eq!(states(&agent)[3].0, TaskState::Error);
     let kill = Some("scaled down".to_owned());
-    let killed = TaskAssignment { id: TaskId::new("c"), spec: spec.into(), kill, committed_seq: 0, ports: vec![] };
+    let killed =
+        TaskAssignment { id: TaskId::new("c"), spec: spec.into(), kill, committed_seq: 0, backoff: None, ports: vec![] };
     after(&mut agent, assigned(2, vec![killed]), 3100);
     assert!(after(&mut agent, Input::Tick, 4000).contains(&"stop droverd-fetch".to_owned()));
 }
@@ -725,7 +749,7 @@ fn the_terminal_status_of_a_run_waits_for_its_usage_and_its_slice_goes_with_it()
     let mut agent = AgentState::new(Ledger::default(), facts, "boot".into(), None, at(0));
     let (id, job) = (TaskId::new("a"), crate::ids::JobName::parse("backup").unwrap());
     let spec = TaskSpec { workload: Workload::Run { run: crate::ids::RunId::of(&job, 1), job, attempt: 0 }, ..spec() };
-    let task = TaskAssignment { id: id.clone(), spec: spec.into(), kill: None, committed_seq: 0, ports: vec![] };
+    let task = TaskAssignment { id: id.clone(), spec: spec.into(), kill: None, committed_seq: 0, backoff: None, ports: vec![] };
     let step = |agent: &mut AgentState, input: Input| {
         agent.handle(input, at(0)).unwrap();
         agent.reconcile(at(0));
@@ -766,8 +790,14 @@ fn a_device_with_which_a_start_has_failed_is_granted_last() {
     spec.resources.gpus = 1;
     for (generation, name, expect) in [(1, "a", "/dev/g0"), (2, "b", "/dev/g1"), (3, "c", "/dev/g0")] {
         let task = TaskId::new(name);
-        let wanted =
-            TaskAssignment { id: task.clone(), spec: spec.clone().into(), kill: None, committed_seq: 0, ports: vec![] };
+        let wanted = TaskAssignment {
+            id: task.clone(),
+            spec: spec.clone().into(),
+            kill: None,
+            committed_seq: 0,
+            backoff: None,
+            ports: vec![],
+        };
         agent.handle(assigned(generation, vec![wanted]), at(0)).unwrap();
         agent.reconcile(at(0));
         let effects = persist(&mut agent);

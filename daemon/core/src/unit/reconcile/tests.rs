@@ -29,7 +29,14 @@ fn id(name: &str) -> TaskId {
 }
 
 fn wanted(name: &str, kill: Option<&str>) -> TaskAssignment {
-    TaskAssignment { id: id(name), spec: spec().into(), kill: kill.map(str::to_owned), committed_seq: 0, ports: vec![] }
+    TaskAssignment {
+        id: id(name),
+        spec: spec().into(),
+        kill: kill.map(str::to_owned),
+        committed_seq: 0,
+        backoff: None,
+        ports: vec![],
+    }
 }
 
 fn assigned(tasks: Vec<TaskAssignment>) -> Record {
@@ -116,6 +123,7 @@ impl Given {
             facts: &facts(self.boot.unwrap_or("b1")),
             has_full_assignment: self.has_full_assignment,
             leaderless_for: self.leaderless_for,
+            are_masters_away: false,
             now: Timestamp(9),
         })
     }
@@ -194,6 +202,8 @@ fn a_volume_is_used_by_one_task_at_a_time() {
         usage: None,
         health: Health::default(),
         update: None,
+        restarts: None,
+        is_provisional: false,
     };
     let records = [records, vec![Record::Status(Box::new(ended))]].concat();
     Given { records, ..Given::default() }.check(&["start b in drover-apps-web.slice", "report b #1 Starting Normal"]);
@@ -269,6 +279,8 @@ fn a_task_starts_when_its_store_paths_exist() {
         usage: None,
         health: Default::default(),
         update: None,
+        restarts: None,
+        is_provisional: false,
     };
     let reported = [Record::Status(Box::new(waiting)), Record::Acknowledged { task: id("a"), seq: 1 }];
     let later = |fetch| {
@@ -354,6 +366,8 @@ fn an_exited_unit_is_reported_then_unloaded_and_its_task_removed() {
         usage: None,
         health: Default::default(),
         update: None,
+        restarts: None,
+        is_provisional: false,
     };
     records.push(Record::Status(Box::new(status)));
     for (invocation, why) in [("i1", "reported as lost"), ("i2", "started manually after its task had terminated")] {
@@ -424,6 +438,8 @@ fn a_task_terminates_when_its_last_process_has_exited() {
         usage: None,
         health: Default::default(),
         update: None,
+        restarts: None,
+        is_provisional: false,
     };
     records.push(Record::Status(Box::new(status(TaskState::Killing, Reason::Normal, Exit::Code(0)))));
     let stop = "stop a: its main process has exited";
@@ -565,6 +581,8 @@ fn a_task_is_stopped_when_its_lease_expires() {
         usage: None,
         health: Default::default(),
         update: None,
+        restarts: None,
+        is_provisional: false,
     };
     let finished = TaskStatus { reason: Reason::Normal, exit: Some(Exit::Code(0)), ..status.clone() };
     let finished = [&records[..], &[Record::Status(Box::new(finished))]].concat();
@@ -600,6 +618,7 @@ fn simultaneous_starts_are_spread_over_slices() {
         facts: &facts("b1"),
         has_full_assignment: true,
         leaderless_for: Duration::ZERO,
+        are_masters_away: false,
         now: Timestamp(1),
     };
     let actions = reconcile(&input);
@@ -640,6 +659,7 @@ fn the_oldest_tasks_start_first_and_owners_take_turns() {
             facts: &facts("b1"),
             has_full_assignment: true,
             leaderless_for: Duration::ZERO,
+            are_masters_away: false,
             now: Timestamp(1),
         });
         let started = actions.iter().filter_map(|action| match action {
@@ -813,6 +833,7 @@ impl Node {
             facts: &facts(&self.boot()),
             has_full_assignment: self.has_full_assignment,
             leaderless_for: Duration::ZERO,
+            are_masters_away: false,
             now: Timestamp(1),
         });
         for (at, action) in actions.iter().enumerate() {
@@ -922,6 +943,8 @@ fn blank(task: TaskId) -> TaskStatus {
         usage: None,
         health: Default::default(),
         update: None,
+        restarts: None,
+        is_provisional: false,
     }
 }
 

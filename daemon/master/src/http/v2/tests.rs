@@ -180,6 +180,8 @@ impl Cluster {
             usage: None,
             health: Default::default(),
             update: None,
+            restarts: None,
+            is_provisional: false,
         };
         let command = Command::RecordStatus { agent: AgentId::new("agent-1"), status: Box::new(status), at: self.now };
         assert_eq!(self.state.apply(&command).result, Ok(()));

@@ -226,6 +226,7 @@ fn task_to_api(state: &ClusterState, task: &task::Task, up: bool) -> Task {
         usage: None,
         staged_at: task.staged_at.into(),
         started_at: task.started_at.map(Into::into),
+        restarts: task.restarts.as_ref().map(|restarts| restarts.count),
         up,
         health: (!task.spec.checks.is_empty() && task.is_running()).then(|| TaskHealth::of(task)),
         health_cause: health_cause(task).filter(|_| task.is_running()).map(str::to_owned),

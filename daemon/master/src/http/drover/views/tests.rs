@@ -164,6 +164,8 @@ impl Cluster {
             usage: None,
             health,
             update: None,
+            restarts: None,
+            is_provisional: false,
         };
         self.apply(Command::RecordStatus { agent: task.agent.clone(), status: Box::new(status), at: self.now.time });
     }

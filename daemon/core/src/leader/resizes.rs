@@ -1,0 +1,94 @@
+//! Resizes the instances whose new version only has other resources, where their node has the difference. [`scaling`](crate::scaling) replaces
+//! the others afterwards.
+
+use super::Scheduler;
+use super::capacities::AgentCapacities;
+use super::changes::Changes;
+use super::drains::capacities_and_quotas;
+use super::launch::role_of_app;
+use super::quotas::Quotas;
+use crate::app::App;
+use crate::ids::{AgentId, AppId, TaskId};
+use crate::quota::unreserved_part;
+use crate::resources::{Allocation, Scalars};
+use crate::state::{ClusterState, Command};
+use crate::task::Task;
+use crate::time::Timestamp;
+use std::collections::BTreeSet;
+
+/// The instances that would keep running if `app` became the definition now. Other changes of the same request are not counted.
+pub fn preview(state: &ClusterState, app: &App) -> Vec<TaskId> {
+    let tasks = state.instances_to_resize(app);
+    if tasks.is_empty() {
+        return Vec::new();
+    }
+    let (mut capacities, mut quotas) = capacities_and_quotas(state);
+    let fitting = tasks.into_iter().filter(|task| take_resources(&mut capacities, &mut quotas, app, task).is_some());
+    fitting.map(|task| task.id.clone()).collect()
+}
+
+impl Scheduler {
+    /// Returns the commands, and adds their apps to `changes`. Returns also the other changed apps: only these may be scaled in this decision.
+    /// An instance that did not fit is examined again when its agent is one of `agents_to_retry`.
+    pub(super) fn resize_instances(
+        &mut self,
+        state: &ClusterState,
+        changes: &mut Changes,
+        agents_to_retry: &[AgentId],
+        now: Timestamp,
+    ) -> (Vec<Command>, BTreeSet<AppId>) {
+        let has_quotas = !self.quotas.is_empty();
+        let may_fit = |agent: &AgentId| has_quotas || agents_to_retry.contains(agent) || changes.agents.contains(agent);
+        let retried = self.unresized.iter().filter(|(_, agents)| agents.iter().any(may_fit));
+        let retried: Vec<AppId> = retried.map(|(id, _)| id.clone()).filter(|id| !changes.apps.contains(id)).collect();
+        let (mut commands, mut scaled) = (Vec::new(), changes.apps.clone());
+        let mut due: Vec<AppId> = changes.apps.iter().cloned().chain(retried).collect();
+        due.sort_unstable();
+        for id in due {
+            self.unresized.remove(&id);
+            let Some(app) = state.apps.get(&id).map(|record| &record.app) else { continue };
+            let (before, mut agents) = (commands.len(), Vec::new());
+            for task in state.instances_to_resize(app) {
+                let allocation = take_resources(&mut self.capacities, &mut self.quotas, app, task);
+                let resize =
+                    |allocation| Command::ResizeTask { task: task.id.clone(), version: app.version, allocation, at: now };
+                match allocation {
+                    Some(allocation) => commands.push(resize(Box::new(allocation))),
+                    None => agents.push(task.agent.clone()),
+                }
+            }
+            if !agents.is_empty() {
+                self.unresized.insert(id.clone(), agents);
+            }
+            if commands.len() > before {
+                scaled.remove(&id);
+                changes.apps.insert(id);
+            }
+        }
+        (commands, scaled)
+    }
+}
+
+/// The allocation of an instance with the CPUs and the memory of `app`, if its agent and the quotas allow it. What it needs in addition is
+/// then no longer free.
+fn take_resources(capacities: &mut AgentCapacities, quotas: &mut Quotas, app: &App, task: &Task) -> Option<Allocation> {
+    let role = role_of_app(app);
+    let free = capacities.get(&task.agent)?.free_after(&task.allocation);
+    let accepted = free.only(|pool| app.accepted_roles.is_empty() || app.accepted_roles.contains(pool.role()));
+    let wanted = Scalars { cpus_milli: app.resources.cpus_milli, mem_bytes: app.resources.mem_bytes, ..Scalars::default() };
+    let mut allocation = Allocation { ports: task.allocation.ports.clone(), ..accepted.allocate(&role, &wanted, &[])? };
+    for (pool, part) in &task.allocation.scalars {
+        let rest = Scalars { cpus_milli: 0, mem_bytes: 0, ..part.clone() };
+        if !rest.is_zero() {
+            let sum = allocation.scalars.get(pool).unwrap_or(&Scalars::ZERO).plus(&rest);
+            allocation.scalars.insert(pool.clone(), sum);
+        }
+    }
+    let growth = allocation.beyond(&task.allocation);
+    if !quotas.allowance(&role, &capacities.unreserved()).allows(&unreserved_part(&growth.scalars)) {
+        return None;
+    }
+    capacities.record_growth(&task.agent, &growth);
+    quotas.record_launch(&role, &growth);
+    Some(allocation)
+}
