@@ -104,6 +104,8 @@ fn every_label_makes_what_haproxy_takes() {
             let made = render(&services, &config, &node);
             assert_eq!(routing_errors(&made), [""; 0], "{labels:?}");
             assert_eq!(refusal(&made, directory.path()), None, "{labels:?}");
+            // In the agent's sandbox, `haproxy -c` cannot compile a regular expression.
+            assert!(!["replace-", "regsub", "_reg", "-m reg"].iter().any(|word| made.text().contains(word)), "{labels:?}");
             let redirects = labels.iter().any(|(name, _)| name.ends_with("TO_HTTPS")) && !node.certificates.is_empty();
             assert_eq!(made.text().contains("redirect prefix https://"), redirects, "only to where there is an answer");
         }

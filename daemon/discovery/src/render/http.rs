@@ -132,9 +132,10 @@ fn redirect_to_https(config: &EdgeConfig, https: Option<u16>) -> Vec<String> {
 ///
 /// A redirect to the host of the request becomes relative, because the app may not know the client's protocol and port. One to
 /// another of its host names, or from HTTP to HTTPS, keeps its origin: without that it would be a loop.
+///
+/// No rule has a regular expression: HAProxy compiles those to machine code, which the agent's sandbox forbids during the validation.
 fn prefix_redirects(rule: &Rule, prefix: &str, https: Option<u16>) -> Vec<String> {
     let location = "res.fhdr(location)";
-    let pattern = prefix.replace('.', "[.]").replace('+', "[+]");
     let mut lines = vec![
         "http-request set-var(txn.authority) req.fhdr(host),lower".to_owned(),
         "http-request set-var(txn.name) req.fhdr(host),host_only,rtrim(.)".to_owned(),
@@ -150,13 +151,16 @@ fn prefix_redirects(rule: &Rule, prefix: &str, https: Option<u16>) -> Vec<String
     }
     lines.extend([
         "acl own_host var(txn.target),strcmp(txn.authority) -m int eq 0".to_owned(),
+        // What follows the authority, without the first slash.
+        format!("http-response set-var(txn.rest) {location},field(4,/,0)"),
+        format!("http-response set-var-fmt(txn.rest) ?%[{location},field(2,?,0)] if {{ {location},field(3,/) -m sub ? }}"),
         format!(
-            "http-response replace-header Location '^[^/]+//[^/?]*/*(.*)' '/\\1' \
+            "http-response set-header Location /%[var(txn.rest),ltrim(/)] \
              if same_host {{ var(txn.secure) -m found }} || same_host {{ {location} -m beg -i http:// }}"
         ),
         format!(
-            "http-response replace-header Location '^([^/]+//[^/?]*)/?(.*)' '\\1{prefix}/\\2' \
-             if own_host !{{ {location} -m beg / }} !{{ {location} -m reg '^[^/]+//[^/]*{pattern}/' }}"
+            "http-response set-header Location %[{location},field(1,/)]//%[{location},field(3,/?)]{prefix}/%[var(txn.rest)] \
+             if own_host !{{ {location} -m beg / }} !{{ str(/),concat(,txn.rest) -m beg {prefix}/ }}"
         ),
         format!(
             "http-response set-header Location {prefix}%[{location}] if {{ {location} -m beg / }} !{{ {location} -m beg // {prefix}/ }}"
