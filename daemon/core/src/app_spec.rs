@@ -37,7 +37,10 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
     }
     port_variables(app, &announced, mappings, &mut env);
     app_variables(app, &mut env);
-    env.insert("HOST".into(), host.into());
+    // Many programs listen on it, which they cannot on the cluster network. There it is only of use together with a published port.
+    if spec.options.network.is_none() || !ports.is_empty() {
+        env.insert("HOST".into(), host.into());
+    }
     env.insert("MESOS_TASK_ID".into(), task.as_str().into());
     for (name, value) in &app.env {
         env.insert(name.into(), value.into());
@@ -229,6 +232,9 @@ mod tests {
         assert_eq!(spec.checks.health[0].endpoint().unwrap().port, PortRef::Number(80));
         let expect = [mapping(0, 5432), mapping(31005, 80), mapping(31002, 31002)];
         assert_eq!(spec.options.network.as_ref().unwrap().mappings, expect);
+        assert_eq!(spec.env.get("HOST"), Some("n1"));
+        web.options.network.as_mut().unwrap().unpublished = vec![0, 1, 2];
+        assert_eq!(task_spec(&web, &TaskId::new("web.1"), &[], "n1").env.get("HOST"), None);
     }
 
     #[test]
