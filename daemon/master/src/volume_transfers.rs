@@ -6,10 +6,10 @@
 use crate::agents::Agents;
 use crate::agents::transfers::{Place, TransferError};
 use crate::clock;
-use crate::command_log::CommandLog;
+use crate::command_log::propose_until_decided;
 use drover_api::agent::TransferProgress;
+use drover_consensus::Consensus;
 use drover_consensus::tasks;
-use drover_consensus::{Consensus, ProposeError};
 use drover_core::agent::Agent;
 use drover_core::ids::VolumeId;
 use drover_core::ordered::Collect;
@@ -110,19 +110,8 @@ impl VolumeTransfers {
 
     /// Proposes a step until it is applied. Returns `false` if it is rejected, because the state is no longer the one that it belongs to.
     pub(crate) async fn propose(&self, change: VolumeChange) -> bool {
-        loop {
-            let command = Command::ChangeVolumes { change: Box::new(change.clone()), at: clock::now() };
-            let log = self.consensus.read(|state| CommandLog::new(&command, state));
-            let result = self.consensus.propose(command).await;
-            match &result {
-                Ok(index) => log.log_applied(*index),
-                Err(error) => log.log_failed(error),
-            }
-            match result {
-                Err(ProposeError::Unavailable | ProposeError::TooBusy) => tokio::time::sleep(RETRY_PAUSE).await,
-                result => return result.is_ok(),
-            }
-        }
+        let command = || Command::ChangeVolumes { change: Box::new(change.clone()), at: clock::now() };
+        propose_until_decided(&self.consensus, RETRY_PAUSE, command).await
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<VolumeId, watch::Receiver<TransferProgress>>> {

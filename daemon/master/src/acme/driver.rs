@@ -4,11 +4,11 @@
 use super::authority::Authority;
 use super::diagnosis::diagnose;
 use crate::agents::Agents;
-use crate::command_log::CommandLog;
+use crate::command_log::propose_until_decided;
 use crate::config::MasterConfig;
 use crate::secret_keys::{self, RESTORE_KEY, SecretKeys};
 use crate::{clock, metrics};
-use drover_consensus::{Consensus, ProposeError, tasks};
+use drover_consensus::{Consensus, tasks};
 use drover_core::certificate::{
     AcmeAccount, AcmeOrder, AcmeSettings, CHAIN_BYTES_MAX, CertificateChange, Failure, FailureKind, HostRecord, Issued,
     Setback, Validity,
@@ -285,18 +285,7 @@ impl Acme {
 
     /// Proposes a change until it has a result. Returns whether it was applied.
     async fn propose(&self, change: CertificateChange) -> bool {
-        loop {
-            let command = Command::ChangeCertificates { change: change.clone(), at: clock::now() };
-            let log = self.consensus.read(|state| CommandLog::new(&command, state));
-            let result = self.consensus.propose(command).await;
-            match &result {
-                Ok(index) => log.log_applied(*index),
-                Err(error) => log.log_failed(error),
-            }
-            match result {
-                Err(ProposeError::Unavailable | ProposeError::TooBusy) => tokio::time::sleep(INTERVAL).await,
-                result => return result.is_ok(),
-            }
-        }
+        let command = || Command::ChangeCertificates { change: change.clone(), at: clock::now() };
+        propose_until_decided(&self.consensus, INTERVAL, command).await
     }
 }

@@ -5,12 +5,12 @@ use super::compose::{self, Details};
 use super::outcome::{Failure, FailureKind, Outcome};
 use super::sender::Sender;
 use crate::clock;
-use crate::command_log::CommandLog;
+use crate::command_log::propose_until_decided;
 use crate::config::MasterConfig;
 use crate::metrics;
 use crate::secret_keys::SecretKeys;
 use drover_api::drover::DeliveryAttempt;
-use drover_consensus::{Consensus, ProposeError};
+use drover_consensus::Consensus;
 use drover_core::ids::NotifierName;
 use drover_core::notice::Notice;
 use drover_core::notifier::{Channel, Notifier};
@@ -225,18 +225,9 @@ impl Deliveries {
 
     /// Proposes a command until it is applied or rejected.
     async fn propose(&self, command: Command) {
-        loop {
-            let log = self.consensus.read(|state| CommandLog::new(&command, state));
-            let error = match self.consensus.propose(command.clone()).await {
-                Ok(index) => return log.log_applied(index),
-                Err(error) => error,
-            };
-            log.log_failed(&error);
-            // Also after a rejection: if the notices are still there, they are sent again.
+        if !propose_until_decided(&self.consensus, PAUSE_MIN, || command.clone()).await {
+            // If the notices are still there, they are sent again.
             tokio::time::sleep(PAUSE_MIN).await;
-            if !matches!(error, ProposeError::Unavailable | ProposeError::TooBusy) {
-                return;
-            }
         }
     }
 
