@@ -252,9 +252,11 @@ fn address_of(state: &ClusterState, task: &Task) -> Option<TaskAddress> {
     let options = match &task.spec.workload {
         Workload::App { app, .. } => state.apps.get(app).map(|record| &record.app.options),
         Workload::Run { job, .. } => state.jobs.get(job).map(|record| &*record.job.options),
-        Workload::Framework { .. } => None,
+        Workload::Framework { .. } => Some(&*task.spec.options),
     };
-    let reachable_from = options.and_then(|options| options.network.as_ref()).unwrap_or(launched).reachable_from.clone();
+    // Without a definition, what it was launched with may have been withdrawn since.
+    let reachable_from =
+        options.map(|options| options.network.as_ref().unwrap_or(launched).reachable_from.clone()).unwrap_or_default();
     Some(TaskAddress { address: launched.address?, scope: task.spec.network_scope(), reachable_from })
 }
 

@@ -406,6 +406,24 @@ fn an_instance_on_the_cluster_network_has_its_own_ports_and_its_published_ones()
     }
 }
 
+#[test]
+fn the_last_tasks_of_a_deleted_app_are_not_reachable_from_other_groups() {
+    let mut sim = sim_with_network(&["a1"]);
+    let reachable_from = vec![Scope::of_app(&AppId::parse("/reports").unwrap())];
+    let network = ClusterNetwork { reachable_from, ..ClusterNetwork::default() };
+    sim.put(|app| (app.instances, app.ports, app.options.network) = (1, Vec::new(), Some(network)));
+    sim.settle();
+    let mut edge = Edge::new(&sim);
+    let allowed = |edge: &Edge| edge.copy.addresses.values().map(|entry| entry.reachable_from.len()).collect::<Vec<_>>();
+    assert_eq!(allowed(&edge), [1]);
+    let edits = [(AppId::parse("/web").unwrap(), Edit::Remove)].into();
+    let deployment = DeploymentId::new("removal");
+    let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now: sim.now };
+    sim.apply(change::plan(&sim.state, request).unwrap().command()).result.unwrap();
+    edge.update(&mut sim);
+    assert_eq!(allowed(&edge), [0]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
     #[test]
