@@ -190,6 +190,7 @@ fn page(task: &Task, style: Style, zone: &TimeZone, now: Timestamp) -> String {
     list.line("Ports", ports(task));
     list.line("Placed", when(task.staged_at));
     list.line("Running since", task.started_at.map(when).unwrap_or_default());
+    list.line("Restarts", task.restarts.map(|count| count.to_string()).unwrap_or_default());
     list.line("Unreachable since", task.unreachable_since.map(when).unwrap_or_default());
     list.line("Ending", task.ending.clone().unwrap_or_default());
     list.line("Reason", if task.reason == "normal" { String::new() } else { task.reason.clone() });

@@ -95,6 +95,7 @@ function ActiveTask({ task, unit, processes, missing }) {
     <${Head} mark=${worst([mark, ...reasons.map((reason) => reason.state ?? "warn")])} title=${`${what(task)} ${does}`} crumbs=${crumbs(id, task)} command=${`drover status ${taskWord(id)}`}
       end=${html`<${Button} allowed=${mayWrite(app)} disabled=${ending && "It is stopping already"} onClick=${() => ask(true)}>${app ? "Replace" : "Stop"}<//>`}>
       On <a href=${href("node", node)}>${node}</a> for <${Ago} at=${startedAt ?? stagedAt} plain />${version && `, from the version of ${moment(version)}`}.
+      ${task.restarts && ` Its node restarted it ${task.restarts === 1 ? "once" : `${task.restarts} times`} while the masters were away.`}
       ${statusText && ` Its status: ${statusText}.`}${ending && ` Reason for stopping: ${ending}.`}
     <//>
     <${Reasons} warnings=${reasons} actions=${edit} />

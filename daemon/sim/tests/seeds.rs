@@ -81,6 +81,8 @@ fn seeds_hold(count: u64) {
         coverage.lost_messages,
         coverage.recovered_node_losses,
         coverage.kept_instances,
+        coverage.resizes,
+        coverage.restarts,
         coverage.addresses,
         coverage.returns_to_volumes,
         coverage.moved_volumes,

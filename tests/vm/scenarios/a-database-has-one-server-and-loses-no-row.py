@@ -95,7 +95,7 @@ def waits_for_its_node():
 has_every_row(is_replaced=False)
 
 with subtest("a change"):
-    change("/db", {"mem": 300})
+    change("/db", {"mem": 240})
     has_every_row()
 
 with subtest("a restart"):
@@ -120,7 +120,7 @@ with subtest("a drain stops it, and it waits for its node"):
 
 with subtest("the leader is lost during a change"):
     old = leader()
-    change("/db", {"mem": 320})
+    change("/db", {"mem": 224})
     cut_power(old)
     wait_led_by_other(old)
     has_every_row()

@@ -1,6 +1,6 @@
 # nodes: masters=3 agents=3 vm=false
-"""Without any master, tasks keep running, and their status changes are reported when the masters are back. A power failure of all masters
-loses no acknowledged write. Guarantee 4."""
+"""Without any master, tasks keep running, a crashed one is restarted, and the masters learn of it when they are back. A power failure of all
+masters loses no acknowledged write. Guarantee 4."""
 
 bring_up_cluster()
 
@@ -17,9 +17,12 @@ with subtest("tasks keep running and responding"):
         assert node.get_unit_property(task["unit"], "InvocationID") == task["invocationId"].replace("-", "")
         node.wait_until_succeeds(f"curl --silent --show-error --fail --max-time 10 http://{task['node']}:{task['ports'][0]}/", timeout=20)
 
-with subtest("a task is killed while there is no master"):
+with subtest("a task is killed while there is no master, and responds again"):
     victim = tasks[0]
     machine_of(victim).succeed(f"systemctl kill --signal=KILL '{victim['unit']}'")
+    curl = f"curl --silent --show-error --fail --max-time 10 http://{victim['node']}:{victim['ports'][0]}/"
+    # The agent has to miss three heartbeats first.
+    machine_of(victim).wait_until_succeeds(curl, timeout=40)
 
 with subtest("the agents keep running"):
     for agent in agents:
@@ -31,8 +34,8 @@ with subtest("the masters return with the complete state"):
     wait_whole()
     assert ask("GET", "/v2/apps//last")["app"]["labels"] == {"written": "just before"}
 
-with subtest("the killed task is replaced, and the others were not restarted"):
-    eventually("the failure is known", lambda: victim["id"] not in ids(tasks_of("/web")))
+with subtest("the restart is known, and the other tasks were not restarted"):
+    eventually("the failure is known", lambda: [task["id"] for task in tasks_of("/web") if task.get("restarts") == 1] == [victim["id"]])
     after = wait_running("/web", 3)
     untouched = {task["id"]: task["invocationId"] for task in tasks if task is not victim}
     assert untouched.items() <= invocations(after).items(), (untouched, after)

@@ -109,7 +109,7 @@ start_writing()
 have_every_row()
 
 with subtest("a new version"):
-    client.succeed("sed -i 's/cpus = 0.1/cpus = 0.2/' /root/stack.toml")
+    client.succeed("sed -i 's/cpus = 0.1/&\\ntaskKillGracePeriodSeconds = 11/' /root/stack.toml")
     drover_on(client, "apply -f /root/stack.toml --timeout 2min")
     have_every_row()
 

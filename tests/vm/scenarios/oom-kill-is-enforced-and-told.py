@@ -12,6 +12,13 @@ with subtest("an app stays within its limit"):
     modest = wait_running("/modest", 1)[0]
     assert n1.get_unit_property(modest["unit"], "MemoryMax") == str(64 << 20)
 
+with subtest("it gets more memory without a restart"):
+    process = n1.get_unit_property(modest["unit"], "MainPID")
+    change("/modest", {"mem": 72})
+    group = "/sys/fs/cgroup" + n1.get_unit_property(modest["unit"], "ControlGroup")
+    n1.wait_until_succeeds(f"grep -x {72 << 20} '{group}/memory.max'", timeout=SOON)
+    n1.succeed(f"grep -x {process} '{group}/cgroup.procs'")
+
 with subtest("another one exceeds its limit and is killed, and the reason is reported"):
     deploy(sleeper("/greedy", 1, mem=64, cmd="exec python3 -c 'hoard = bytearray(512 << 20)'", backoffSeconds=60))
 

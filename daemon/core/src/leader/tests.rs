@@ -38,6 +38,7 @@ mod policies;
 mod ports;
 mod quotas;
 mod replacing;
+mod resizes;
 mod rollout;
 mod services;
 mod store_paths;

@@ -60,7 +60,7 @@ pub(super) fn connect(bridge: &NodeBridge, name: &str, pid: u32, mappings: &[Por
     for entry in fs::read_dir(CONNECTIONS)? {
         let path = entry?.path();
         if path.ends_with(name) || read_json::<Connection>(&path).is_ok_and(|other| other.shares_port_with(&connection)) {
-            disconnect(Some(bridge), &path)?;
+            disconnect(Some(bridge), &path, None)?;
         }
     }
     // In the unit's own directory, which is on the same file system and does not outlive it.
@@ -92,8 +92,10 @@ fn wait_for_turn() -> Option<File> {
 /// Closes the ports and releases the addresses of all containers whose unit has stopped. One failure does not keep the others.
 pub(super) fn disconnect_stopped(bridge: Option<&NodeBridge>) -> anyhow::Result<()> {
     let disconnect_all = |names: &[String]| {
-        let disconnect =
-            |name| disconnect(bridge, &Path::new(CONNECTIONS).join(name)).with_context(|| format!("cannot disconnect {name}"));
+        let disconnect = |name: &String| {
+            disconnect(bridge, &Path::new(CONNECTIONS).join(name), Some(name))
+                .with_context(|| format!("cannot disconnect {name}"))
+        };
         names.iter().map(disconnect).collect::<Vec<_>>()
     };
     let names: Vec<String> = of_stopped_containers(Path::new(CONNECTIONS)).collect();
@@ -104,16 +106,16 @@ pub(super) fn disconnect_stopped(bridge: Option<&NodeBridge>) -> anyhow::Result<
     })
 }
 
-/// Removes the connection that a file describes, unless another unit has done that.
+/// Removes the connection that a file describes, unless another unit has done that, or the container `stopped` has been restarted.
 ///
 /// The programs of the node's present `bridge` are preferred, because those that made the connection may have been removed.
-fn disconnect(bridge: Option<&NodeBridge>, path: &Path) -> anyhow::Result<()> {
+fn disconnect(bridge: Option<&NodeBridge>, path: &Path, stopped: Option<&str>) -> anyhow::Result<()> {
     let file = match File::open(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         opened => opened?,
     };
     file.lock()?;
-    if file.metadata()?.nlink() == 0 {
+    if file.metadata()?.nlink() == 0 || stopped.is_some_and(|name| container_directory(name).exists()) {
         return Ok(());
     }
     let mut connection: Connection = read_json(path)?;

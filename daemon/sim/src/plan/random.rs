@@ -54,6 +54,9 @@ impl Plan {
         if Rng::new(seed ^ 0x00c0_ffee_4ee9).chance(100) {
             change_strategy(&mut requests);
         }
+        if Rng::new(seed ^ 0x0004_e512_ed00).chance(200) {
+            change_cpus(&mut requests, faults_end_at, &mut Rng::new(seed ^ 0x0004_e512_ed01));
+        }
         if Rng::new(seed ^ 0x0007_1f1e_45ed).chance(300) {
             requests.push((2_900, Request::PutNotifier));
         }
@@ -175,6 +178,16 @@ fn isolate_during_long_run(
     let (at, span) = (rng.range(10_000, 20_000), rng.range(120_000, 160_000));
     faults.push((at, Fault::Isolate { place: Place::Agent(rng.below(agents)), span }));
     at + span + 1_000
+}
+
+/// Changes only the CPUs of the first app, which resizes the instances that fit.
+fn change_cpus(requests: &mut Vec<(Ms, Request)>, faults_end_at: Ms, rng: &mut Rng) {
+    let apps = requests.iter().filter(|(_, request)| matches!(request, Request::PutApp { .. }));
+    let Some((at, mut request)) = apps.min_by_key(|(at, _)| *at).cloned() else { return };
+    if let Request::PutApp { cpus_milli, force, .. } = &mut request {
+        (*cpus_milli, *force) = (rng.range(1, 9) * 100, true);
+    }
+    requests.push((rng.range(at, faults_end_at), request));
 }
 
 /// Changes only the upgrade strategy of the first app, which keeps its instances.

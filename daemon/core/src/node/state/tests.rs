@@ -10,6 +10,8 @@ use crate::unit::contents_tests;
 use crate::unit::{ActiveState, FetchPlan, ListedUnit, UnitPatch, unit_name};
 use std::convert::Infallible;
 
+mod restarts;
+
 fn at(millis: u64) -> Now {
     Now { time: Timestamp(1_000_000), monotonic: Duration::from_millis(millis) }
 }

@@ -70,11 +70,12 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
         } else if let Some(unhealthy) = unhealthy(state, app) {
             unhealthy
         } else if scaling::is_fully_up(state, &id, now) {
-            match app.instances {
+            let runs = match app.instances {
                 0 => "it is scaled to 0 instances".to_owned(),
                 1 => "its instance runs".to_owned(),
                 n => format!("all {n} instances run"),
-            }
+            };
+            [runs].into_iter().chain(last_restart(state, app)).collect::<Vec<_>>().join("; ")
         } else {
             let is_recent = record.failures.count > 0 && now.since(record.failures.last_at) < RECENT;
             let reason = staging(state.tasks_of_app(&id), &mut staging_task).or_else(|| stopping_or_unreachable(state, app));
@@ -126,6 +127,13 @@ fn stopping_or_unreachable(state: &ClusterState, app: &App) -> Option<String> {
         Some(_) => format!("{} on {} must stop before the next instance may write its data", task.id, task.host),
         None => format!("Its data is on {}, which does not answer. {DATA_WAY_OUT}", task.host),
     })
+}
+
+/// The instance that its node has restarted last.
+fn last_restart(state: &ClusterState, app: &App) -> Option<String> {
+    let restarted = state.tasks_of_app(&app.id).filter_map(|task| Some((task, task.restarts.as_deref()?)));
+    let (task, restarts) = restarted.max_by_key(|(_, restarts)| restarts.at)?;
+    Some(format!("{} on {}: {restarts}", task.id, task.host))
 }
 
 fn last_failure(record: &AppRecord) -> Option<String> {

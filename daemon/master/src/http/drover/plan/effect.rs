@@ -6,7 +6,7 @@ use drover_core::definition_change::fits::{Fit, Fits, distance};
 use drover_core::deployment::ActionKind;
 use drover_core::ids::{AppId, Role};
 use drover_core::job::Job;
-use drover_core::leader::{placement_preview, role_of_app, role_of_jobs};
+use drover_core::leader::{placement_preview, resizes, role_of_app, role_of_jobs};
 use drover_core::resources::Scalars;
 use drover_core::scaling::ReplacementLimits;
 use drover_core::state::{ClusterState, Command};
@@ -63,11 +63,17 @@ impl<'a> Effects<'a> {
         let before = self.state.apps.get(id).map(|record| &record.app);
         let instances = self.state.instances_of_app(&app.id).filter(|instance| instance.is_active()).count();
         let is_restart = self.restarts.contains(&app.id);
-        let kept = if is_restart { self.state.instances_to_keep(app).len() } else { instances };
+        let kept = if is_restart { self.state.instances_to_keep(app) } else { Vec::new() };
+        let resized = if is_restart { resizes::preview(self.state, app) } else { Vec::new() };
+        let resized = resized.iter().filter(|task| kept.binary_search(task).is_err()).count();
+        let kept = if is_restart { kept.len() + resized } else { instances };
         let replaced = instances.saturating_sub(kept).min(app.instances as usize);
         let limits = ReplacementLimits::of(app);
 
         let mut effect = self.cancelled_deployments(&app.id);
+        if resized > 0 && app.instances > 0 {
+            effect.push(instances_are(resized.min(app.instances as usize), "", "given the new resources without a restart"));
+        }
         if replaced > 0 {
             let at_once = limits.max_capacity.saturating_sub(limits.min_healthy).clamp(1, replaced);
             let stays_up = match limits.min_healthy.min(instances) {
@@ -84,7 +90,7 @@ impl<'a> Effects<'a> {
                     WrittenPaths::of_app(app)
                 ));
             }
-        } else if is_restart && instances > 0 {
+        } else if is_restart && instances > 0 && resized == 0 {
             let why = match before {
                 Some(before) if before.routes != app.routes => "the edges change their routes while it runs",
                 Some(before) if before.options.network != app.options.network => {
