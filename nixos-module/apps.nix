@@ -362,6 +362,13 @@ let
             '';
           };
 
+          everyNode = mkMember types.bool {
+            example = true;
+            description = ''
+              Whether the app has one instance on every node that fits {option}`constraints`. Leave {option}`instances` unset then.
+            '';
+          };
+
           ports = mkMember (types.listOf port) {
             example = [ { name = "http"; } ];
             description = ''

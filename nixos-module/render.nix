@@ -92,6 +92,7 @@ let
     common
     // {
       instances = null;
+      everyNode = null;
       ports = null;
       routes = [ ];
       labels = { };
@@ -268,7 +269,7 @@ let
       id = idOf app.id;
       cmd = if isList app.command then null else app.command;
       args = if isList app.command then app.command else null;
-      inherit (app) instances labels user;
+      inherit (app) instances everyNode labels user;
       env = environmentOf app;
       routes = map withoutNull app.routes;
       healthChecks = map checkOf app.healthChecks;

@@ -11,7 +11,7 @@ const ADDED = new Set(["version", "versionInfo", "tasks", "tasksStaged", "tasksR
 const isRepeated = (secrets) => Object.entries(secrets ?? {}).every(([name, secret]) => name === secret?.source);
 
 /** The definition without the fields that the API adds. @param {Definition} shown @returns {Definition} */
-export const definitionOf = (shown) => Object.fromEntries(Object.entries(shown).filter(([member, value]) => !ADDED.has(member) && !(member === "secrets" && isRepeated(value))));
+export const definitionOf = (shown) => Object.fromEntries(Object.entries(shown).filter(([member, value]) => !ADDED.has(member) && !(member === "secrets" && isRepeated(value)) && !(member === "instances" && shown.everyNode)));
 
 /** The path of the secret that a variable or a file names, also through Marathon's `secrets`. @param {{ secret: string }} reference @param {Definition} definition @returns {string} */
 export const secretOf = ({ secret }, definition) => definition.secrets?.[secret]?.source ?? secret;

@@ -84,9 +84,10 @@ function Headline({ data: { app, rollout } }) {
     : state === "healthy" ? `${all} ${instances === 1 ? "is" : "are"} up`
     : state === "deploying" ? `Deployment in progress: ${number(up)} of ${number(instances)} are up`
     : state === "failing" ? cells.failing ? some(cells.failing, "keeps failing", "keep failing") : "Its instances keep failing"
+    : app.everyNode && (state === "waiting" || state === "unreachable") ? "Not every node runs it"
     : state === "waiting" ? some(cells.waiting, "is waiting for a node", "are waiting for a node")
     : state === "unreachable" ? some(cells.unreachable, "is on an unreachable node", "are on unreachable nodes")
-    : state === "suspended" ? "It is stopped" : `${number(up)} of ${count(instances, "instance")} are up`;
+    : state === "suspended" ? (app.everyNode ? "No node fits its constraints" : "It is stopped") : `${number(up)} of ${count(instances, "instance")} are up`;
   const rest = state === "suspended" ? "It has no instances." : isStuck || state === "healthy" || state === "deploying" ? "" : `${number(up)} of ${count(instances, "instance")} ${up === 1 || instances === 1 ? "is" : "are"} up.`;
   return html`<${Head} mark=${isStuck ? "bad" : markOf("app", state)} title=${`${id}: ${title[0].toLowerCase()}${title.slice(1)}`} crumbs=${crumbsOf(id)} command=${`drover status ${id}`}>
     ${rest} Version of ${versionText(version)}; ${memBytes === undefined ? "no memory limit" : `memory limit per instance: ${bytes(memBytes)}`}.
@@ -157,19 +158,20 @@ function Side({ of, none }) {
 
 /** @param {{ data: Api["AppDetail"], versions: string[], open: (View: any, more?: any) => () => void }} props */
 function Instances({ data: { app, tasks }, versions, open }) {
-  const { id, instances, up } = app;
+  const { id, instances, up, everyNode } = app;
   const { table, sort } = useStableRows();
   const urgency = (/** @type {Api["Task"]} */ task) => MARKS.indexOf(taskState(task).mark);
   const sorted = sort(tasks, ({ id }) => id, (a, b) => urgency(a) - urgency(b) || b.stagedAt.localeCompare(a.stagedAt) || a.id.localeCompare(b.id));
   const allowed = mayWrite(id);
   const buttons = allowed && html`<div class="btns">
     <a class="btn" href=${href("edit", id)}>Edit</a>
-    <${Button} onClick=${open(Scale, { versions })}>${instances ? "Scale" : "Start"}<//>
-    ${instances > 0 && html`<${Button} onClick=${open(Restart)}>Restart<//><${Button} onClick=${open(Stop)}>Stop app<//>`}
+    ${!everyNode && html`<${Button} onClick=${open(Scale, { versions })}>${instances ? "Scale" : "Start"}<//>`}
+    ${instances > 0 && html`<${Button} onClick=${open(Restart)}>Restart<//>`}
+    ${instances > 0 && !everyNode && html`<${Button} onClick=${open(Stop)}>Stop app<//>`}
     <${Button} kind="danger" onClick=${open(Delete, { versions: versions.length })}>Delete<//>
   </div>`;
-  return html`<${Section} title="Instances" note=${instances || tasks.length ? `${number(up)} of ${number(instances)} up` : "none"} end=${buttons}>
-    ${sorted.length === 0 ? html`<p class="dim">${instances ? "No instance is running at the moment." : "The app is stopped. Its definition is kept."}</p>` : html`<table ...${table}>
+  return html`<${Section} title="Instances" note=${instances || tasks.length ? `${number(up)} of ${number(instances)} up${everyNode ? ", one on every node" : ""}` : "none"} end=${buttons}>
+    ${sorted.length === 0 ? html`<p class="dim">${instances ? "No instance is running at the moment." : everyNode ? "No node fits its constraints." : "The app is stopped. Its definition is kept."}</p>` : html`<table ...${table}>
       <thead><tr><th scope="col">Task</th><th scope="col">Node</th><th scope="col">State</th><th scope="col" class="m">Version</th><th scope="col" class="n w">CPUs</th><th scope="col" class="n m">Memory</th><th scope="col" class="n w">Since</th>${allowed && html`<th scope="col" class="min"><span class="vh">Change</span></th>`}</tr></thead>
       <tbody>${sorted.slice(0, INSTANCES_MAX).map((task) => html`<${Instance} key=${task.id} task=${task} end=${allowed && open(StopTask, { task })} />`)}</tbody></table>`}
     <${More} shown=${INSTANCES_MAX} total=${Math.max(sorted.length, app.running)} noun="instances" to=${href("tasks", "", { app: id })} />

@@ -48,7 +48,7 @@ const share = (part, label, hint) => ({
   id: part, member: "upgradeStrategy", label, unit: "%",
   show: (app) => String(Math.round(1000 * (app.upgradeStrategy?.[part] ?? 1)) / 10),
   read: (text, app) => set(app, "upgradeStrategy", { ...app.upgradeStrategy, [part]: text.trim() ? amount(text, "75", 100) / 100 : 1 }),
-  hint: (app) => hint(Number(app.instances ?? 1), app.upgradeStrategy?.[part] ?? 1),
+  hint: (app) => app.everyNode ? "" : hint(Number(app.instances ?? 1), app.upgradeStrategy?.[part] ?? 1),
 });
 
 /** A field for a part of `resourceLimits`. @param {string} part @param {string} label @param {string} example @param {string} none  what applies without it @param {string} [unit] @returns {Field} */
@@ -95,11 +95,13 @@ const NOTIFY = {
 /** @type {Field} */
 const INSTANCES = {
   ...numeric("instances", "Instances", "4"),
+  show: (app) => (app.everyNode ? "every node" : String(app.instances ?? "")),
   read: (text, app) => {
-    if (!/^\d+$/.test(text.trim())) throw "must be a whole number, such as 4";
-    return set(app, "instances", Number(text));
+    if (text.trim() === "every node") return set(set(app, "instances", undefined), "everyNode", true);
+    if (!/^\d+$/.test(text.trim())) throw 'must be a whole number, such as 4, or "every node"';
+    return set(set(app, "everyNode", app.everyNode === undefined ? undefined : false), "instances", Number(text));
   },
-  hint: (app) => (app.instances === 0 ? "none: the app is stopped" : ""),
+  hint: (app) => (app.everyNode ? "one on each node that fits the constraints" : app.instances === 0 ? "none: the app is stopped" : 'a number, or "every node"'),
 };
 
 /** @type {Field} */

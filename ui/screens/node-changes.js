@@ -49,7 +49,7 @@ export function Drain({ node, close }) {
 /** What leaves the node. @param {{ preview: Api["DrainPreview"] | { problem: Error } }} props */
 function Preview({ preview }) {
   if ("problem" in preview) return html`<p class="dim">What would move is unknown: ${preview.problem.message}</p>`;
-  const { apps, moreApps = 0, jobs, frameworkTasks = 0 } = preview;
+  const { apps, moreApps = 0, jobs, frameworkTasks = 0, everyNode = [] } = preview;
   const moving = apps.reduce((sum, { instances, immovable }) => sum + instances - immovable, 0);
   return html`<ul>
     ${apps.filter(({ immovable }) => immovable > 0).map(({ app, instances, immovable, because, remaining, minimum }) => html`
@@ -59,7 +59,8 @@ function Preview({ preview }) {
     ${moving > 0 && html`<li>${count(moving, "instance")}${moreApps > 0 && ` and those of ${count(moreApps, "more app")}`} can be moved.</li>`}
     ${jobs.length > 0 && html`<li>Runs of ${list(jobs.slice(0, 5))}${jobs.length > 5 && ` and ${jobs.length - 5} more`} may finish until the deadline.</li>`}
     ${frameworkTasks > 0 && html`<li><${State} mark="warn">${count(frameworkTasks, "task")} of frameworks<//> ${frameworkTasks === 1 ? "is" : "are"} killed immediately.</li>`}
-    ${!moving && !apps.length && !jobs.length && !frameworkTasks && html`<li>It has no tasks.</li>`}
+    ${everyNode.length > 0 && html`<li>Stopped last, and started again when you resume the node: ${list(everyNode.slice(0, 5))}${everyNode.length > 5 && ` and ${everyNode.length - 5} more`}.</li>`}
+    ${!moving && !everyNode.length && !apps.length && !jobs.length && !frameworkTasks && html`<li>It has no tasks.</li>`}
   </ul>`;
 }
 

@@ -144,7 +144,14 @@ pub(super) fn page(
     without_files.get_mut("files").map(Value::take);
     without_files.get_mut("fetch").map(Value::take);
     let definition = read_app(&without_files, None, Mode::Full, |_| None, &mut Search::default());
-    if let Ok(AppUpdate::Definition(app)) = &definition
+    if app["everyNode"] == true {
+        let minimum = upgrade["minimumHealthCapacity"].as_f64().unwrap_or(1.0) * 100.0;
+        list.line("Nodes", "one instance on every node that fits the constraints");
+        list.line(
+            "Upgrade",
+            format!("each instance stops before its replacement starts; one at a time, or while {minimum:.0}% stay up"),
+        );
+    } else if let Ok(AppUpdate::Definition(app)) = &definition
         && app.stops_first()
     {
         let why = if app.is_exclusive() { "it writes a path of its node" } else { "a volume has one writer" };

@@ -142,6 +142,9 @@ pub(super) fn describe(preview: &DrainPreview, style: Style) -> String {
     if *framework_tasks > 0 {
         lines.push(format!("tasks of frameworks, which are killed immediately: {framework_tasks}"));
     }
+    if !preview.every_node.is_empty() {
+        lines.push(format!("stopped last, and started again when the node is resumed: {}", preview.every_node.join(", ")));
+    }
     lines.extend(waits_for.as_ref().map(|awaited| format!("the drain waits for {awaited}")));
     if lines.is_empty() {
         lines.push("no tasks".to_owned());

@@ -60,6 +60,7 @@ pub fn app() -> Value {
         ("container", app_container(), "The options of an image."),
         ("secrets", map(object([("source", text(), "The path of the secret.")])), "Marathon's names for secrets. A path needs none."),
         ("instances", whole(), "How many instances drover keeps running. Default: the current number, or 1."),
+        ("everyNode", boolean(), "One instance on each node that fits the constraints, in place of instances."),
         ("labels", map(word()), "Labels. Those that begin with HAPROXY_ configure how edges serve the app."),
         ("portDefinitions", list(object(port("port"))), "Ports on the node, available as $PORT0 and $PORT_NAME. Default: one; on the cluster network only if it is used."),
         ("ports", list(whole()), "Older form of portDefinitions: only the service ports."),

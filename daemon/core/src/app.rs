@@ -164,6 +164,10 @@ pub struct App {
     pub container: Option<Box<Container>>,
     /// Desired number of instances.
     pub instances: u32,
+    /// Whether it has one instance on each node that fits its constraints. Then the state keeps `instances` at the number of
+    /// [these nodes](crate::state::ClusterState::nodes_for).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub every_node: bool,
     /// Resources of each instance.
     pub resources: Scalars,
     /// Environment variables. They take precedence over generated ones.
@@ -231,6 +235,7 @@ impl App {
             user: None,
             container: None,
             instances: 1,
+            every_node: false,
             resources: Scalars { cpus_milli: 1000, mem_bytes: 128 << 20, ..Scalars::default() },
             env: BTreeMap::new(),
             labels: BTreeMap::new(),
@@ -256,6 +261,11 @@ impl App {
             last_scaling_at: Timestamp::default(),
             last_config_change_at: Timestamp::default(),
         }
+    }
+
+    /// The role to which the resources of its tasks are charged; `apps` if it has the role `*`.
+    pub fn charged_role(&self) -> Role {
+        if self.role.is_any() { Role::apps() } else { self.role.clone() }
     }
 
     /// The network of its container; the default if it has none, or is on the [cluster network](TaskOptions::network).

@@ -207,6 +207,9 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
                     rolled_back.extend((!app.notify.notifiers.is_empty()).then(|| id.clone()));
                 }
                 bad_secrets.extend(state.fill_in_secrets(&mut app.options).into_iter().map(|error| (id.clone(), error)));
+                if app.every_node {
+                    app.instances = u32::try_from(state.nodes_for(&app).count()).unwrap_or(u32::MAX);
+                }
                 changed(ports.assign(*app, current)?, current, version)
             }
             (Edit::Restart, Some(current)) => Some(Some(App { version, last_config_change_at: version, ..current.clone() })),

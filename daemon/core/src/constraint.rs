@@ -45,6 +45,14 @@ impl CompiledConstraint {
     }
 }
 
+impl PartialEq for CompiledConstraint {
+    fn eq(&self, other: &Self) -> bool {
+        self.constraint == other.constraint
+    }
+}
+
+impl Eq for CompiledConstraint {}
+
 /// Formats it like in a definition: `rack MAX_PER 2`.
 impl fmt::Display for CompiledConstraint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -32,10 +32,10 @@ pub struct DataNodes {
 }
 
 impl DataNodes {
-    /// `None` unless the app is exclusive. Its definition need not be the current one. `is_gone`: whether an instance is taken to
+    /// `None` unless the app is exclusive, and with `everyNode`. Its definition need not be the current one. `is_gone`: whether an instance is taken to
     /// have terminated.
     pub fn of(state: &ClusterState, app: &App, is_gone: impl Fn(&Task) -> bool) -> Option<Self> {
-        app.is_exclusive().then(|| Self::of_exclusive(state, app, &is_gone))
+        (app.is_exclusive() && !app.every_node).then(|| Self::of_exclusive(state, app, &is_gone))
     }
 
     fn of_exclusive(state: &ClusterState, app: &App, is_gone: &dyn Fn(&Task) -> bool) -> Self {

@@ -18,7 +18,7 @@ impl FailuresByAgent {
     const KEPT: Millis = Millis::from_secs(300);
 
     /// Maximum number of agents. If tasks fail on more agents, these are not the cause. `apply` depends on this number.
-    const AGENTS_MAX: usize = 32;
+    pub(crate) const AGENTS_MAX: usize = 32;
 
     /// Whether there are no failures.
     pub fn is_empty(&self) -> bool {

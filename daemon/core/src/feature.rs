@@ -122,6 +122,10 @@ pub enum Feature {
     Restarts,
     /// The routes of apps.
     Routes,
+    /// Apps with one instance on each node.
+    EveryNode,
+    /// Instances are moved to other nodes on request.
+    Rebalancing,
     /// Certificates from an ACME authority.
     Certificates,
 }
@@ -145,6 +149,7 @@ impl Feature {
             ContainerOptions | FrameworkImages => 11,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
             Resizes | Restarts => 12,
+            EveryNode | Rebalancing => 12,
             JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,

@@ -133,6 +133,8 @@ pub struct Scheduler {
     outdated: Table<AppId, Vec<TaskId>>,
     /// The agents that lack the resources to resize an instance of each app.
     unresized: BTreeMap<AppId, Vec<AgentId>>,
+    /// The nodes on which apps with `everyNode` launch instances now.
+    due_nodes: Table<AppId, BTreeSet<AgentId>>,
     borrowers: Borrowers,
     drains: Drains,
     /// The index of the action that each deployment waits for.
@@ -214,6 +216,7 @@ impl Scheduler {
             held_on: Table::default(),
             outdated: Table::default(),
             unresized: BTreeMap::new(),
+            due_nodes: Table::default(),
             borrowers: Borrowers::default(),
             drains: Drains::default(),
             unfinished: BTreeMap::new(),
@@ -407,6 +410,7 @@ impl Scheduler {
             changes.add(workload);
         }
         self.borrowers.add_to(&mut changes, state);
+        changes.apps.extend(changes.agents.iter().flat_map(|agent| state.apps_open_on(agent)).cloned());
         let deployments = changes.apps.iter().flat_map(|app| state.deployments_of(app));
         changes.deployments.extend(deployments.map(|deployment| deployment.id.clone()));
         changes
@@ -556,6 +560,10 @@ impl Scheduler {
             outdated.extend(changes.apps.iter().cloned().map(LaunchKey::App));
             changes.jobs.iter().for_each(|job| outdated.extend(self.queue_state.runs_of(job).cloned()));
         }
+        if !self.due_nodes.is_empty() {
+            changes.apps.iter().for_each(|app| _ = self.due_nodes.remove(app));
+        }
+        scaling.due_nodes.iter().for_each(|(app, nodes)| _ = self.due_nodes.insert(app.clone(), nodes.clone()));
         let entry = |count, job, delayed_until| QueuedLaunch {
             since: now,
             count,

@@ -81,6 +81,7 @@ pub mod data_nodes;
 pub mod declaration;
 pub mod definition_change;
 pub mod draining;
+pub mod every_node;
 pub mod framework_spec;
 pub mod job_change;
 pub mod liveness;

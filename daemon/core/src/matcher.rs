@@ -72,6 +72,8 @@ pub struct Requirements {
     pub volumes: Option<VolumePlaces>,
     /// The only agent that may take it: that of a run of a job with `everyNode`.
     pub node: Option<AgentId>,
+    /// Whether it is an instance of an app with `everyNode`. A cordon does not keep it from its node, only a drain.
+    pub every_node: bool,
 }
 
 /// Added to the utilization of an agent, in thousandths, if it has to fetch store paths or an image that other agents have.
@@ -95,6 +97,7 @@ impl Requirements {
             data_nodes: None,
             volumes: None,
             node: None,
+            every_node: false,
         }
     }
 
@@ -114,6 +117,16 @@ impl Requirements {
         Self::new(job.template(), store_paths::of_run(job, arguments), released_ports)
     }
 
+    /// Adds what only holds for the instances of an app.
+    #[must_use]
+    pub fn of_instance(self, app: &App) -> Self {
+        Self { every_node: app.every_node, ..self }
+    }
+
+    fn is_cordoned(&self, agent: &Agent) -> bool {
+        if self.every_node { agent.drain().is_some() } else { agent.cordon.is_some() }
+    }
+
     fn data_allows(&self, agent: &Agent) -> bool {
         self.node.as_ref().is_none_or(|node| *node == agent.info.id)
             && self.data_nodes.as_ref().is_none_or(|nodes| nodes.allows(&agent.info.id))
@@ -124,7 +137,7 @@ impl Requirements {
     pub fn returning_to(&self, agent: &AgentId) -> Option<&AppId> {
         let has_data = self.volumes.as_ref().is_some_and(|places| places.returns_to(agent))
             || self.data_nodes.as_ref().is_some_and(|nodes| nodes.is_vacant(agent));
-        self.app.as_ref().filter(|_| has_data)
+        self.app.as_ref().filter(|_| has_data || self.every_node)
     }
 
     fn fetch_penalty(&self) -> u64 {
@@ -331,7 +344,8 @@ fn open_agents<'a, 'b>(
 pub fn fits(requirements: &Requirements, counts: &TaskCounts<'_>, agent: &Agent, free: &Pools, free_task_count: u32) -> bool {
     let mut constraints = requirements.constraints.iter().enumerate();
     // The cheapest checks come first, because most agents do not match.
-    agent.is_schedulable()
+    agent.is_up()
+        && !requirements.is_cordoned(agent)
         && free_task_count > 0
         && requirements.data_allows(agent)
         && free.total().contains(&requirements.scalars)
@@ -352,7 +366,7 @@ pub fn no_match_reasons(
     if !agent.is_up() {
         reasons.push(NoMatchReason::Unreachable);
     }
-    if agent.cordon.is_some() {
+    if requirements.is_cordoned(agent) {
         reasons.push(NoMatchReason::Cordoned);
     }
     if free_task_count == 0 {

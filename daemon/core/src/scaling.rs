@@ -7,8 +7,9 @@
 
 use crate::app::{App, Backoff, Failures, KillSelection, Operator};
 use crate::deployment::{Action, ActionKind, Deployment};
+use crate::every_node::is_deployed;
 use crate::health::Verdict;
-use crate::ids::{AppId, DeploymentId, TaskId};
+use crate::ids::{AgentId, AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::ordered::{Collect, Order};
 use crate::sandbox;
@@ -21,6 +22,7 @@ use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
+mod every_node;
 pub mod rollout;
 
 /// A launched task that does not run within this time is killed and replaced (Marathon's `task_launch_timeout`).
@@ -33,6 +35,8 @@ pub struct Scaling {
     pub commands: Vec<Command>,
     /// Number of instances to launch now.
     pub missing: BTreeMap<AppId, u32>,
+    /// With `everyNode`, the nodes on which these are launched.
+    pub due_nodes: BTreeMap<AppId, BTreeSet<AgentId>>,
     /// Number of instances to launch after the back-off, and its end.
     pub delayed: BTreeMap<AppId, (u32, Timestamp)>,
     /// Instances to kill because their health checks have failed too often. How many are killed now also depends on how many
@@ -40,7 +44,7 @@ pub struct Scaling {
     pub unhealthy: BTreeMap<AppId, Unhealthy>,
     /// Instances on draining agents that must be killed before their replacements are launched.
     pub moves: BTreeMap<AppId, Moves>,
-    /// Instances with volumes that a new version replaces. They are only killed if the replacement will fit on their agent.
+    /// Instances with volumes or `everyNode` that a new version replaces. They are only killed if the replacement will fit on their agent.
     pub outdated: BTreeMap<AppId, Vec<TaskId>>,
     /// When to decide about an app again even if its state has not changed.
     pub wakes: Vec<(Timestamp, AppId)>,
@@ -120,6 +124,7 @@ pub fn decide<'a>(
     for id in apps {
         match state.apps.get(id) {
             Some(_) if waiting.contains(id) => {}
+            Some(record) if record.app.every_node => scaling.decide_on_every_node(state, record, restart_pause, now),
             Some(record) => scaling.decide_app(state, record, restart_pause, now),
             None => {
                 let remaining = state
@@ -291,10 +296,16 @@ struct Instances<'a> {
 
 impl<'a> Instances<'a> {
     fn of(state: &'a ClusterState, app: &App, now: Timestamp) -> Self {
+        Self::among(state, app, &mut state.instances_of_app(&app.id), now)
+    }
+
+    /// Only these instances of the app.
+    fn among(state: &'a ClusterState, app: &App, instances: &mut dyn Iterator<Item = Instance<'a>>, now: Timestamp) -> Self {
         // `Settling::of` goes through all instances, and most of them have been running for longer than the maximum.
         let (longest, settling) = (Settling::longest(app), LazyCell::new(|| Settling::of(state, app)));
-        let mut grouped = Self { new: Vec::with_capacity(state.instance_count_of_app(&app.id)), ..Self::default() };
-        for instance in state.instances_of_app(&app.id) {
+        let capacity = instances.size_hint().1.unwrap_or_else(|| state.instance_count_of_app(&app.id));
+        let mut grouped = Self { new: Vec::with_capacity(capacity), ..Self::default() };
+        for instance in instances {
             let (is_new, drain) = (!is_outdated(state, app, instance), state.drain_of(instance.task()));
             // It stays until its node is back, and must not keep other instances from being replaced meanwhile.
             if instance.is_being_killed() && instance.unreachable_since().is_some() && state.holds_volume(instance.task()) {
@@ -513,6 +524,9 @@ fn is_complete(state: &ClusterState, action: &Action, now: Timestamp) -> bool {
             state.tasks_of_app(&action.app).all(|task| task.unreachable_since.is_some() && state.holds_volume(task))
         }
         ActionKind::ScaleApplication | ActionKind::RestartApplication => {
+            if let Some(record) = state.apps.get(&action.app).filter(|record| record.app.every_node) {
+                return is_deployed(state, &record.app, &|settling, instance| settling.has_come_up(instance, now));
+            }
             // It is enough that each instance has come up, even if its last probe failed.
             has_all_instances(state, &action.app, |app, settling, instance| {
                 settling.has_come_up(instance, now) || is_never_replaced(app, instance)

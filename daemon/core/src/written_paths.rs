@@ -100,18 +100,20 @@ impl App {
             [] => self.require_ports && !self.ports.is_empty(),
             mappings => mappings.iter().any(|mapping| mapping.host_port != 0),
         };
-        (self.instances <= 1 || self.constraints.iter().any(allows_one) || has_fixed_port())
+        (self.every_node || self.instances <= 1 || self.constraints.iter().any(allows_one) || has_fixed_port())
             && !WrittenPaths::of_app(self).is_empty()
     }
 
-    /// Whether its instances can only run where their data is: it is exclusive, or has volumes.
+    /// Whether its instances can only run where their data is: it is exclusive, or has volumes. With `everyNode`, each other node has one.
     pub fn stays_on_its_nodes(&self) -> bool {
-        !self.options.volumes.is_empty() || self.is_exclusive()
+        self.every_node || !self.options.volumes.is_empty() || self.is_exclusive()
     }
 
-    /// Whether an instance must terminate before its replacement starts, because both would write the same data.
+    /// Whether an instance must terminate before its replacement starts, because both would write the same data, or be on the same node with `everyNode`.
     pub fn stops_first(&self) -> bool {
-        self.options.volumes.iter().any(|volume| volume.is_own() || !volume.is_read_only) || self.is_exclusive()
+        self.every_node
+            || self.options.volumes.iter().any(|volume| volume.is_own() || !volume.is_read_only)
+            || self.is_exclusive()
     }
 
     /// What happens to its instances on an unreachable agent. No other agent can replace one whose data is there, so it continues.

@@ -34,6 +34,9 @@ pub struct AppItem {
     pub since: Option<Time>,
     /// Desired number of instances.
     pub instances: u32,
+    /// Whether it has one on each node that fits its constraints. Then it cannot be scaled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub every_node: bool,
     /// Running instances of all versions.
     pub running: u32,
     /// Running instances that have passed the settling time and their health checks.

@@ -79,6 +79,9 @@ pub struct DrainPreview {
     /// Number of apps that are left out.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub more_apps: u32,
+    /// Apps with `everyNode` that have an instance on the node. These are stopped last. At most 200.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub every_node: Vec<String>,
     /// Jobs with a run on the node. The runs may finish until the deadline.
     #[serde(default)]
     pub jobs: Vec<String>,

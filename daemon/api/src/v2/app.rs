@@ -134,6 +134,9 @@ struct Definition<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     container: Option<ContainerView<'a>>,
     instances: u32,
+    /// An extension of drover. Then `instances` is the number of its nodes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    every_node: bool,
     cpus: Decimal,
     mem: Decimal,
     disk: Decimal,
@@ -245,6 +248,7 @@ impl<'a> Definition<'a> {
             user: app.user.as_deref(),
             container: ContainerView::of(app),
             instances: app.instances,
+            every_node: app.every_node,
             cpus: Decimal::milli(app.resources.cpus_milli),
             mem: Decimal::mebibytes(app.resources.mem_bytes),
             disk: Decimal::mebibytes(app.resources.disk_bytes),

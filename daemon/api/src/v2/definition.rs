@@ -4,7 +4,7 @@
 use super::error::{Error, ValidationErrors};
 use super::network::NetworkMembers;
 use super::secrets::{self, SecretMembers};
-use super::{checks, container, fields, persistent, routes};
+use super::{checks, container, every_node, fields, persistent, routes};
 use crate::members::Search;
 use crate::notifier::read_notify;
 use crate::read::{Dialect, JsonField, Reading};
@@ -192,6 +192,9 @@ pub(crate) fn read<'a>(
         }
         return version.zip(id).map(|(version, id)| AppUpdate::Version(id, version));
     }
+    if members.every_node.unwrap_or(kept.is_some_and(|app| app.every_node)) {
+        every_node::check_instances(at, members.instances, existing, errors);
+    }
     // Without an id the result cannot be used, but the other members are still validated.
     let placeholder = || App::new(AppId::parse("/app").expect("/app is a valid id"), Program::Shell("true".into()));
     let Some(id) = id else {
@@ -249,6 +252,7 @@ struct AppMembers {
     secrets: SecretMembers,
     shared: SharedMembers,
     instances: Option<u32>,
+    every_node: Option<bool>,
     labels: Option<BTreeMap<String, String>>,
     network: NetworkMembers,
     routes: Option<Vec<Route>>,
@@ -315,6 +319,7 @@ impl AppMembers {
                 .get("instances")
                 .filter(|value| is_configurable(value, INSTANCES_MAX.into(), "instances", errors))
                 .and_then(|value| value.whole(errors, 0..=INSTANCES_MAX)),
+            every_node: at.get("everyNode").and_then(|value| value.boolean(errors)),
             labels: at.get("labels").and_then(|labels| labels.texts(errors)),
             network: NetworkMembers::read(at, id, existing, errors),
             routes: at.get("routes").and_then(|list| routes::read(&list, errors)),
@@ -409,6 +414,10 @@ impl AppMembers {
         set(factor_milli, self.backoff_factor_milli);
         set(max, self.backoff_max);
         set(&mut app.instances, self.instances);
+        set(&mut app.every_node, self.every_node);
+        if app.every_node && !current.is_some_and(|current| current.every_node) {
+            app.upgrade = every_node::UPGRADE_DEFAULT;
+        }
         set(&mut app.resources.cpus_milli, cpus_milli);
         set(&mut app.resources.mem_bytes, mem_bytes.map(|bytes| if bytes == 0 { MEM_BYTES_WITHOUT_LIMIT } else { bytes }));
         set(&mut app.resources.disk_bytes, disk_bytes);
@@ -441,6 +450,7 @@ impl AppMembers {
         self.network.apply(&mut app, current, path, errors);
         persistent::remove_entries(&mut app);
         secrets::remove_entries(&mut app);
+        every_node::check(&app, path, errors);
         check_volumes(&app, self.has_residency, path, errors);
         checks::resolve_ports(&mut app, path, errors);
         routes::check(&app, path, errors);
@@ -460,7 +470,7 @@ fn check_volumes(app: &App, has_residency: bool, path: &str, errors: &mut Valida
     if has_residency && !app.has_own_volumes() {
         errors.push(&format!("{path}/residency"), "must be left out, or the app needs a persistent volume");
     }
-    if app.instances > 1 && requests.iter().any(|request| !request.is_own() && !request.is_read_only) {
+    if app.instances > 1 && !app.every_node && requests.iter().any(|request| !request.is_own() && !request.is_read_only) {
         let why =
             "must be at most 1, because each instance would write the volume that `of` names; or mount that with readOnly";
         errors.push(&format!("{path}/instances"), why);

@@ -10,6 +10,7 @@ pub mod error;
 mod checks;
 pub(crate) mod container;
 pub mod definition;
+mod every_node;
 pub(crate) mod fields;
 mod network;
 pub(crate) mod persistent;

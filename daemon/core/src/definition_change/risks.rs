@@ -32,6 +32,9 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
         let Some(app) = to else { continue };
         warnings.extend(before.and_then(|before| not_found_again(state, before, app)));
         warnings.extend(unprotected(state, app));
+        if app.every_node && app.instances == 0 && !state.agents.is_empty() {
+            warnings.push(format!("{id} has no instance until a node fits its constraints"));
+        }
         warnings.extend(without_port_variable(app));
         if let Some(before) = before {
             warnings.extend(
@@ -120,6 +123,9 @@ fn path_dropped(state: &ClusterState, before: &App, after: &App) -> Option<Strin
 fn stays_down(state: &ClusterState, app: &App, fits: &mut Fits) -> Option<String> {
     let (host, reasons) = fits.of_app(state, app, true)?.iter().min_by_key(|(_, reasons)| distance(reasons))?;
     let (id, reason) = (&app.id, reasons.first()?);
+    if app.every_node {
+        return Some(format!("{id} keeps running its old version until the new one fits on its nodes ({host}: {reason})"));
+    }
     if app.has_own_volumes() && state.tasks_of_app(id).any(|task| task.spec.instance_number().is_some()) {
         return Some(format!(
             "{id} keeps running its old version until the new one fits beside its volumes ({host}: {reason})"

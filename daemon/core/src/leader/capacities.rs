@@ -111,10 +111,11 @@ impl AgentCapacity {
         self.held.iter().fold(self.free.total(), |sum, held| sum.plus(&held.resources.total()))
     }
 
-    /// What is free after a task has terminated.
+    /// What its replacement can get after a task has terminated.
     pub(super) fn free_after(&self, allocation: &Allocation) -> Pools {
         let ports = Ports::from_ranges(allocation.ports.iter().map(|port| (*port, *port)));
         let mut free = Pools::clone(&self.free);
+        self.held.iter().filter(|held| held.hold.comes_last).for_each(|held| free.add(&held.resources));
         free.add(&Pools { scalars: allocation.scalars.clone(), ports: ports_among(&self.agent.pools(), &ports) });
         free
     }
@@ -303,7 +304,9 @@ impl AgentCapacities {
         self.change(id, |capacity| {
             capacity.held.retain(|held| held.hold.app != *app);
             capacity.held.extend(hold.map(|hold| Held { hold, resources: Pools::default(), tasks: 0 }));
-            capacity.held.order_by(|a, b| (a.hold.version, &a.hold.app).cmp(&(b.hold.version, &b.hold.app)));
+            capacity.held.order_by(|a, b| {
+                (a.hold.comes_last, a.hold.version, &a.hold.app).cmp(&(b.hold.comes_last, b.hold.version, &b.hold.app))
+            });
         });
         is_schedulable
     }

@@ -2,7 +2,8 @@
 //!
 //! Usually an instance of an app is killed when its replacement is up. If its app allows no additional instance, it must be killed
 //! first. The leader only does that if the replacement will fit on another agent, and the quotas allow it. An instance
-//! that cannot move is killed last, when the drain [waits for](waits_for) nothing else.
+//! that cannot move is killed last, when the drain [waits for](waits_for) nothing else. Only instances of apps with
+//! `everyNode` stay longer: they are killed when the node has no other task.
 
 use super::capacities::{AgentCapacities, AgentCapacity};
 use super::changes::Changes;
@@ -30,6 +31,9 @@ use std::sync::Arc;
 
 /// Why instances are killed that cannot move.
 pub const IMMOVABLE: &str = "its node is drained, and it cannot move";
+
+/// Why instances of apps with `everyNode` are killed.
+const LAST_TASK: &str = "its node is drained, and no other task is left";
 
 /// What a drain waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -162,9 +166,12 @@ impl Drains {
         });
         let mut killed: BTreeSet<&str> = killed.map(|task| task.spec.workload.name()).collect_set();
         for agent in self.deadlines.keys() {
-            let by_app: BTreeMap<&str, &Task> =
-                state.tasks_of_agent(agent).map(|task| (task.spec.workload.name(), task)).collect_map();
-            if by_app.keys().all(|app| !killed.contains(app)) && waits_for(state, agent, now).is_none() {
+            let others = state.tasks_of_agent(agent).filter(|task| !state.is_on_every_node(task));
+            let by_app: BTreeMap<&str, &Task> = others.map(|task| (task.spec.workload.name(), task)).collect_map();
+            if by_app.is_empty() {
+                let last = state.tasks_of_agent(agent).filter(|task| task.kill.is_none() && task.unreachable_since.is_none());
+                commands.extend(last.map(|task| kill_drained(task.id.clone(), LAST_TASK, now)));
+            } else if by_app.keys().all(|app| !killed.contains(app)) && waits_for(state, agent, now).is_none() {
                 killed.extend(by_app.keys());
                 commands.extend(by_app.values().map(|task| kill_drained(task.id.clone(), IMMOVABLE, now)));
             }
@@ -184,6 +191,7 @@ pub fn waits_for<'a>(state: &'a ClusterState, agent: &AgentId, now: Timestamp) -
         }
         match &task.spec.workload {
             _ if task.unreachable_since.is_some() => return Some(DrainWait::Agent(&task.host)),
+            _ if task.is_active() && state.is_on_every_node(task) => {}
             Workload::Run { job, .. } if task.is_active() => return Some(DrainWait::Run(job)),
             Workload::App { app, .. } if task.is_active() && state.apps.contains_key(app) => _ = apps.insert(app.clone(), 1),
             _ => return Some(DrainWait::Stop(task)),

@@ -1,12 +1,15 @@
 //! The resources that are held for instances that can only run on one node, because their volumes or the paths of an
-//! [exclusive](App::is_exclusive) app are there. Whatever took their resources would keep them down.
+//! [exclusive](App::is_exclusive) app are there. The same holds for each node of an app with `everyNode`. Whatever took their
+//! resources would keep them down.
 //!
 //! An instance has a hold while it is wanted and has no task that stays: during its back-off, its replacement and a reboot. While its
 //! volumes are moved, it also has one on their new node.
 
 use super::launch::role_of_app;
+use crate::agent::Agent;
 use crate::app::App;
 use crate::data_nodes::DataNodes;
+use crate::every_node::NodeFit;
 use crate::ids::{AgentId, AppId, Role};
 use crate::matcher::{PortRequest, port_requests};
 use crate::ordered::Collect;
@@ -21,6 +24,8 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Hold {
     pub(super) app: AppId,
+    /// Whether the instance has to wait until other tasks have terminated. It does not keep those from starting that fit now.
+    pub(super) comes_last: bool,
     /// If the agent has too little for all holds, the app with the oldest definition comes first.
     pub(super) version: Timestamp,
     pub(super) role: Role,
@@ -53,13 +58,16 @@ pub(super) fn holds_of(state: &ClusterState, app: &App) -> BTreeMap<AgentId, Hol
         PortRequest::Dynamic => None,
     });
     let ports = Ports::from_ranges(fixed);
+    let fit = NodeFit::of(state, app);
     for (agent, stopping) in vacancies {
         // Otherwise it would collect all that becomes free there, and never start.
-        if !state.agents.get(&agent).is_some_and(|agent| agent.info.resources.total().contains(&room)) {
-            continue;
-        }
+        let could_start =
+            |node: &&Agent| node.info.resources.total().contains(&room) && (!app.every_node || fit.fits_alone(node));
+        let Some(node) = state.agents.get(&agent).filter(could_start) else { continue };
+        let comes_last = app.every_node && !fit.reasons(node).is_empty();
         let hold = holds.entry(agent).or_insert_with(|| Hold {
             app: app.id.clone(),
+            comes_last,
             version: app.version,
             role: role_of_app(app),
             accepted_roles: app.accepted_roles.clone(),
@@ -75,6 +83,15 @@ pub(super) fn holds_of(state: &ClusterState, app: &App) -> BTreeMap<AgentId, Hol
 
 /// The node of each instance that needs a hold, with its task that is being stopped there.
 fn vacancies<'a>(state: &'a ClusterState, app: &App) -> Vec<(AgentId, Option<&'a Task>)> {
+    if app.every_node {
+        let nodes = state.open_nodes(&app.id).map(|agent| &agent.info.id).filter(|id| state.is_node_of(&app.id, id));
+        let vacancy = |id: &AgentId| {
+            let instances = state.instances_on(id, &app.id);
+            let is_vacant = instances.iter().all(|instance| instance.is_being_killed());
+            is_vacant.then(|| (id.clone(), instances.first().map(|instance| instance.task())))
+        };
+        return nodes.filter_map(vacancy).collect();
+    }
     if !app.has_own_volumes() {
         let Some(nodes) = DataNodes::of(state, app, |_| false) else { return Vec::new() };
         let stopping: BTreeMap<&AgentId, &Task> = state.tasks_of_app(&app.id).map(|task| (&task.agent, task)).collect_map();

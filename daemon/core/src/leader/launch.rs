@@ -22,7 +22,7 @@ keys!(Self: LaunchKey);
 
 /// The role to which the resources of an app's tasks are charged; `apps` if the app has the role `*`.
 pub fn role_of_app(app: &App) -> Role {
-    if app.role.is_any() { Role::apps() } else { app.role.clone() }
+    app.charged_role()
 }
 
 /// The role to which the resources of all jobs are charged.

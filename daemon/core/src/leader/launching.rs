@@ -123,7 +123,10 @@ impl Scheduler {
             let launch = if may_fit || has_hold { request.launch(&mut self.capacities, new_id) } else { None };
             let Some(launch) = launch else {
                 if request.uses_unreserved {
-                    free.get_or_insert_with(|| self.capacities.free());
+                    // This takes time for each agent.
+                    if !request.requirements.every_node {
+                        free.get_or_insert_with(|| self.capacities.free());
+                    }
                     // `GROUP_BY` may allow more once these launches are applied.
                     if request.has_launched() {
                         self.recheck.add(request.workload());
@@ -225,6 +228,11 @@ impl Scheduler {
             LaunchRequest::new(state, &self.capacities, key, count, &self.released_ports, failures_by_agent, |_| false)?;
         if let Some(fetched) = request.fetched() {
             request.prefer(self.fetch_locations.agents_with(&fetched));
+        }
+        if let LaunchKey::App(id) = key
+            && let Some(nodes) = self.due_nodes.get(id)
+        {
+            request.due_nodes.clone_from(nodes);
         }
         request.count_other_runs(self.proposed_launches.values().map(|launch| (&launch.workload, &launch.agent)));
         Some(request)

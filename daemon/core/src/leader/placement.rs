@@ -45,6 +45,8 @@ pub(super) struct LaunchRequest<'a> {
     /// The agents with the volumes of missing tasks that have not been found too full. They come first: otherwise a new instance
     /// could keep an older one from its volumes, because of a constraint.
     returning: VecDeque<AgentId>,
+    /// With `everyNode`, the nodes that get an instance now and have not been tried.
+    pub(super) due_nodes: BTreeSet<AgentId>,
     search: Search,
 }
 
@@ -111,7 +113,7 @@ impl<'a> LaunchRequest<'a> {
                 let is_own_gone = |task: &Task| task.spec.workload.name() == id.as_str() && is_gone(task);
                 let volumes =
                     VolumePlaces::of(state, &VolumeOwner::App(id.clone()), app.template(), app.instances, &is_own_gone);
-                let requirements = Requirements::of_app(app, data_nodes, Arc::clone(released_ports));
+                let requirements = Requirements::of_app(app, data_nodes, Arc::clone(released_ports)).of_instance(app);
                 (Source::App(app), role_of_app(app), Requirements { volumes, ..requirements })
             }
             LaunchKey::Run(id) => {
@@ -145,6 +147,7 @@ impl<'a> LaunchRequest<'a> {
             source,
             launched_on,
             returning,
+            due_nodes: BTreeSet::new(),
             search,
         })
     }
@@ -186,7 +189,8 @@ impl<'a> LaunchRequest<'a> {
     /// Whether an agent takes one more task.
     pub(super) fn fits_on(&self, capacity: &AgentCapacity) -> bool {
         let (free, free_task_count) = self.usable(capacity);
-        fits(&self.requirements, &self.counts, &capacity.agent, &free, free_task_count)
+        (!self.requirements.every_node || self.due_nodes.contains(&capacity.agent.info.id))
+            && fits(&self.requirements, &self.counts, &capacity.agent, &free, free_task_count)
     }
 
     fn rank(&self, capacity: &AgentCapacity) -> Rank {
@@ -257,6 +261,13 @@ impl<'a> LaunchRequest<'a> {
     fn best_agent(&mut self, capacities: &AgentCapacities) -> Option<AgentId> {
         if let Some(node) = &self.requirements.node {
             return capacities.get(node).filter(|capacity| self.fits_on(capacity)).map(|_| node.clone());
+        }
+        while self.requirements.every_node {
+            let fits = capacities.get(self.due_nodes.first()?).is_some_and(|capacity| self.fits_on(capacity));
+            let node = self.due_nodes.pop_first();
+            if fits {
+                return node;
+            }
         }
         while let Some(id) = self.returning.front() {
             let has_volumes = self.requirements.volumes.as_ref().is_some_and(|places| places.returns_to(id));

@@ -179,7 +179,9 @@ fn reasons_for_app<'a>(
     let mut placed = instances.map(|task| (&task.agent, placement::stays(state, task)));
     let is_own_gone = |task: &Task| is_instance(task) && is_gone(task);
     let volumes = VolumePlaces::of(state, &VolumeOwner::App(app.id.clone()), app.template(), app.instances, &is_own_gone);
-    let requirements =
-        Requirements { volumes, ..Requirements::of_app(app, DataNodes::of(state, app, is_gone), Arc::default()) };
+    let requirements = Requirements {
+        volumes,
+        ..Requirements::of_app(app, DataNodes::of(state, app, is_gone), Arc::default()).of_instance(app)
+    };
     reasons_by_agent(state, agents, &requirements, &role_of_app(app), &mut placed, &|task| !is_own_gone(task), &BTreeMap::new())
 }

@@ -98,7 +98,13 @@ impl LaunchQueue {
         let request = LaunchRequest::new(state, &self.capacities, key, 1, &self.released_ports, BTreeMap::new(), |_| false);
         let Some(request) = request.filter(|_| is_placeable) else { return BTreeMap::new() };
         let quota_reason = self.quota_reason(state, key).map(|reason| NoMatchReason::Quota { why: reason.to_string() });
-        let reasons = self.capacities.iter().map(|(id, capacity)| {
+        let is_candidate = |agent: &AgentId| match key {
+            LaunchKey::App(app) if request.requirements.every_node => {
+                state.is_node_of(app, agent) && state.instances_on(agent, app).is_empty()
+            }
+            _ => true,
+        };
+        let reasons = self.capacities.iter().filter(|(id, _)| is_candidate(id)).map(|(id, capacity)| {
             let (free, free_task_count) = capacity.offered_to(&request.role, request.requirements.returning_to(id));
             let mut reasons = no_match_reasons(&request.requirements, &request.counts, &capacity.agent, &free, free_task_count);
             name_network_reasons(state, false, &mut reasons);

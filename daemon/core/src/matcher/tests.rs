@@ -48,6 +48,7 @@ fn needs(constraints: Vec<CompiledConstraint>) -> Requirements {
         data_nodes: None,
         volumes: None,
         node: None,
+        every_node: false,
     }
 }
 

@@ -61,6 +61,7 @@ impl Command {
                     used.add(app.template().feature());
                     used.add_if(app.settling.is_some(), Feature::SettlingTimes);
                     used.add_if(!app.routes.is_empty(), Feature::Routes);
+                    used.add_if(app.every_node, Feature::EveryNode);
                     used.add_if(!crate::is_default(&app.notify), Feature::Notifiers);
                     used.add_if(!crate::is_default(&app.secret_notation), Feature::Secrets);
                 }

@@ -3,6 +3,7 @@
 
 use super::byte_counts::{ByteCounts, bytes_of_updates};
 use super::consumption::Consumption;
+use crate::constraint::CompiledConstraint;
 use crate::deployment::Deployment;
 use crate::framework::StatusUpdates;
 use crate::ids::{
@@ -56,6 +57,8 @@ pub(super) struct Index {
     pub(super) pools: Groups<PoolId, RunId>,
     /// The jobs with `everyNode`.
     pub(super) on_every_node: Set<JobName>,
+    /// The apps with `everyNode`.
+    pub(super) coverage: Table<AppId, Coverage>,
     /// The secrets of tasks, with their versions.
     pub(super) secret_uses: Set<(SecretName, u64, TaskId)>,
     /// Principals by the hash of their token.
@@ -70,6 +73,16 @@ pub(super) struct Index {
     pub(super) byte_counts: ByteCounts,
     /// What counts for the quotas of roles.
     pub(super) consumption: Consumption,
+}
+
+/// The nodes of an app with `everyNode`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Coverage {
+    pub(super) constraints: Arc<[CompiledConstraint]>,
+    /// Those that get an instance.
+    pub(super) nodes: Set<AgentId>,
+    /// Those that need a decision.
+    pub(super) open: Set<AgentId>,
 }
 
 /// Non-empty sets of values by key.

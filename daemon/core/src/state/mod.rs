@@ -14,6 +14,7 @@ mod consumption;
 mod content_counts;
 mod contents;
 mod data_nodes;
+mod every_node;
 mod features;
 mod frameworks;
 mod history;
@@ -340,6 +341,7 @@ impl ClusterState {
         if result.is_ok() {
             command.members().iter().for_each(|command| self.record_declaration(command));
         }
+        self.update_coverage(&events.events);
         self.remove_excess_versions();
         self.remove_unnamed_contents();
         debug_assert!(result.is_ok() || events.events.is_empty(), "a rejected command has events: {:?}", events.events);
@@ -478,6 +480,7 @@ impl ClusterState {
         self.index.tokens = self.tokens.iter().map(|(hash, token)| (token.expires_at, hash.clone())).collect();
         self.index.removed = self.removed.iter().map(|(id, removed_at)| (*removed_at, id.clone())).collect();
         self.index.byte_counts = self.measure();
+        self.rebuild_coverage();
     }
 
     /// The tasks of an agent that have not reached a terminal state.

@@ -28,7 +28,7 @@ impl ClusterState {
             return Err(Rejection::Exists(format!("task {}", launch.task)));
         }
         let agent = self.agents.get(&launch.agent).ok_or_else(|| Rejection::NotFound(format!("agent {}", launch.agent)))?;
-        if !agent.is_schedulable() {
+        if !(agent.is_schedulable() || agent.is_up() && self.fills_node(launch)) {
             let why = if agent.is_up() { "cordoned" } else { "unreachable" };
             return Err(Rejection::LimitReached(format!("agent {} is {why}", launch.agent)));
         }
@@ -119,6 +119,9 @@ impl ClusterState {
                 let record = self.apps.get(id).ok_or_else(|| Rejection::NotFound(format!("app {id}")))?;
                 if record.app.version != *version {
                     return Err(Rejection::Stale(format!("app {id}")));
+                }
+                if record.app.every_node {
+                    return self.check_fills_node(&record.app, launch);
                 }
                 let since = record.app.last_config_change_at;
                 let desired = record.app.instances as usize;
@@ -392,7 +395,8 @@ impl ClusterState {
                         let consecutive_within =
                             if counts_by_agent { record.app.backoff.consecutive_within() } else { backoff_max };
                         record.failures = record.failures.and_one(events.at, consecutive_within);
-                        if implicates_agent {
+                        // With `everyNode`, these failures determine the back-off.
+                        if implicates_agent || (record.app.every_node && state != TaskState::Gone) {
                             record.failures_by_agent.record(&task.agent, events.at, backoff_max);
                         }
                     }

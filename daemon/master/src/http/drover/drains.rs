@@ -105,10 +105,11 @@ pub(super) fn preview(
         agents.iter().flat_map(|agent| drained.tasks_of_agent(agent)).filter(|task| task.kill.is_none()).collect();
     let mut here: BTreeMap<&AppId, u32> = BTreeMap::new();
     let mut all: BTreeMap<AppId, u32> = BTreeMap::new();
-    let (mut jobs, mut framework_tasks) = (BTreeSet::new(), 0);
+    let (mut jobs, mut every_node, mut framework_tasks) = (BTreeSet::new(), Vec::new(), 0);
     for task in to_move {
         let is_here = task.agent == agent.id;
         match &task.spec.workload {
+            Workload::App { app, .. } if state.is_on_every_node(task) => every_node.extend(is_here.then(|| app.to_string())),
             Workload::App { app, .. } => {
                 *all.entry(app.clone()).or_default() += 1;
                 if is_here {
@@ -156,6 +157,7 @@ pub(super) fn preview(
         node: agent.host.clone(),
         apps,
         more_apps,
+        every_node: every_node.into_iter().take(APPS_MAX).collect(),
         jobs: jobs.into_iter().collect(),
         framework_tasks,
         waits_for: state

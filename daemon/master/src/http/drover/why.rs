@@ -13,6 +13,7 @@ use crate::http::listing::count;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, NodeReason, NodeReasons, Subject, SubjectKind, TaskHealth, Waiting, Why, health_cause};
 use drover_core::app::{App, Failures};
+use drover_core::every_node;
 use drover_core::health::Verdict;
 use drover_core::ids::{AgentId, AppId, JobName, TaskId};
 use drover_core::job::{Cause, Job, Run, RunState};
@@ -38,6 +39,9 @@ const RECENT: Millis = Millis::from_secs(60);
 /// Most queued runs of a job that are explained. Each has reasons for all nodes, and a job may have a run for each node.
 const LAUNCHES_MAX: usize = 20;
 
+/// Most nodes that are named because they lack the instance of an app with `everyNode`.
+const LEFT_OUT_MAX: usize = 5;
+
 pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) -> Result<Why, ProblemResponse> {
     let missing = || ProblemResponse::not_found(format!("app {path}")).remedy("drover apps list");
     let id = AppId::parse(path).map_err(|_| missing())?;
@@ -57,20 +61,27 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
             format!("deployment {} has not reached this app yet: other apps must be up first", deployment.id)
         } else if let Some(unreachable) = unreachable_volume(state, state.tasks_of_app(&id)) {
             unreachable
+        } else if let Some(left_out) = left_out(state, app).filter(|_| up == 0 || state.deployments_of(&id).next().is_none()) {
+            left_out
+        } else if app.every_node && app.instances == 0 && running == 0 {
+            "it has everyNode, and no node that is not drained fits its constraints".to_owned()
         } else if let Some(launch) = &launch {
             let last_failure = last_failure(record).filter(|_| launch.entry.delayed_until.is_some());
             [Some(launch.explanation()), last_failure].into_iter().flatten().collect::<Vec<_>>().join("; ")
         } else if let Some((task, reasons)) = queue.kept_instance(state, &id) {
             let reasons = reasons.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
+            let (because, way_out) =
+                if app.every_node { ("", String::new()) } else { (", which has its volumes", format!(" {VOLUME_WAY_OUT}")) };
             format!(
-                "{} keeps running the old version, because the new one does not fit on {}, which has its volumes ({reasons}). \
-                 {VOLUME_WAY_OUT} `drover apps rollback {id}` undoes the change.",
+                "{} keeps running the old version, because the new one does not fit on {}{because} ({reasons}).{way_out} \
+                 `drover apps rollback {id}` undoes the change.",
                 task.id, task.host
             )
         } else if let Some(unhealthy) = unhealthy(state, app) {
             unhealthy
         } else if scaling::is_fully_up(state, &id, now) {
             let runs = match app.instances {
+                n if app.every_node => format!("it runs on every node that fits its constraints ({n})"),
                 0 => "it is scaled to 0 instances".to_owned(),
                 1 => "its instance runs".to_owned(),
                 n => format!("all {n} instances run"),
@@ -113,6 +124,14 @@ async fn with_progress(api: &Api, mut why: Why, task: Option<TaskId>, parameters
     why
 }
 
+/// The first nodes of an app with `everyNode` that cannot get its current version.
+fn left_out(state: &ClusterState, app: &App) -> Option<String> {
+    let mut nodes = every_node::left_out(state, app);
+    let named: Vec<String> = nodes.by_ref().take(LEFT_OUT_MAX).map(|node| format!("{node}. ")).collect();
+    let more = Some(nodes.count()).filter(|more| *more > 0).map(|more| format!("{more} more nodes lack it. "));
+    (!named.is_empty()).then(|| format!("{}{}It starts there as soon as it can.", named.concat(), more.unwrap_or_default()))
+}
+
 /// What one of these tasks waits for that holds a volume on a node that does not answer.
 fn unreachable_volume<'a>(state: &ClusterState, mut tasks: impl Iterator<Item = &'a Task>) -> Option<String> {
     let wait = tasks.find_map(|task| state.wait_of_unreachable(task))?;
@@ -124,6 +143,8 @@ fn stopping_or_unreachable(state: &ClusterState, app: &App) -> Option<String> {
     let is_awaited = |task: &&Task| task.kill.is_some() || task.unreachable_since.is_some();
     let task = state.tasks_of_app(&app.id).find(is_awaited).filter(|_| app.stops_first())?;
     Some(match task.kill {
+        Some(kill) if app.every_node => format!("{} on {} is being stopped: {}", task.id, task.host, kill.why),
+        None if app.every_node => format!("{} does not answer, and no other node takes over its instance", task.host),
         Some(_) => format!("{} on {} must stop before the next instance may write its data", task.id, task.host),
         None => format!("Its data is on {}, which does not answer. {DATA_WAY_OUT}", task.host),
     })

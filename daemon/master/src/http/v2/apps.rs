@@ -169,6 +169,11 @@ pub(super) fn scale_down(
     counts: &BTreeMap<AppId, u32>,
     kill_first: BTreeSet<TaskId>,
 ) -> HandlerResult {
+    if let Some(id) = counts.keys().find(|id| current(context, id).is_some_and(|app| app.every_node)) {
+        return Err(Error::BadRequest(format!(
+            "App '{id}' has everyNode, so it cannot be scaled: leave out scale, or change its constraints."
+        )));
+    }
     let smaller = |(id, count): (&AppId, &u32)| {
         let app = current(context, id)?;
         let smaller = app::App { instances: app.instances.saturating_sub(*count), ..app.clone() };

@@ -82,7 +82,9 @@ impl<'a> Effects<'a> {
                 up => format!("at least {up} stay up"),
             };
             effect.push(format!("{}, at most {at_once} at a time; {stays_up}", instances_are(replaced, "", "replaced")));
-            if app.stops_first() && !app.is_exclusive() {
+            if app.every_node {
+                effect.push("on each node, the instance stops before its replacement starts".to_owned());
+            } else if app.stops_first() && !app.is_exclusive() {
                 effect.push("an instance stops before its replacement starts, because a volume has one writer".to_owned());
             } else if app.is_exclusive() {
                 effect.push(format!(
@@ -105,6 +107,9 @@ impl<'a> Effects<'a> {
         match before {
             Some(_) if has > had => effect.push(instances_are(has - had, "more ", "started")),
             Some(_) if has < had => effect.push(instances_are(had - has, "", "ended")),
+            None if app.every_node => {
+                effect.push(format!("{}, one on each node that fits its constraints", instances_are(has, "", "started")))
+            }
             None if has > 0 => effect.push(instances_are(has, "", "started")),
             None => effect.push("no instance is started until it is scaled up".to_owned()),
             _ => {}
@@ -116,7 +121,7 @@ impl<'a> Effects<'a> {
         }
         if replaced > 0 || has > had {
             // If not all instances have to stay up, some are killed before their replacements start, which frees resources.
-            let without_instances = replaced > 0 && has <= had && limits.min_healthy < instances;
+            let without_instances = app.every_node || (replaced > 0 && has <= had && limits.min_healthy < instances);
             effect.extend(self.fits.of_app(self.state, app, without_instances).into_iter().flat_map(describe_nodes));
             // In the end it has its instances, and a replacement that starts first needs one more.
             let starts_first = replaced > 0 && has <= instances && limits.min_healthy >= has;

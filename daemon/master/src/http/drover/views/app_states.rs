@@ -7,6 +7,7 @@ use crate::http::tally::Tally;
 use crate::http::task_index::TaskIndex;
 use drover_api::drover::{AppCells, AppItem, AppState};
 use drover_core::deployment::{ActionKind, Deployment};
+use drover_core::every_node::{LeftOut, left_out};
 use drover_core::ids::{AgentId, AppId, DeploymentId};
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch};
 use drover_core::matcher::NoMatchReason;
@@ -74,11 +75,21 @@ impl<'a> AppStates<'a> {
         match () {
             () if wanted == 0 && tasks.is_empty() => AppState::Suspended,
             () if tasks.unhealthy > 0 || self.is_failing(record, waiting) => AppState::Failing,
+            () if let Some(node) = self.left_out(record) => match node.agent.is_up() {
+                true => AppState::Waiting,
+                false => AppState::Unreachable,
+            },
             () if waiting.is_some_and(is_waiting) => AppState::Waiting,
             () if tasks.unreachable > 0 && tasks.up() < wanted => AppState::Unreachable,
             () if self.state.deployments_of(&record.app.id).next().is_some() || !tasks.are_all(wanted) => AppState::Deploying,
             () => AppState::Healthy,
         }
+    }
+
+    /// The first node of an app with `everyNode` that a deployment has left out.
+    pub(super) fn left_out<'b>(&'b self, record: &'b AppRecord) -> Option<LeftOut<'b>> {
+        let is_deployed = record.app.every_node && self.state.deployments_of(&record.app.id).next().is_none();
+        is_deployed.then(|| left_out(self.state, &record.app).next()).flatten()
     }
 
     /// Whether the instances of an app fail repeatedly.
@@ -97,6 +108,7 @@ impl<'a> AppStates<'a> {
             reason: self.reason(row),
             since: self.since(row).map(Into::into),
             instances: app.instances,
+            every_node: app.every_node,
             running: tasks.running,
             up: tasks.up(),
             cells: self.cells(row),
@@ -148,6 +160,8 @@ impl<'a> AppStates<'a> {
                 None if tasks.failing > 0 => format!("{} of {} fail their health checks", tasks.failing, tasks.running),
                 None => in_short(record),
             }),
+            AppState::Suspended if record.app.every_node => Some("no node fits its constraints".to_owned()),
+            _ if let Some(node) = self.left_out(record) => Some(node.to_string()),
             AppState::Waiting => {
                 let reasons = self.no_match_reasons(&record.app.id);
                 ClosestMatch::new(self.state, &reasons).map(|closest| closest.summary())

@@ -285,6 +285,12 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
     let since = states.since(row).map(Into::into);
     match row.state {
         AppState::Failing => Some(failing_app(states, row)),
+        _ if let Some(node) = states.left_out(row.record) => Some(Warning {
+            because: Some(format!("{node}.")),
+            next: Some("It starts there as soon as it can.".to_owned()),
+            remedy: Some(format!("drover why {id}")),
+            ..build(Severity::Warning, format!("{id} is not on every node"))
+        }),
         AppState::Waiting => {
             let entry = row.waiting?;
             let reasons = states.no_match_reasons(&row.record.app.id);
@@ -313,6 +319,7 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
                 because: Some(format!("{} does not answer.", first.host)),
                 next: Some(match row.record.app.is_exclusive() {
                     _ if let Some(way_out) = states.state.wait_of_unreachable(first).as_ref().and_then(way_out_of) => way_out,
+                    _ if row.record.app.every_node => "No other node takes over the instance.".to_owned(),
                     true => format!("Its data is there. {DATA_WAY_OUT}"),
                     false => next_start(states.state, &[first], states.now),
                 }),
