@@ -1,5 +1,6 @@
 //! `drover apps`: reads and changes apps through Marathon's API, `/v2`.
 
+mod rebalance;
 mod view;
 
 use crate::apply::{ApplyOptions, Request, apply_documents};
@@ -86,6 +87,12 @@ Examples:
         #[command(flatten)]
         wait: WaitArgs,
     },
+    /// Move instances to other nodes, so that apps are spread evenly
+    #[command(after_help = "\
+Examples:
+  drover apps rebalance --dry-run     the plan for all apps
+  drover apps rebalance /shop/web")]
+    Rebalance(rebalance::RebalanceArgs),
     /// Scale an app to 0 and keep its definition
     #[command(after_help = "\
 Examples:
@@ -168,6 +175,7 @@ pub(crate) async fn run(context: &CommandContext, command: AppsCommand) -> Resul
             let request = context.client.call(routes::RestartApp::at(&id).with("force", force));
             change(context, request, vec![id], false, &wait).await
         }
+        AppsCommand::Rebalance(args) => rebalance::run(context, args).await,
         AppsCommand::Stop { app, force, wait } => {
             if let Some(group) = group_of(&app)? {
                 let ids: Vec<String> = apps_in(context, &group).await?.iter().map(id_of).collect();

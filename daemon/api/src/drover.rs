@@ -38,6 +38,7 @@ mod network;
 mod notification;
 mod notifier;
 mod plan;
+mod rebalance;
 mod repair;
 pub(crate) mod resource_limits;
 mod role;
@@ -80,6 +81,7 @@ pub use network::{Network, NetworkNode, NetworkPath, NetworkTest};
 pub use notification::{Notification, NotificationItem};
 pub use notifier::{DeliveryAttempt, NotifierDetail, NotifierItem, NotifierTest, Notifiers, WaitingNotice};
 pub use plan::{ChangeKind, FieldChange, Plan, PlannedChange, changed_fields};
+pub use rebalance::{InstanceMove, RebalancePlan, RebalanceRequest, RebalancedApp};
 pub use repair::{
     BackfillRequest, PlannedSlot, Repair, RepairCancelled, RepairKind, RepairPlan, RepairState, RerunRequest, SkipRequest,
     SkipResult,

@@ -255,6 +255,8 @@ table! {
         ] };
         /// An app with its instances and its rollout.
         ShowApp GET "/drover/v1/apps/{id+}" Read, (id) () => d::AppDetail;
+        /// Moves instances to other nodes, so that their apps are spread better.
+        Rebalance POST "/drover/v1/rebalance" WriteApps, () d::RebalanceRequest => d::RebalancePlan { is_body_optional: true };
         /// The tasks that run or may still run.
         ListTasks GET "/drover/v1/tasks" Read, () () => d::Tasks { kind: Kind::SharedList, query: &[
             many("app", "Only tasks of this app."),

@@ -64,6 +64,7 @@ mod placement;
 pub mod placement_preview;
 mod queue;
 mod quotas;
+pub mod rebalance;
 mod replacements;
 mod reported;
 pub mod resizes;

@@ -3,7 +3,8 @@
 //! point.
 //!
 //! Instances on a draining agent are replaced like those of an older version, within the limits of the same upgrade strategy. But
-//! they are only killed when their replacements have been launched, or will fit on another agent ([`Moves`]).
+//! they are only killed when their replacements have been launched, or will fit on another agent ([`Moves`]). The same holds for
+//! instances that are moved on request.
 
 use crate::app::{App, Backoff, Failures, KillSelection, Operator};
 use crate::deployment::{Action, ActionKind, Deployment};
@@ -16,7 +17,7 @@ use crate::sandbox;
 use crate::settling::{Settling, is_current, is_outdated};
 use crate::state::{AppRecord, ClusterState, Command};
 use crate::store_paths;
-use crate::task::TaskState;
+use crate::task::{Task, TaskState};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
 use std::cell::LazyCell;
 use std::cmp::Reverse;
@@ -98,6 +99,9 @@ pub struct Moves {
 
 /// Why instances on draining agents are killed.
 pub const DRAINED: &str = "its node is drained";
+
+/// Why instances are killed that are moved on request.
+pub const MOVED: &str = "it is moved to another node, to spread its app";
 
 /// Why instances of older configurations are killed.
 pub const REPLACED: &str = "a new version replaces it";
@@ -219,7 +223,7 @@ impl Scaling {
         running.order_by_key(|&instance| instances.kill_order(app, instance));
         killed.extend(running.into_iter().take(spare.max(replaceable_not_up).max(surplus)));
         let (drained, outdated): (Vec<Instance<'_>>, Vec<Instance<'_>>) =
-            killed.into_iter().partition(|instance| state.drain_of(instance.task()).is_some());
+            killed.into_iter().partition(|instance| state.is_leaving(instance.task()));
         // Their replacements may fit on no other agent, so they stay at least until these have been launched.
         let remaining = instances.new.len().min(desired) + instances.old.len() - outdated.len();
         let (replaced, unreplaced) = drained.split_at(remaining.saturating_sub(desired).min(drained.len()));
@@ -229,7 +233,7 @@ impl Scaling {
             self.outdated.insert(app.id.clone(), bound.iter().map(|instance| instance.id().clone()).collect());
         }
         self.commands.extend(outdated.into_iter().map(|instance| kill(instance, REPLACED, now)));
-        self.commands.extend(replaced.iter().map(|instance| kill_drained(instance.task().id.clone(), DRAINED, now)));
+        self.commands.extend(replaced.iter().map(|instance| kill_leaving(state, instance.task(), now)));
         let allows_additional = limits.max_capacity > desired;
         if allows_additional { Vec::new() } else { unreplaced.iter().map(|instance| instance.task().id.clone()).collect() }
     }
@@ -313,7 +317,7 @@ impl<'a> Instances<'a> {
             }
             if instance.is_being_killed() || is_killed_at_deadline(state, instance, now) {
                 *(if is_new { &mut grouped.new_killed } else { &mut grouped.old_killed }) += 1;
-                grouped.drained += usize::from(drain.is_some());
+                grouped.drained += usize::from(state.is_leaving(instance.task()));
                 continue;
             }
             if app.has_own_volumes() && instance.number().is_some_and(|number| number >= app.instances) {
@@ -500,6 +504,14 @@ fn kill(instance: Instance<'_>, why: &str, now: Timestamp) -> Command {
 /// The command that kills a task on a draining agent.
 pub fn kill_drained(task: TaskId, why: &str, now: Timestamp) -> Command {
     Command::KillDrained { task, why: why.to_owned(), at: now }
+}
+
+/// The command that kills an instance that [leaves its node](ClusterState::is_leaving).
+pub fn kill_leaving(state: &ClusterState, task: &Task, now: Timestamp) -> Command {
+    match state.drain_of(task) {
+        Some(_) => kill_drained(task.id.clone(), DRAINED, now),
+        None => kill(Instance::of(task), MOVED, now),
+    }
 }
 
 /// Whether [`draining`](crate::draining) kills the instance now, because the deadline of its agent's drain has passed.

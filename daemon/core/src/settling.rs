@@ -83,9 +83,9 @@ pub fn is_current(app: &App, instance: Instance<'_>) -> bool {
     instance.version().is_some_and(|version| version >= app.last_config_change_at)
 }
 
-/// Whether `instance` is to be replaced by another instance: it does not run the app's current configuration, or its agent is drained.
+/// Whether `instance` is to be replaced by another instance: it does not run the app's current configuration, or it leaves its node.
 pub fn is_outdated(state: &ClusterState, app: &App, instance: Instance<'_>) -> bool {
-    !is_current(app, instance) || state.drain_of(instance.task()).is_some()
+    !is_current(app, instance) || state.is_leaving(instance.task())
 }
 
 /// Number of instances with the app's current configuration that are up.

@@ -542,6 +542,9 @@ pub struct Task {
     /// Set once its node has restarted it while the masters were away.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarts: Option<Box<Restarts>>,
+    /// Whether a client has requested that an instance on another node replaces it.
+    #[serde(default, rename = "moving", skip_serializing_if = "std::ops::Not::not")]
+    pub is_moving: bool,
     /// The role of its app when it was launched, if the app has a role of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_role: Option<Role>,

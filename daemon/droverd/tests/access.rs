@@ -146,6 +146,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /drover/v1/status", "vdra"),
     ("GET /drover/v1/apps", "vdra"),
     ("GET /drover/v1/apps/**", "vdra"),
+    ("POST /drover/v1/rebalance", " dra"),
     ("GET /drover/v1/nodes", "vdra"),
     ("GET /drover/v1/tasks", "vdra"),
     ("GET /drover/v1/tasks/*", "vdra"),

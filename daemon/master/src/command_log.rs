@@ -85,7 +85,7 @@ impl CommandLog {
             Command::AdvanceDeployment { id, .. } | Command::CancelDeployment { id, .. } => {
                 log.deployment_id = Some(id.to_string());
             }
-            Command::ResetFailures { app, .. } => log.app_id = Some(app.to_string()),
+            Command::ResetFailures { app, .. } | Command::MoveInstances { app, .. } => log.app_id = Some(app.to_string()),
             Command::PutJob { job, .. } => log.job_id = Some(job.name.to_string()),
             Command::SetOwners { apps, jobs, .. } => {
                 if let (Some(app), 1, 0) = (apps.keys().next(), apps.len(), jobs.len()) {
@@ -204,6 +204,8 @@ fn describe(command: &Command) -> String {
         Command::KillTask { task, why, .. }
         | Command::KillUnhealthy { task, why, .. }
         | Command::KillDrained { task, why, .. } => format!("kill {task}: {why}"),
+        Command::MoveInstances { app, tasks, .. } if tasks.is_empty() => format!("cancel the moves of {app}"),
+        Command::MoveInstances { app, tasks, .. } => format!("move instances of {app} to other nodes: {}", tasks.len()),
         Command::ExpungeTask { task, message, .. } => format!("expunge {task}: {message}"),
         Command::MarkAgentUnreachable { agent, .. } => format!("agent {agent} is unreachable"),
         Command::MarkAgentAbsent { agent, absence: Some(absence), .. } => {

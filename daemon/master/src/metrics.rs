@@ -147,6 +147,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::AdvanceDeployment { .. } => "advance-deployment",
         Command::CancelDeployment { .. } => "cancel-deployment",
         Command::ResetFailures { .. } => "reset-failures",
+        Command::MoveInstances { .. } => "move-instances",
         Command::LaunchTask { .. } => "launch-task",
         Command::LaunchGroup { .. } => "launch-group",
         Command::ResizeTask { .. } => "resize-task",

@@ -13,12 +13,13 @@ use super::quotas::Quotas;
 use super::timers::Timers;
 use crate::agent::Reachability;
 use crate::draining;
+use crate::framework::Launch;
 use crate::ids::{AgentId, AppId, JobName};
 use crate::ordered::Collect;
 use crate::quota::unreserved_part;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::Scalars;
-use crate::scaling::{DRAINED, Moves, ReplacementLimits, kill_drained};
+use crate::scaling::{Moves, ReplacementLimits, kill_drained, kill_leaving};
 use crate::settling::Settling;
 use crate::state::{AppRecord, ClusterState, Command};
 use crate::task::{Task, Workload};
@@ -146,7 +147,8 @@ impl Drains {
             let fitting = place_replacements(state, &mut capacities, quotas, app, &released, ports, now);
             // It may only not fit because of the quotas, or of the replacements above, and these may be launched elsewhere.
             pending.fit_nowhere = fitting == 0 && place(state, &mut free.clone(), app, 1, ports, now) == 0;
-            commands.extend(instances.iter().take(fitting).map(|task| kill_drained(task.clone(), DRAINED, now)));
+            let killed = instances.iter().take(fitting).filter_map(|id| state.tasks.get(id));
+            commands.extend(killed.map(|task| kill_leaving(state, task, now)));
         }
         commands
     }
@@ -291,6 +293,24 @@ fn place_replacements(
     placed
 }
 
+/// Places the replacement of an instance that leaves its node, if it fits and the quotas allow it. `id`: unique text for its id.
+pub(super) fn place_replacement(
+    state: &ClusterState,
+    capacities: &mut AgentCapacities,
+    quotas: &Quotas,
+    old: &Task,
+    id: &str,
+    now: Timestamp,
+) -> Option<Launch> {
+    let app = &state.apps.get(old.spec.workload.name())?.app;
+    let mut request = request(state, capacities, &app.id, 1, &Arc::default(), now)?;
+    let stops_first = ReplacementLimits::of(app).max_capacity <= app.instances as usize;
+    let released = if stops_first { unreserved_part(&old.allocation.scalars) } else { Scalars::ZERO };
+    let allowance = quotas.allowance_without(&request.role, &released, &capacities.unreserved());
+    request.uses_unreserved = allowance.allows(&request.requirements.scalars);
+    request.launch(capacities, &mut || id.to_owned())
+}
+
 /// Whether one more instance of an app may fit on one of these agents.
 fn fits_on_one(
     state: &ClusterState,
@@ -318,7 +338,7 @@ fn request<'a>(
     // Instances do not move without their data.
     let definition = state.apps.get(app).map(|record| &record.app).filter(|app| !app.stays_on_its_nodes())?;
     let stops_first = ReplacementLimits::of(definition).max_capacity <= definition.instances as usize;
-    let is_gone = |task: &Task| stops_first && (task.kill.is_some() || state.drain_of(task).is_some());
+    let is_gone = |task: &Task| stops_first && (task.kill.is_some() || state.is_leaving(task));
     let key = LaunchKey::App(app.clone());
     let failures_by_agent = recent_failures(state, &key, now);
     LaunchRequest::new(state, capacities, &key, count, released_ports, failures_by_agent, is_gone)

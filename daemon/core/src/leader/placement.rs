@@ -77,9 +77,9 @@ impl Search {
     }
 }
 
-/// Whether `CLUSTER` and `GROUP_BY` count this instance. One on a draining agent is replaced.
+/// Whether `CLUSTER` and `GROUP_BY` count this instance. One that leaves its node is replaced.
 pub(super) fn stays(state: &ClusterState, task: &Task) -> bool {
-    task.is_active() && state.drain_of(task).is_none()
+    task.is_active() && !state.is_leaving(task)
 }
 
 /// Corrects what the matcher concludes from one agent alone. An agent without a subnet gets none if the range is full.

@@ -196,6 +196,7 @@ fn every_reason_is_told_at_once() {
         data_nodes: None,
         volumes: None,
         node: None,
+        every_node: false,
     };
     let words: Vec<String> = no_match_reasons(&needs, &TaskCounts::default(), &node, &node.info.resources, 0)
         .iter()

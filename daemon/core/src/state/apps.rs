@@ -71,6 +71,14 @@ impl ClusterState {
                     events.push(EventKind::AppRemoved(change.id.clone()));
                 }
                 Some((app, bytes)) => {
+                    // The moves were planned for the configuration before.
+                    if self
+                        .apps
+                        .get(&app.id)
+                        .is_some_and(|record| record.app.last_config_change_at != app.last_config_change_at)
+                    {
+                        self.cancel_moves(&app.id);
+                    }
                     self.move_instances_to(app);
                     self.reassign_for_backoff(app);
                     let mut record = AppRecord::redefined(self.apps.get(&change.id), app);

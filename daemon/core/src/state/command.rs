@@ -88,6 +88,8 @@ pub enum Command {
     CancelDeployment { id: DeploymentId, at: Timestamp },
     /// Resets the back-off of an app.
     ResetFailures { app: AppId, at: Timestamp },
+    /// Replaces instances of an app by others on other nodes. Without `tasks`, it cancels the moves of the app.
+    MoveInstances { app: AppId, tasks: Vec<TaskId>, at: Timestamp },
     /// Launches a task on an agent.
     LaunchTask { launch: Box<Launch>, at: Timestamp },
     /// Launches the tasks of a group on one agent, all or none. Before them their executor, if it is new.
@@ -286,6 +288,7 @@ impl Command {
             | Self::AdvanceDeployment { at, .. }
             | Self::CancelDeployment { at, .. }
             | Self::ResetFailures { at, .. }
+            | Self::MoveInstances { at, .. }
             | Self::LaunchTask { at, .. }
             | Self::LaunchGroup { at, .. }
             | Self::ResizeTask { at, .. }

@@ -74,6 +74,7 @@ impl Command {
                 launches.iter().for_each(|launch| add_launch(launch, used));
             }
             Self::ResizeTask { .. } => used.add(Feature::Resizes),
+            Self::MoveInstances { .. } => used.add(Feature::Rebalancing),
             Self::KillUnhealthy { .. } => used.add(Feature::HealthChecks),
             Self::RecordStatus { status, .. } => {
                 used.add_if(!status.health.is_empty(), Feature::HealthChecks);

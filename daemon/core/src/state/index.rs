@@ -33,7 +33,7 @@ pub(super) struct Index {
     pub(super) free: OrdMap<AgentId, Arc<Pools>>,
     /// Tasks by app, for all its versions.
     pub(super) by_app: TasksBy<AppId>,
-    /// Active instances by app, without those on draining agents.
+    /// Active instances by app, without those on draining agents and those that are moved.
     active: Table<AppId, ActiveInstances>,
     /// Tasks by job.
     pub(super) by_job: TasksBy<JobName>,
@@ -156,7 +156,7 @@ impl Index {
     pub(super) fn update_active(&mut self, task: &Task) {
         let Workload::App { app, .. } = &task.spec.workload else { return };
         let instance = Instance::of(task);
-        if instance.is_active() && !self.draining.contains(instance.agent()) {
+        if instance.is_active() && !task.is_moving && !self.draining.contains(instance.agent()) {
             let instances =
                 self.active.get_or_insert_with(app.clone(), ActiveInstances::default).entry(instance.version()).or_default();
             instances.insert((instance.agent().clone(), instance.id().clone()));

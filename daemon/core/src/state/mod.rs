@@ -20,6 +20,7 @@ mod frameworks;
 mod history;
 mod index;
 mod jobs;
+mod moves;
 mod network;
 mod notices;
 mod notifiers;
@@ -390,6 +391,7 @@ impl ClusterState {
             Command::AdvanceDeployment { id, from_step, at: _ } => self.advance_deployment(id, *from_step, events),
             Command::CancelDeployment { id, at: _ } => self.cancel_deployment(id, events),
             Command::ResetFailures { app, at: _ } => self.reset_failures(app),
+            Command::MoveInstances { app, tasks, at: _ } => self.move_instances(app, tasks),
             Command::LaunchTask { launch, at } => self.launch_task(launch, None, *at, events),
             Command::LaunchGroup { group, launches, at } => self.launch_group(group, launches, *at, events),
             Command::ResizeTask { task, version, allocation, at: _ } => self.resize_task(task, *version, allocation, events),

@@ -100,6 +100,7 @@ impl ClusterState {
             | Command::CancelDeployment { .. }
             | Command::ResetFailures { .. }
             | Command::ResizeTask { .. }
+            | Command::MoveInstances { .. }
             | Command::KillTask { .. }
             | Command::KillUnhealthy { .. }
             | Command::KillDrained { .. }

@@ -81,6 +81,7 @@ impl ClusterState {
             exit: None,
             moved_to_version: None,
             restarts: None,
+            is_moving: false,
             app_role,
             group: group.cloned().map(Box::new),
             health: Health::default(),

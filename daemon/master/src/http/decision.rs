@@ -235,6 +235,7 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::AdvanceDeployment { .. }
         | Command::CancelDeployment { .. }
         | Command::ResetFailures { .. }
+        | Command::MoveInstances { .. }
         | Command::LaunchTask { .. }
         | Command::LaunchGroup { .. }
         | Command::KillTask { .. }
@@ -294,6 +295,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::PutContents { .. }
         | Command::AdvanceDeployment { .. }
         | Command::ResetFailures { .. }
+        | Command::MoveInstances { .. }
         | Command::LaunchTask { .. }
         | Command::LaunchGroup { .. }
         | Command::KillUnhealthy { .. }

@@ -16,6 +16,7 @@ mod notifiers;
 mod operations;
 mod plan;
 mod principals;
+mod rebalance;
 mod repairs;
 mod roles;
 mod router;

@@ -164,7 +164,9 @@ fn last_failure(record: &AppRecord) -> Option<String> {
 /// What happens to an app without a problem, of which `up` instances are up.
 fn in_progress(state: &ClusterState, app: &App, up: u32) -> String {
     let stopping = count(state.instances_of_app(&app.id).filter(|instance| instance.is_being_killed()));
+    let moving = count(state.tasks_of_app(&app.id).filter(|task| task.is_moving));
     let (number, what) = match app.instances.saturating_sub(up) {
+        0 if stopping == 0 && moving > 0 => (moving, "moved to another node"),
         0 => (stopping.max(1), "stopped"),
         missing => (missing, "started"),
     };
@@ -287,6 +289,9 @@ pub(super) async fn task(api: &Api, id: &str, parameters: &[(String, String)]) -
         }
         if let Some(cause) = health_cause(task) {
             summary = format!("{summary}; its checks say {}: {cause}", TaskHealth::of(task).label());
+        }
+        if task.is_moving && task.kill.is_none() {
+            summary = format!("{summary}; an instance on another node is about to replace it");
         }
         if let Some(kill) = &task.kill {
             summary = format!("{summary}; it is being ended: {}", kill.why);

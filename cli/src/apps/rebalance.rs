@@ -1,0 +1,114 @@
+//! `drover apps rebalance`: shows which instances move to other nodes, and waits until they have.
+
+use crate::context::CommandContext;
+use crate::exit::{Exit, Failure};
+use crate::names::{self, short_task};
+use crate::screen::{Color, Style};
+use crate::text;
+use crate::wait::WaitArgs;
+use drover_api::drover::{RebalancePlan, RebalanceRequest, RebalancedApp};
+use drover_api::routes;
+use serde_json::json;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Interval between two reads of the apps.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct RebalanceArgs {
+    /// Their ids [default: all apps that you may change]
+    #[arg(value_name = "APP")]
+    apps: Vec<String>,
+    /// Only show the plan
+    #[arg(long)]
+    dry_run: bool,
+    /// Cancel moves that are in progress
+    #[arg(long, conflicts_with = "dry_run")]
+    cancel: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
+}
+
+pub(super) async fn run(context: &CommandContext, args: RebalanceArgs) -> Result<Exit, Failure> {
+    let mut request = RebalanceRequest { apps: Vec::new(), dry_run: args.dry_run, cancel: args.cancel };
+    for app in &args.apps {
+        request.apps.push(names::exact_app(&context.client, app).await?);
+    }
+    let plan = send(context, &request).await?;
+    let is_changed = |app: &&RebalancedApp| if args.cancel { app.moving > 0 } else { !app.moves.is_empty() };
+    let changed: Vec<String> = plan.apps.iter().filter(is_changed).map(|app| app.app.clone()).collect();
+    let screen = &context.screen;
+    screen.object(&json!(plan), &changed.join("\n"), || match args.cancel {
+        true if changed.is_empty() => "no instance is being moved\n".to_owned(),
+        true => changed.iter().map(|app| format!("{app}: its moves are cancelled\n")).collect(),
+        false => describe(&plan, screen.out),
+    })?;
+    if changed.is_empty() || args.dry_run || args.cancel || args.wait.no_block {
+        return Ok(Exit::Ok);
+    }
+    let started = Instant::now();
+    let mut pending = changed;
+    let waited = tokio::select! {
+        waited = tokio::time::timeout(args.wait.timeout, wait_until_moved(context, &mut pending)) => waited,
+        _ = tokio::signal::ctrl_c() => {
+            screen.notice(&screen.err.paint(Color::Bold, "detached; the moves continue in the cluster"));
+            return Err(Failure::new(Exit::Detached, ""));
+        }
+    };
+    let elapsed = text::span(text::millis(started.elapsed()));
+    let Ok(moved) = waited else {
+        let first = pending.first().cloned().unwrap_or_default();
+        let failure = Failure::new(Exit::TimedOut, format!("instances of {first} have not moved after {elapsed}"));
+        let failure = failure.because("the moves continue, unless you cancel them with `drover apps rebalance --cancel`");
+        return Err(failure.remedy(format!("drover why {first}")));
+    };
+    moved?;
+    screen.notice(&format!("moved after {elapsed}"));
+    Ok(Exit::Ok)
+}
+
+async fn send(context: &CommandContext, request: &RebalanceRequest) -> Result<RebalancePlan, Failure> {
+    context.client.send(routes::Rebalance::at(), request).await?.decode()
+}
+
+/// Removes each app from `pending` that has no move left and all its instances up.
+async fn wait_until_moved(context: &CommandContext, pending: &mut Vec<String>) -> Result<(), Failure> {
+    while let Some(app) = pending.first() {
+        match has_moved(context, app).await {
+            Ok(true) => _ = pending.remove(0),
+            // Another master will lead soon.
+            Err(failure) if !failure.is_transient() => return Err(failure),
+            Ok(false) | Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
+        }
+    }
+    Ok(())
+}
+
+async fn has_moved(context: &CommandContext, id: &str) -> Result<bool, Failure> {
+    // This counts the moves that are left, and plans nothing.
+    let plan = send(context, &RebalanceRequest { apps: vec![id.to_owned()], dry_run: true, cancel: true }).await?;
+    if plan.apps.iter().any(|app| app.moving > 0) {
+        return Ok(false);
+    }
+    let app = context.client.read(routes::ShowApp::at(id)).await?.app;
+    Ok(app.up >= app.instances)
+}
+
+fn describe(plan: &RebalancePlan, style: Style) -> String {
+    let mut out = String::new();
+    for RebalancedApp { app, moves, minimum, because, .. } in &plan.apps {
+        let moved = text::count(moves.len() as u64, "move");
+        out += &match because {
+            Some(because) => format!("{app}: no move; {because}\n"),
+            None => format!("{app}: {moved}, with at least {} up\n", text::count(u64::from(*minimum), "instance")),
+        };
+        out.extend(moves.iter().map(|one| format!("  {}  {}{}{}\n", short_task(&one.task), one.from, style.arrow(), one.to)));
+    }
+    if plan.partial {
+        out += "the plan has reached its limit; repeat the command after these moves\n";
+    } else if plan.apps.is_empty() {
+        out += "nothing to move: all apps are spread as evenly as their constraints and the free resources allow\n";
+    }
+    out
+}
