@@ -11,8 +11,10 @@ use drover_api::drover::{CordonState, DrainPreview, Node, NodeRemoval, NodeState
 use drover_api::routes::{self, Call, Target};
 use jiff::Timestamp;
 use serde_json::json;
+use upgrade::UpgradeArgs;
 
 mod drain;
+mod upgrade;
 
 /// The cgroup controllers that enforce the limits of tasks.
 const CONTROLLERS: [&str; 3] = ["cpu", "memory", "pids"];
@@ -71,6 +73,17 @@ Examples:
         #[arg(required = true, value_name = "NODE")]
         nodes: Vec<String>,
     },
+    /// Drain, upgrade and reboot nodes in waves, with the command that each has in [agent.upgrade]
+    #[command(after_help = "\
+Examples:
+  drover nodes upgrade                                      all nodes, one at a time
+  drover nodes upgrade n07 n08 --parallel 2 --reboot always
+  drover nodes upgrade --closure n07=$(readlink -f result)  a NixOS node
+  drover nodes upgrade --status
+
+The masters carry it out, so it continues without this command, and with another leader. They upgrade one master at a time and the leader
+last, wait for healthy apps after each wave, and stop at the first failure.")]
+    Upgrade(UpgradeArgs),
     /// Remove a node permanently, because it is lost or was reinstalled
     #[command(
         visible_alias = "rm",
@@ -113,6 +126,7 @@ pub(crate) async fn run(context: &CommandContext, command: NodesCommand) -> Resu
         NodesCommand::Cordon { nodes } => change(context, &nodes, routes::CordonNode::at, "is cordoned").await,
         NodesCommand::Drain(args) => drain::run(context, args).await,
         NodesCommand::Resume { nodes } => change(context, &nodes, routes::ResumeNode::at, "can run tasks again").await,
+        NodesCommand::Upgrade(args) => upgrade::run(context, args).await,
         NodesCommand::Remove { node, force, yes } => remove(context, &node, force, yes).await,
         NodesCommand::Join(args) => join::join(context, args).await,
     }

@@ -3,6 +3,7 @@
 use crate::downloads::DownloadsConfig;
 use crate::images::ImagesConfig;
 use crate::network::NetworkConfig;
+use crate::upgrade::UpgradeConfig;
 use drover_core::agent::TASKS_MAX;
 use drover_core::device::NodeDevice;
 use drover_core::ids::Role;
@@ -45,6 +46,8 @@ pub struct AgentConfig {
     pub network: NetworkConfig,
     /// The limits and the proxy for the downloads of tasks.
     pub downloads: DownloadsConfig,
+    /// How the machine upgrades itself.
+    pub upgrade: UpgradeConfig,
     /// How long tasks count as running after the agent was stopped. They are replaced after that.
     pub absence: Millis,
     /// Address of the metrics listener.
@@ -133,6 +136,7 @@ impl AgentConfig {
             images: Some(ImagesConfig::default()),
             network: NetworkConfig::default(),
             downloads: DownloadsConfig::default(),
+            upgrade: UpgradeConfig::default(),
             absence: Millis::from_secs(600),
             metrics_listen: MetricsListen::Default(SocketAddr::from(([127, 0, 0, 1], 7072))),
             // The port of the masters, so that clients find the API at the same address on every machine.

@@ -31,6 +31,7 @@ use crate::prober::Prober;
 use crate::queries::NodeQueries;
 use crate::session::{FromLeader, SessionHandles};
 use crate::store::Store;
+use crate::upgrade::Upgrader;
 use crate::usage::UsageMeter;
 use crate::volumes::Volumes;
 use anyhow::Context;
@@ -147,7 +148,8 @@ impl Driver {
         let journal = JournalHealth::start(&config.data_dir.join("agent"));
         let logs = Logs::new(info.host.clone(), session.streams.clone(), config.limits.log_streams, journal);
         let tree = Tree::find();
-        let queries = NodeQueries::new(session.streams.clone(), tree.clone(), &facts, images, network.clone());
+        let upgrader = Upgrader::new(config.upgrade.clone(), &config.data_dir.join("agent"));
+        let queries = NodeQueries::new(session.streams.clone(), tree.clone(), &facts, images, network.clone(), upgrader);
         let manager = manager_cgroup(facts.manager).map(|path| format!("/{}", path.display())).unwrap_or_default();
         let usage = UsageMeter::new(tree, config.limits.usage_interval, manager, &facts.task_slice);
         let forks = facts

@@ -35,6 +35,7 @@
 //! * `queries` answers the leader's queries about a task's unit from systemd and `/proc`, 16 at a time. Simultaneous
 //!   queries about one task share a response.
 //! * `files` reads the sandboxes of tasks for the leader's queries, on at most 4 blocking threads.
+//! * `upgrade` starts the unit that upgrades the machine, and reboots it. It carries out one order of the leader at a time.
 //! * `journal_health` checks that the journal can be read, on a blocking thread.
 //! * A log stream (`logs`) is a blocking reader and a sender, at most 64. All of them share one connection to the
 //!   leader (`streams`).
@@ -82,6 +83,7 @@ mod store;
 mod streams;
 mod task_credentials;
 mod transfers;
+mod upgrade;
 mod usage;
 mod volumes;
 
@@ -105,6 +107,7 @@ pub use services_file::ServicesReader;
 #[doc(hidden)]
 pub use simulated::{SimulationTotals, simulate};
 pub use transfers::TransferJob;
+pub use upgrade::UpgradeConfig;
 pub use volumes::{TreeEntry, VOLUME_SUFFIXES, VolumeOrder, VolumeUser, walk_tree};
 
 use anyhow::Context;
@@ -204,7 +207,7 @@ pub fn run(
         let of_edge = nodes.clone().filter(|_| is_edge);
         let network = network::Network::start(&config.network, id.clone(), &facts, nodes.clone());
         let address = address::follow(config.address, masters, learned.subscribe(), nodes, stop_helpers.clone()).await;
-        let info = AgentInfo {
+        let mut info = AgentInfo {
             id,
             host: config.name.clone(),
             boot_id: facts::boot_id().context("cannot read the boot id of the kernel")?,
@@ -230,6 +233,7 @@ pub fn run(
             abilities: Ability::names_of_this_release(),
             network: network.report(),
         };
+        info.abilities.extend(config.upgrade.abilities());
         // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
         let span = info_span!("agent", agent_id = %info.id);
         let known = ledger.1.tasks.len();

@@ -8,6 +8,7 @@ use crate::images::Images;
 use crate::network::Network;
 use crate::streams::StreamOpener;
 use crate::transfers::Transfers;
+use crate::upgrade::Upgrader;
 use crate::usage::UsageMeter;
 use crate::volumes::Volumes;
 use drover_api::agent::{FileError, NodeQuery, NodeReply};
@@ -48,6 +49,7 @@ pub(crate) struct NodeQueries {
     /// `None` on a node that runs no images.
     images: Option<Images>,
     network: Network,
+    upgrader: Upgrader,
     /// The newest connection.
     systemd: Option<Systemd>,
 }
@@ -73,9 +75,10 @@ impl NodeQueries {
         facts: &NodeFacts,
         images: Option<Images>,
         network: Network,
+        upgrader: Upgrader,
     ) -> Self {
         let (files, transfers) = (Files::new(&facts.state_root), Transfers::new(opener.clone(), tree.clone(), facts));
-        Self { opener, tree, lookups: Lookups::default(), files, transfers, images, network, systemd: None }
+        Self { opener, tree, lookups: Lookups::default(), files, transfers, images, network, upgrader, systemd: None }
     }
 
     /// Uses this connection for all further queries.
@@ -122,6 +125,9 @@ impl NodeQueries {
             NodeQuery::PruneImages { id } => self.images.as_ref().map_or_else(no_images, |images| images.request_prune(&id)),
             NodeQuery::ImageOperation { id } => self.images.as_ref().map_or_else(no_images, |images| images.operation(&id)),
             NodeQuery::DeleteVolume { .. } => failed("it has not read its units yet"),
+            NodeQuery::Upgrade { order } => {
+                return send(self.opener.clone(), name, self.upgrader.clone().reply(order, self.systemd.clone()).boxed());
+            }
             NodeQuery::PullProgress { task } => Images::progress(&task, ledger),
             NodeQuery::Transfer(transfer) => return self.transfers.start(name, transfer, ledger, self.systemd.clone()),
             NodeQuery::ProbeNetwork { routers } => {

@@ -48,6 +48,7 @@ mod services;
 mod session;
 mod task;
 mod timeline;
+mod upgrade;
 mod usage;
 mod volume;
 mod warning;
@@ -99,6 +100,7 @@ pub use task::{
     termination_message,
 };
 pub use timeline::{Slot, Timeline};
+pub use upgrade::{REBOOTS, Upgrade, UpgradeCancellation, UpgradeRequest, UpgradeStatus, UpgradedNode};
 pub use usage::{Amounts, Pressure, UsageHistory, UsageSeries, Use};
 pub use volume::{
     ARCHIVE_START_BYTES, CONSISTENCY_HEADER, MoveRequest, TAR, Volume, VolumeDetail, VolumeState, VolumeTransfer, Volumes,

@@ -408,6 +408,12 @@ table! {
         DrainNode POST "/drover/v1/nodes/{id}/drain" WriteCluster, (id) d::DrainRequest => d::Nodes { is_body_optional: true };
         /// Launches tasks on a node again.
         ResumeNode POST "/drover/v1/nodes/{id}/resume" WriteCluster, (id) () => d::Nodes;
+        /// The upgrade of nodes that is in progress, or the last one.
+        ShowUpgrade GET "/drover/v1/upgrade" ReadCluster, () () => d::UpgradeStatus;
+        /// Drains, upgrades and reboots nodes in waves.
+        StartUpgrade POST "/drover/v1/upgrade" WriteCluster, () d::UpgradeRequest => d::UpgradeStatus;
+        /// Stops the upgrade of nodes.
+        CancelUpgrade POST "/drover/v1/upgrade/cancel" WriteCluster, () d::UpgradeCancellation => d::UpgradeStatus { is_body_optional: true };
         /// The images on a node.
         ListImages GET "/drover/v1/nodes/{id}/images" Read, (id) () => d::Images;
         /// Starts to pull an image on a node.

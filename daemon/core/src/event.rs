@@ -104,6 +104,15 @@ pub enum EventKind {
         /// `None`: tasks can be launched on it again.
         cordon: Option<Box<Cordon>>,
     },
+    /// The state of the upgrade of nodes has changed, or one of its nodes has reached another step.
+    UpgradeChanged {
+        /// The host name of the node. `None`: the whole upgrade.
+        host: Option<String>,
+        /// The step of the node, or the [state](crate::node_upgrade::Upgrade::label) of the upgrade.
+        state: String,
+        /// The reason of a failure.
+        message: String,
+    },
     /// The settings of the cluster network have changed, or a node's subnet, key, endpoint or problem.
     NetworkChanged {
         /// The agent and its host name. `None`: the settings. Each agent that loses its subnet with them has an event too.

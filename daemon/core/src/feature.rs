@@ -58,6 +58,8 @@ pub enum Feature {
     Quotas,
     /// Cordons and drains.
     Drains,
+    /// Upgrades of nodes in waves.
+    NodeUpgrades,
     /// Dynamic reservations and persistent volumes.
     Reservations,
     /// Executors of frameworks.
@@ -147,6 +149,7 @@ impl Feature {
             TaskGroups | ResourceRoles => 9,
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
+            NodeUpgrades => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
             Resizes | Restarts => 12,
             EveryNode | Rebalancing => 12,

@@ -71,6 +71,7 @@ pub mod resizes;
 pub mod session;
 mod subnets;
 mod timers;
+pub mod upgrades;
 
 #[cfg(test)]
 mod tests;

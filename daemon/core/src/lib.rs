@@ -35,6 +35,7 @@ pub mod job_policies;
 mod job_slots;
 pub mod join_token;
 pub mod network;
+pub mod node_upgrade;
 pub mod notice;
 pub mod notifier;
 pub mod ownership;

@@ -89,6 +89,8 @@ pub enum Cause {
     Lost,
     /// A lost node has connected again.
     Back,
+    /// The upgrade of a node has failed.
+    UpgradeFailed,
     /// A run was launched. Only for pings.
     Started,
     /// A run has succeeded. Only for pings.
@@ -206,6 +208,7 @@ impl Notice {
             Cause::Renewed => "has a new certificate",
             Cause::Lost => "is lost",
             Cause::Back => "is back",
+            Cause::UpgradeFailed => "has failed its upgrade",
             Cause::Started => "started",
             Cause::Succeeded => "succeeded",
             Cause::Test => return "this is a test".to_owned(),
@@ -256,6 +259,7 @@ impl Cause {
             Self::Renewed => "renewed",
             Self::Lost => "lost",
             Self::Back => "back",
+            Self::UpgradeFailed => "upgrade_failed",
             Self::Started => "started",
             Self::Succeeded => "succeeded",
             Self::Test => "test",
@@ -264,7 +268,17 @@ impl Cause {
 
     /// Whether an operator should act.
     pub fn is_problem(self) -> bool {
-        matches!(self, Self::Failed | Self::Late | Self::Skipped | Self::Down | Self::RolledBack | Self::Expiring | Self::Lost)
+        matches!(
+            self,
+            Self::Failed
+                | Self::Late
+                | Self::Skipped
+                | Self::Down
+                | Self::RolledBack
+                | Self::Expiring
+                | Self::Lost
+                | Self::UpgradeFailed
+        )
     }
 }
 

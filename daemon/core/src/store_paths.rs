@@ -60,6 +60,11 @@ pub fn in_text(text: &str) -> impl Iterator<Item = StorePath> {
     })
 }
 
+/// Whether a text is one store path, and nothing else.
+pub fn is_whole_path(text: &str) -> bool {
+    in_text(text).next().is_some_and(|path| path.to_string() == text)
+}
+
 fn is_of_a_name(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"+-._?=".contains(&byte)
 }

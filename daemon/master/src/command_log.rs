@@ -124,6 +124,7 @@ impl CommandLog {
             | Command::SetQuotas { .. }
             | Command::SetNetwork { .. }
             | Command::ChangeCertificates { .. }
+            | Command::ChangeUpgrade { .. }
             | Command::SetBounds { .. }
             | Command::RaiseVersion { .. }
             | Command::RevokeNode { .. }
@@ -282,6 +283,7 @@ fn describe(command: &Command) -> String {
         Command::SetNetwork { settings, .. } => format!("the cluster network has {settings}"),
         Command::AssignSubnet { subnet, .. } => format!("the node gets the subnet {subnet}"),
         Command::ChangeCertificates { change, .. } => change.to_string(),
+        Command::ChangeUpgrade { change, .. } => change.to_string(),
         Command::SetBounds { bounds, .. } => format!("{bounds:?}"),
         Command::RaiseVersion { to, .. } => format!("the cluster is at version {}", to.0),
         Command::Atomic(commands) => format!("{} commands, all or none", commands.len()),

@@ -35,6 +35,7 @@ mod http;
 mod leader_loop;
 mod membership_status;
 mod metrics;
+mod node_upgrades;
 mod scrape;
 mod secret_keys;
 mod services;

@@ -147,6 +147,7 @@ async fn serve(
         Box::pin(async move { api.task_index.remove_unused().await })
     });
     until_stop(Box::pin(Arc::clone(&api.volume_transfers).run()));
+    until_stop(Box::pin(Arc::clone(&api.node_upgrades).run()));
     until_stop(Box::pin(Arc::clone(&api.acme).run()));
     until_stop({
         let keys = Arc::clone(&api.secret_keys);

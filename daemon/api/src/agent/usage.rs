@@ -5,6 +5,7 @@ use super::transfers::NodeTransfer;
 use crate::drover::{ImageOperation, Images, Pressure, PullProgress, TaskProcess, TaskUnit, UsageSeries, Use};
 use crate::exec::NodeExec;
 use drover_core::ids::{TaskId, VolumeId};
+use drover_core::node_upgrade::{UpgradeOrder, UpgradeReport};
 use drover_core::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::net::Ipv4Addr;
@@ -154,6 +155,11 @@ pub enum NodeQuery {
         /// The volume.
         volume: VolumeId,
     },
+    /// Upgrades or reboots the machine, if its configuration allows that. The reply does not wait for the end.
+    Upgrade {
+        /// The order.
+        order: UpgradeOrder,
+    },
     /// How far the pull is that a task waits for.
     PullProgress {
         /// Task id.
@@ -227,6 +233,11 @@ pub enum NodeReply {
     },
     /// The node has nothing of the volume.
     VolumeDeleted,
+    /// How far the upgrade of the machine is.
+    Upgrade {
+        /// The report.
+        report: UpgradeReport,
+    },
     /// How far a pull is.
     PullProgress {
         /// `None` unless its download has begun.

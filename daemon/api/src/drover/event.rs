@@ -78,6 +78,7 @@ pub enum EventType {
     HealthChanged,
     NodeChanged,
     CordonChanged,
+    UpgradeChanged,
     VolumeChanged,
     JobChanged,
     JobRemoved,
@@ -100,7 +101,7 @@ pub enum EventType {
 
 impl EventType {
     /// All types that this release sends.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 26] = [
         Self::AppChanged,
         Self::AppRemoved,
         Self::DeploymentStarted,
@@ -111,6 +112,7 @@ impl EventType {
         Self::HealthChanged,
         Self::NodeChanged,
         Self::CordonChanged,
+        Self::UpgradeChanged,
         Self::VolumeChanged,
         Self::JobChanged,
         Self::JobRemoved,
@@ -141,6 +143,7 @@ impl EventType {
             Self::HealthChanged => "health-changed",
             Self::NodeChanged => "node-changed",
             Self::CordonChanged => "cordon-changed",
+            Self::UpgradeChanged => "upgrade-changed",
             Self::VolumeChanged => "volume-changed",
             Self::JobChanged => "job-changed",
             Self::JobRemoved => "job-removed",
@@ -241,6 +244,10 @@ impl Event {
                 };
                 view.state = Some(state.to_owned());
                 view.message = drain.map(|drain| format!("until {}", drain.deadline)).unwrap_or_default();
+            }
+            EventKind::UpgradeChanged { host, state, message } => {
+                view.kind = EventType::UpgradeChanged;
+                (view.node, view.state, view.message) = (host.clone(), Some(state.clone()), message.clone());
             }
             EventKind::VolumeChanged { volume, event } => {
                 view.kind = EventType::VolumeChanged;

@@ -69,6 +69,7 @@ pub fn render(event: &Event) -> Vec<(&'static str, Value)> {
         EventKind::AppRemoved(_)
         | EventKind::AgentChanged { .. }
         | EventKind::AgentCordoned { .. }
+        | EventKind::UpgradeChanged { .. }
         | EventKind::JobChanged(_)
         | EventKind::JobRemoved(_)
         | EventKind::VolumeChanged { .. }

@@ -208,6 +208,7 @@ impl ChangedObjects {
             | EventKind::DeploymentSucceeded(_)
             | EventKind::DeploymentFailed(_)
             | EventKind::AgentCordoned { .. }
+            | EventKind::UpgradeChanged { .. }
             | EventKind::VolumeChanged { .. }
             | EventKind::OwnerChanged { .. }
             | EventKind::FrameworkSubscribed(_)

@@ -16,6 +16,7 @@ use crate::ids::{
 use crate::job::{AttemptReport, Job, Run, Skipped, StopReason};
 use crate::join_token::{JoinToken, NodeRole};
 use crate::network::{NetworkSettings, Subnet};
+use crate::node_upgrade::UpgradeChange;
 use crate::notice::{Alarm, Notice, Receipt, Subject};
 use crate::notifier::Notifier;
 use crate::ownership::Ownership;
@@ -61,6 +62,8 @@ pub enum Command {
     SetQuotas { quotas: BTreeMap<Role, Option<Quota>>, at: Timestamp },
     /// Nothing is launched on an agent any more, and its tasks may be moved away. `None`: it can be used again.
     CordonAgent { agent: AgentId, cordon: Option<Box<Cordon>>, at: Timestamp },
+    /// Starts, advances or cancels the upgrade of nodes.
+    ChangeUpgrade { change: Box<UpgradeChange>, at: Timestamp },
     /// Changes the reservations and volumes of an agent: makes all changes in this order, or none. `by`: the framework that has
     /// requested it with an offer; `None`: an operator.
     ChangeReservation { agent: AgentId, changes: Vec<ReservationChange>, by: Option<FrameworkId>, at: Timestamp },
@@ -276,6 +279,7 @@ impl Command {
             | Self::SetRoleWeight { at, .. }
             | Self::SetQuotas { at, .. }
             | Self::CordonAgent { at, .. }
+            | Self::ChangeUpgrade { at, .. }
             | Self::ChangeReservation { at, .. }
             | Self::ChangeVolumes { at, .. }
             | Self::SetNetwork { at, .. }

@@ -45,6 +45,7 @@ impl Command {
                 used.add_if(quotas.values().flatten().any(|quota| !quota.custom_names().is_empty()), Feature::CustomResources);
             }
             Self::CordonAgent { .. } | Self::KillDrained { .. } => used.add(Feature::Drains),
+            Self::ChangeUpgrade { .. } => used.add(Feature::NodeUpgrades),
             Self::ChangeReservation { changes, .. } => {
                 used.add(Feature::Reservations);
                 used.add_if(changes.iter().any(|change| change.has_custom_resources()), Feature::CustomResources);

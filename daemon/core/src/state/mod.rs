@@ -22,6 +22,7 @@ mod index;
 mod jobs;
 mod moves;
 mod network;
+mod node_upgrades;
 mod notices;
 mod notifiers;
 mod owners;
@@ -102,6 +103,7 @@ use crate::instance::Instance;
 use crate::job::{Job, JobRecord, Run};
 use crate::join_token::JoinToken;
 use crate::network::{NetworkSettings, Numbers, Subnet};
+use crate::node_upgrade::Upgrade;
 use crate::notice::{Alarm, Outbox};
 use crate::notifier::Notifier;
 use crate::ownership::Ownership;
@@ -246,6 +248,9 @@ pub struct ClusterState {
     /// The ACME account and the certificates of routed host names.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub certificates: Certificates,
+    /// The upgrade of nodes that is in progress, or else the last one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<Arc<Upgrade>>,
     /// An index of the [subnets of agents](Agent::addresses). Unlike their records, it does not change with each launch.
     #[serde(skip)]
     pub subnets: Table<AgentId, Subnet>,
@@ -378,6 +383,7 @@ impl ClusterState {
             Command::SetNetwork { settings, at: _ } => self.set_network(*settings, events),
             Command::AssignSubnet { agent, subnet, at: _ } => self.assign_subnet(agent, *subnet, events),
             Command::ChangeCertificates { change, at: _ } => self.change_certificates(change, events),
+            Command::ChangeUpgrade { change, at: _ } => self.change_upgrade(change, events),
             Command::SetBounds { bounds, at: _ } => {
                 self.set_bounds(*bounds);
                 Ok(())

@@ -91,6 +91,7 @@ impl ClusterState {
             | Command::SetRoleWeight { .. }
             | Command::SetQuotas { .. }
             | Command::CordonAgent { .. }
+            | Command::ChangeUpgrade { .. }
             | Command::ChangeVolumes { .. }
             | Command::SetNetwork { .. }
             | Command::AssignSubnet { .. }

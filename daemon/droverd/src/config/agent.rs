@@ -54,6 +54,7 @@ pub(super) fn agent(reader: &mut Reader<'_>, name: &str, data_dir: &Path) -> Age
     config.downloads = reader.table("downloads", |reader| super::downloads::downloads(reader, &images.settings));
     config.images = runs_images.then_some(images);
     config.network = reader.table("network", super::network_of_node::network);
+    config.upgrade = reader.table("upgrade", super::upgrade::upgrade);
     config.limits = reader.table("limits", |reader| agent_limits(reader, config.limits));
     config.resources = reader.table("resources", |reader| resources(reader, config.resources.clone()));
     super::devices::devices(reader, &mut config, check_scope);

@@ -15,6 +15,7 @@ mod network_of_node;
 mod reader;
 #[cfg(test)]
 mod tests;
+mod upgrade;
 mod values;
 
 pub use reader::ValidationError;

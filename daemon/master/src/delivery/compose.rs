@@ -123,6 +123,7 @@ fn next_command(notice: &Notice) -> Option<String> {
         (Subject::Job(name), _, _) => ("why", format!("job:{name}")),
         (Subject::App(id), Cause::RolledBack, _) => ("apps history", id.to_string()),
         (Subject::App(id), _, _) => ("why", id.to_string()),
+        (Subject::Node(_), Cause::UpgradeFailed, _) => ("nodes upgrade", "--status".to_owned()),
         (Subject::Node(host), _, _) => ("nodes show", host.clone()),
     };
     Some(format!("drover {verb} {}", shlex::try_quote(&target).ok()?))

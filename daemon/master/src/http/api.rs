@@ -15,6 +15,7 @@ use crate::clock;
 use crate::config::MasterConfig;
 use crate::delivery::Deliveries;
 use crate::frameworks::Frameworks;
+use crate::node_upgrades::NodeUpgrades;
 use crate::secret_keys::SecretKeys;
 use crate::volume_transfers::VolumeTransfers;
 use drover_consensus::Consensus;
@@ -39,6 +40,7 @@ pub(crate) struct Api {
     /// The frameworks that are subscribed, if this master leads.
     pub(crate) frameworks: Arc<Frameworks>,
     pub(crate) volume_transfers: Arc<VolumeTransfers>,
+    pub(crate) node_upgrades: Arc<NodeUpgrades>,
     pub(crate) launch_queue: watch::Receiver<LaunchQueue>,
     pub(crate) config: Arc<MasterConfig>,
     pub(crate) secret_keys: Arc<SecretKeys>,
@@ -131,6 +133,7 @@ impl Api {
             file_shares: TokenShares::new(DOWNLOADS_MAX),
             token_lookups: Semaphore::new(TOKEN_LOOKUPS_MAX),
             frameworks: Arc::new(Frameworks::new(limits.frameworks)),
+            node_upgrades: Arc::new(NodeUpgrades::new(consensus.clone(), Arc::clone(&agents), config.election_timeout)),
             volume_transfers: Arc::new(VolumeTransfers::new(consensus.clone(), Arc::clone(&agents))),
             consensus,
             agents,

@@ -208,7 +208,7 @@ fn needs_committed_state(command: &Command) -> bool {
         // A slot that has fired meanwhile. The jobs that inherit the schedule would run it again.
         Command::RemoveJob { children, .. } => children.iter().any(|child| child.next.is_some()),
         // A drain that has just been requested through drover's own API. It would end.
-        Command::CordonAgent { .. } => true,
+        Command::CordonAgent { .. } | Command::ChangeUpgrade { .. } => true,
         // The runs that have started or finished meanwhile.
         Command::SkipSlots { .. }
         | Command::AssignNodes { .. }
@@ -284,6 +284,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::SetRoleWeight { .. }
         | Command::SetQuotas { .. }
         | Command::CordonAgent { .. }
+        | Command::ChangeUpgrade { .. }
         | Command::ChangeReservation { .. }
         | Command::ChangeVolumes { .. }
         | Command::SetNetwork { .. }

@@ -145,6 +145,7 @@ fn is_always_logged(command: &Command) -> bool {
             | Command::SetOwners { .. }
             | Command::RemoveAgent { .. }
             | Command::CordonAgent { .. }
+            | Command::ChangeUpgrade { .. }
             | Command::ChangeVolumes { .. }
             | Command::ChangeCertificates { .. }
             | Command::SetQuotas { .. }

@@ -26,6 +26,7 @@ mod secrets;
 mod services;
 mod state;
 mod time_span;
+mod upgrades;
 mod views;
 mod volumes;
 mod why;

@@ -3,7 +3,8 @@
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
     agent_details, apply, certificates, drains, files, graph, history, images, join_tokens, logs, network_test, notifiers,
-    plan, principals, rebalance, repairs, roles, runs, schedule, secrets, services, state, views, volumes, why, why_framework,
+    plan, principals, rebalance, repairs, roles, runs, schedule, secrets, services, state, upgrades, views, volumes, why,
+    why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -156,6 +157,9 @@ async fn respond(
             let preview = move |api: &Api| api.read(|state| drains::preview(state, &id, &parameters, clock::now()));
             ok::<r::PreviewDrain>(&run_blocking(api, preview).await?)
         }
+        Drover::ShowUpgrade => ok::<r::ShowUpgrade>(&run_blocking(api, upgrades::show).await),
+        Drover::StartUpgrade => ok::<r::StartUpgrade>(&upgrades::start(api, caller, &body).await?),
+        Drover::CancelUpgrade => ok::<r::CancelUpgrade>(&upgrades::cancel(api, caller, &body).await?),
         Drover::ListImages => ok::<r::ListImages>(&images::list(api, id).await?),
         Drover::PullImage => ok::<r::PullImage>(&images::pull(api, id, &body).await?),
         Drover::PruneImages => ok::<r::PruneImages>(&images::prune(api, id).await?),
@@ -247,6 +251,8 @@ pub(in crate::http) fn decide_on(
             drains::plan(state, id, route, body, now).map(|command| vec![command])
         }
         Drover::PreviewDrain => drains::preview(state, id, &query(head), now).map(|_| Vec::new()),
+        Drover::StartUpgrade => upgrades::plan(state, body, String::new(), now).map(|_| Vec::new()),
+        Drover::CancelUpgrade => upgrades::plan_cancellation(state, body, now).map(|command| vec![command]),
         Drover::PullImage => images::read_request(body).map(|_| Vec::new()),
         Drover::ShowSchedule => schedule::upcoming(state, &query(head), now).map(|_| Vec::new()),
         Drover::ListRuns => {
@@ -264,7 +270,7 @@ pub(in crate::http) fn decide_on(
         | Drover::ListTargets | Drover::ListMasters | Drover::ShowState | Drover::Snapshot | Drover::RemoveNode
         | Drover::ListImages | Drover::PruneImages | Drover::ShowImageOperation | Drover::RemoveMaster | Drover::RaiseVersion
         | Drover::ListVolumes | Drover::ShowVolume | Drover::DeleteVolume | Drover::MoveVolume | Drover::CancelMove
-        | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::TestNetwork
+        | Drover::ExportVolume | Drover::ImportVolume | Drover::ShowNetwork | Drover::ShowUpgrade | Drover::TestNetwork
         | Drover::ListSecrets | Drover::GenerateSecret | Drover::DeleteSecret | Drover::ListCertificates | Drover::RetryCertificate
         | Drover::ListNotifiers | Drover::ShowNotifier | Drover::TestNotifier | Drover::DeleteNotifier
         | Drover::WhyApp | Drover::WhyJob | Drover::WhyTask | Drover::WhyFramework | Drover::ListTokens | Drover::RevokeToken
