@@ -27,6 +27,22 @@ fn errors_in(content: &str) -> Vec<String> {
 }
 
 #[test]
+fn a_node_opts_in_to_upgrades_with_a_command_or_a_unit() {
+    let command = |text: &str| parse(text, &[]).unwrap().agent.unwrap().upgrade.command;
+    assert_eq!(command("[agent]"), None);
+    assert_eq!(command("[agent.upgrade]\ncommand = 'apt-get upgrade'").as_deref(), Some("apt-get upgrade"));
+    assert!(command("[agent.upgrade]\nunit = 'a@b.service'").unwrap().contains("systemctl start --wait -- 'a@b.service'"));
+    for (text, expect) in [
+        ("command = ' '", "agent.upgrade.command: must be a command line"),
+        ("unit = \"a'; reboot; '.service\"", "agent.upgrade.unit: must be the name of a service"),
+        ("unit = 'a.service'\ncommand = 'true'", "agent.upgrade.unit: must not be set together"),
+    ] {
+        let errors = errors_in(&format!("[agent.upgrade]\n{text}"));
+        assert!(matches!(&errors[..], [error] if error.starts_with(expect)), "{errors:?}");
+    }
+}
+
+#[test]
 fn devices_are_counted_as_resources() {
     let text = "[agent.devices]\nfuse.shared = ['/dev/fuse']\nfpga.exclusive = ['/dev/f0', ['/dev/f1', '/dev/f1-ctl']]\n\
                 gpus = { exclusive = ['/dev/g0'], shared = ['/dev/fuse'], for = ['/ml'] }";
