@@ -5,6 +5,7 @@
 # | `identity.nix`            | how the machine creates or joins a cluster    |
 # | `names.nix`, `edge.nix`   | DNS names of apps, and traffic from outside   |
 # | `network.nix`             | the cluster network, and certificates         |
+# | `upgrade.nix`             | how `drover nodes upgrade` switches it        |
 # | `apps.nix`, `apply.nix`   | apps and jobs, and how a switch applies them  |
 # | `data.nix`                | their volumes, files and secrets              |
 # | `resources.nix`           | their limits, devices and downloads           |
@@ -58,6 +59,7 @@ in
     ./names.nix
     ./edge.nix
     ./network.nix
+    ./upgrade.nix
     ./apps.nix
     ./apply.nix
   ];

@@ -6,6 +6,10 @@
     agent = {
       enable = true;
       images.enable = true;
+      upgrade = {
+        trustedKeys = [ "deploy-1:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=" ];
+        unit = "nixos-upgrade.service";
+      };
       join = {
         tokenFile = "/run/secrets/drover-agent-token";
         master = "n1:7071";
