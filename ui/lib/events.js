@@ -38,6 +38,7 @@ export function markOfEvent({ type, state = "", app }) {
   if (type === "task-changed" || type === "node-changed") return markOf(type.split("-")[0], state);
   if (type === "volume-changed") return VOLUMES[state] ?? "busy";
   if (type === "secret-changed" || type === "notifier-changed") return state === "set" ? "ok" : "off";
+  if (type === "upgrade-changed") return markOf("upgrade", state);
   if (type === "cordon-changed") return markOf("node", state);
   return MARKS[type] ?? "off";
 }
@@ -55,6 +56,7 @@ export function subjectOf(event) {
   if (event.type === "notifier-changed") return ["notifier", event.notifier];
   if (event.type === "task-changed" || event.type === "health-changed") return ["task", event.task];
   if (["node-changed", "cordon-changed", "network-changed"].includes(event.type)) return ["node", event.node];
+  if (event.type === "upgrade-changed" && event.node) return ["node", event.node];
   if (event.type.startsWith("framework-")) return ["framework", event.framework];
   if (event.app) return ["app", event.app];
   return ["settings", event.node ?? ""];
@@ -82,6 +84,7 @@ const VOLUME_TEXTS = {
 
 /** The text of an event, without the name of its subject. @param {Api["Event"]} event */
 export function describe({ type, state = "", message, node, by, app }) {
+  if (type === "upgrade-changed") return `${node ? "upgrade" : "upgrade of nodes"}: ${state}${message ? `, ${message}` : ""}${by ? `, by ${by}` : ""}`;
   const what = isExit({ type, state, app }) ? "exited" : type === "secret-changed" || type === "notifier-changed" ? `was ${state}` : type === "volume-changed" ? VOLUME_TEXTS[state] ?? `volume is ${state}` : EVENT_TEXTS[type] ?? (type === "health-changed" ? `is ${{ failing: "failing its checks", failed: "unhealthy" }[state] ?? state}` : STATE_TEXTS[state] ?? `is ${state}`);
   const where = node && !["node-changed", "cordon-changed", "network-changed", "master-removed"].includes(type) ? ` on ${node}` : "";
   // Some messages repeat the event, or only contain a version.

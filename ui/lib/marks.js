@@ -11,6 +11,10 @@ const OF = {
   app: { healthy: "ok", deploying: "busy", failing: "bad", waiting: "warn", unreachable: "lost", suspended: "off" },
   job: { succeeded: "ok", running: "busy", failed: "bad", waiting: "warn", idle: "ok", disabled: "off" },
   node: { up: "ok", unreachable: "lost", absent: "warn", down: "lost", gone: "off", cordoned: "off", draining: "busy", drained: "off", resumed: "ok" },
+  upgrade: {
+    running: "busy", stopping: "warn", succeeded: "ok", cancelled: "off", failed: "bad",
+    pending: "off", draining: "busy", upgrading: "busy", rebooting: "busy", recovering: "busy", done: "ok",
+  },
   volume: { "in-use": "ok", unused: "off", moving: "busy", importing: "busy", unreachable: "lost", lost: "bad", deleting: "off" },
   framework: { connected: "ok", disconnected: "warn" },
   task: {

@@ -12,6 +12,7 @@ import { markOf, worst } from "../lib/marks.js";
 import { go, href, withQuery } from "../lib/router.js";
 import { SLOW } from "../lib/chart.js";
 import Node from "./node.js";
+import { StartUpgrade, Upgrade } from "./node-upgrade.js";
 
 /** Up to this number of nodes, the map shows each with its tasks. Beyond it, there is one cell for each node. */
 const FEW = 60;
@@ -43,9 +44,10 @@ function All({ query }) {
       <${Headline} warnings=${warnings} total=${total} states=${states} />
       <${Reasons} warnings=${warnings.slice(0, REASONS_MAX)} />
       <${More} shown=${REASONS_MAX} total=${warnings.length} noun="nodes with problems" />
+      <${Upgrade} />
       ${total <= FEW ? html`<${Blocks} nodes=${nodes} />` : html`<${ManyNodes} total=${total} />`}
       <${Section} title="All nodes" between=${html`<${States} kind="node" states=${states} total=${total} /><${Search} label="Find nodes" />`}
-        end=${myRole() === "admin" && html`<a class="btn" href=${`${href("settings")}#join`}>Add a node</a>`}>
+        end=${myRole() === "admin" && html`<${StartUpgrade} /><a class="btn" href=${`${href("settings")}#join`}>Add a node</a>`}>
         <table class="long">
           <thead><tr><${SortableHeading} order="name">Node<//><${SortableHeading} order="trouble" class="state">State<//><th scope="col" class="m">Location</th><${SortableHeading} order="-tasks" class="n few m">Tasks<//>
             <${SortableHeading} order="-cpus" class="n w">CPUs allocated<//><th scope="col" class="n few w">in use</th><${SortableHeading} order="-memory" class="n m">Memory allocated<//><th scope="col" class="n few w">in use</th>
