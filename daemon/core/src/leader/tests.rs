@@ -42,6 +42,7 @@ mod resizes;
 mod rollout;
 mod services;
 mod store_paths;
+mod upgrades;
 mod volumes;
 
 struct Sim {
