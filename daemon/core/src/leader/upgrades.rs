@@ -104,7 +104,7 @@ pub fn plan(
     let mut unhealthy: BTreeMap<AppId, u32> = missing.filter(|(_, missing)| *missing > 0).collect_map();
     // Instances that are down because the last upgrade has left their node drained have to return before the next wave.
     if let Some(last) = last.filter(|_| nodes.iter().any(|node| node.own_drain.is_some())) {
-        let stays = |app: &AppId| state.apps.get(app).is_some_and(|record| record.app.stays_on_its_nodes());
+        let stays = |app: &AppId| state.apps.get(app).is_some_and(|record| has_data(&record.app));
         for (app, missing) in unhealthy.iter_mut().filter(|(app, _)| stays(app)) {
             *missing = last.unhealthy.get(app).copied().unwrap_or(0).min(*missing);
         }
@@ -341,7 +341,12 @@ pub fn apps_with_data<'a>(state: &'a ClusterState, agent: &AgentId) -> BTreeSet<
         Workload::App { app, .. } => state.apps.get(app),
         _ => None,
     });
-    apps.filter(|record| record.app.stays_on_its_nodes()).map(|record| &record.app.id).collect_set()
+    apps.filter(|record| has_data(&record.app)).map(|record| &record.app.id).collect_set()
+}
+
+/// Instances of an app with `everyNode` do not move either, but they also run on cordoned nodes, and a wave always stops several.
+fn has_data(app: &App) -> bool {
+    app.stays_on_its_nodes() && !app.every_node
 }
 
 /// How many instances of an app are not up, whatever their version.
