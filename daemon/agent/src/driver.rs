@@ -148,7 +148,7 @@ impl Driver {
         let journal = JournalHealth::start(&config.data_dir.join("agent"));
         let logs = Logs::new(info.host.clone(), session.streams.clone(), config.limits.log_streams, journal);
         let tree = Tree::find();
-        let upgrader = Upgrader::new(config.upgrade.clone(), &config.data_dir.join("agent"));
+        let upgrader = Upgrader::new(config.upgrade.clone(), info.boot_id.clone(), &config.data_dir.join("agent"));
         let queries = NodeQueries::new(session.streams.clone(), tree.clone(), &facts, images, network.clone(), upgrader);
         let manager = manager_cgroup(facts.manager).map(|path| format!("/{}", path.display())).unwrap_or_default();
         let usage = UsageMeter::new(tree, config.limits.usage_interval, manager, &facts.task_slice);

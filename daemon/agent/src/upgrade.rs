@@ -7,7 +7,7 @@
 //! The command may restart the agent or the machine, so the agent keeps nothing in memory. It persists the id before it starts the unit, and
 //! never starts the unit for that id again.
 
-use crate::{background, facts, programs};
+use crate::{background, programs};
 use drover_api::agent::NodeReply;
 use drover_core::node_upgrade::{BootState, LOG_LINES_MAX, RUNS_COMMAND, SWITCHES_CLOSURE, UNIT, UpgradeOrder, UpgradeReport};
 use drover_core::store_paths;
@@ -75,6 +75,7 @@ pub(crate) struct Upgrader(Arc<Mutex<Machine>>);
 
 struct Machine {
     config: UpgradeConfig,
+    boot_id: String,
     intent: PathBuf,
     result: PathBuf,
 }
@@ -88,9 +89,9 @@ struct Intent {
 
 impl Upgrader {
     /// `directory`: the agent's own.
-    pub(crate) fn new(config: UpgradeConfig, directory: &Path) -> Self {
+    pub(crate) fn new(config: UpgradeConfig, boot_id: String, directory: &Path) -> Self {
         let (intent, result) = (directory.join("upgrade.json"), directory.join("upgrade.result"));
-        Self(Arc::new(Mutex::new(Machine { config, intent, result })))
+        Self(Arc::new(Mutex::new(Machine { config, boot_id, intent, result })))
     }
 
     /// The reply to an order. After [`NodeReply::Failed`] the leader repeats the order.
@@ -126,7 +127,7 @@ impl Machine {
             return Ok(UpgradeReport::Failed { why, log });
         }
         let boot = match () {
-            () if intent.boot_id != facts::boot_id()? => BootState::Rebooted,
+            () if intent.boot_id != self.boot_id => BootState::Rebooted,
             () if order.reboot => return reboot(systemd).await,
             () if Path::new(REBOOT_REQUIRED).exists() => return Ok(UpgradeReport::Succeeded(BootState::Outdated)),
             () => BootState::Current,
@@ -145,7 +146,7 @@ impl Machine {
             Ok(argv) => argv,
             Err(why) => return Ok(failed(why)),
         };
-        let intent = Intent { id: order.id.clone(), boot_id: facts::boot_id()? };
+        let intent = Intent { id: order.id.clone(), boot_id: self.boot_id.clone() };
         if let Err(error) = background::block_in_place(|| self.persist(&intent)) {
             return Ok(failed(format!("it cannot write {}: {error}", self.intent.display())));
         }
