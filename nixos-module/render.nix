@@ -560,6 +560,8 @@ let
     faultsOfBoth "apps" name app
     ++ faultIf (match "(/${label}(\\.${label})*)+" (idOf app.id) == null) "apps" name ".id"
       "${idOf app.id} must consist of lower-case letters, digits and inner hyphens, with slashes between groups"
+    ++ faultIf (app.everyNode == true && app.instances != null) "apps" name ".instances"
+      "must be unset with `everyNode`: the app has one instance on each node that fits `constraints`"
     ++ concatMap (other: faultsOfAfter "apps" name allApps "write its full id, /${other}" other) (
       filter (other: allApps ? ${other} || match "/.*" other == null) app.after
     );

@@ -14,6 +14,7 @@ use drover_core::health::{Checks, HealthCheck, Probe};
 use drover_core::ids::{AppId, DeploymentId, JobName, NotifierName, Role};
 use drover_core::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, Trigger};
 use drover_core::job_change::{self, Children};
+use drover_core::leader::rebalance;
 use drover_core::network::ClusterNetwork;
 use drover_core::notifier::{Channel, Format, Notifier, Notify, Setting};
 use drover_core::notifier_change;
@@ -99,6 +100,10 @@ fn plan(state: &ClusterState, request: &Request, now: Timestamp, id: u64, mutant
             Some(deployment) => change_all(change::edits_to_revert(state, deployment), true),
             None => Vec::new(),
         },
+        Request::Rebalance => {
+            let apps: Vec<&App> = state.apps.values().map(|record| &record.app).collect();
+            rebalance::plan(state, &apps, now).commands(now)
+        }
         Request::DeleteApp { app } => change(*app, Edit::Remove, true),
         Request::KillTask { app, nth } => {
             let id = app_id(*app);
@@ -181,6 +186,7 @@ fn define_app(request: &Request) -> App {
         writes,
         mounts,
         on_network,
+        every_node,
     } = request
     else {
         unreachable!("called only for apps")
@@ -191,6 +197,7 @@ fn define_app(request: &Request) -> App {
     let backoff = drover_core::app::Backoff { initial: Millis(1000), factor_milli: 2000, max: BACKOFF_MAX };
     App {
         instances: *instances,
+        every_node: *every_node,
         resources: Scalars { cpus_milli: *cpus_milli, mem_bytes: 64 << 20, ..Scalars::default() },
         ports: vec![PortDefinition { port: 0, protocol: "tcp".into(), name: None, labels: BTreeMap::new() }],
         constraints: unique.into_iter().collect(),

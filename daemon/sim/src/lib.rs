@@ -159,6 +159,8 @@ pub struct Coverage {
     pub lost_messages: u64,
     pub recovered_node_losses: u64,
     pub kept_instances: u64,
+    pub launches_on_every_node: u64,
+    pub moved_instances: u64,
     pub resizes: u64,
     /// Instances that their node has started again.
     pub restarts: u64,
@@ -193,6 +195,7 @@ impl Coverage {
         sum!(disk_failures stale_assignments starts executed left_processes stops journal_queries fetches lost_messages);
         sum!(recovered_node_losses kept_instances addresses probes notices unhealthy drained_tasks);
         sum!(resizes restarts);
+        sum!(launches_on_every_node moved_instances);
         sum!(returns_to_volumes moved_volumes deleted_volumes skipped_slots stopped_runs repaired_runs);
         sum!(offers rescinds framework_tasks not_launched group_kills updates removed_frameworks);
         self.longest_recovery_ms = self.longest_recovery_ms.max(other.longest_recovery_ms);
@@ -229,6 +232,7 @@ pub fn run(plan: &Plan, options: Options) -> Report {
     let mut coverage = std::mem::take(&mut world.coverage);
     (coverage.virtual_ms, coverage.entries) = (world.now, world.reference.index());
     (coverage.returns_to_volumes, coverage.moved_volumes, coverage.deleted_volumes) = world.reference.volumes.counts;
+    (coverage.launches_on_every_node, coverage.moved_instances) = world.reference.spread_counts;
     coverage.addresses = world.reference.addresses.count();
     (coverage.fired_slots, coverage.kept_instances) = (world.reference.slots_fired, world.reference.kept_instances);
     (coverage.skipped_slots, coverage.stopped_runs, coverage.repaired_runs) = world.reference.policy_counts;

@@ -5,6 +5,7 @@ mod frameworks;
 mod operators;
 mod policies;
 mod random;
+mod spread;
 mod volumes;
 
 pub(crate) use operators::QUOTA_ROLES;
@@ -156,6 +157,9 @@ pub enum Request {
         /// Whether its tasks are on the cluster network.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         on_network: bool,
+        /// Whether it has one instance on each node.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        every_node: bool,
     },
     /// Changes the number of instances.
     Scale { app: u8, instances: u32 },
@@ -163,6 +167,8 @@ pub enum Request {
     Restart { app: u8 },
     /// Rolls back the deployment of an app.
     Rollback { app: u8 },
+    /// Moves instances so that all apps are spread better.
+    Rebalance,
     /// Deletes an app.
     DeleteApp { app: u8 },
     /// Kills a task of an app.

@@ -3,6 +3,7 @@
 //! function.
 
 mod addresses;
+pub(crate) mod every_node;
 mod frameworks;
 mod notices;
 mod policies;
@@ -60,6 +61,8 @@ pub(crate) struct Reference {
     restarted: BTreeMap<AppId, Timestamp>,
     /// Number of instances that a new version of their app has kept.
     pub(crate) kept_instances: u64,
+    /// Launches of apps with `everyNode`, and instances that were moved on request.
+    pub(crate) spread_counts: (u64, u64),
     /// How often a task had to be killed because of another task of its group.
     pub(crate) group_kills: u64,
     /// Tasks that are to be killed, or are no longer in the state.
@@ -188,7 +191,18 @@ impl Reference {
             }
             self.addresses.launched(launch, &self.state)?;
             resources_are_never_over_committed(&self.state, &launch.agent)?;
-            nothing_is_launched_on_a_cordoned_agent(&state_before, &launch.agent)?;
+            match self
+                .state
+                .apps
+                .get(launch.spec.workload.name())
+                .filter(|_| self.state.is_on_every_node(&self.state.tasks[&launch.task]))
+            {
+                Some(record) => {
+                    every_node::a_node_has_one_instance(&self.state, &record.app, &self.state.agents[&launch.agent])?;
+                    self.spread_counts.0 += 1;
+                }
+                None => nothing_is_launched_on_a_cordoned_agent(&state_before, &launch.agent)?,
+            }
             no_role_exceeds_its_limit(&self.state, &launch.task)?;
         }
         for command in command.members() {
@@ -208,6 +222,7 @@ impl Reference {
                 Command::KillTask { task, .. } | Command::KillUnhealthy { task, .. } | Command::KillDrained { task, .. } => {
                     self.killed.insert(task.clone());
                 }
+                Command::MoveInstances { tasks, .. } => self.spread_counts.1 += tasks.len() as u64,
                 Command::ResizeTask { task, .. } => {
                     let (before, after) = (&state_before.tasks[task], &self.state.tasks[task]);
                     let app = &self.state.apps[after.spec.workload.name()].app;
@@ -462,7 +477,10 @@ pub(crate) fn every_queued_launch_has_reasons(
     });
     let launched: BTreeSet<&str> = launches.collect();
     for (id, record) in &state.apps {
-        let is_lacking = (state.tasks_of_app(id).count() as u64) < u64::from(record.app.instances);
+        let is_lacking = match record.app.every_node {
+            true => every_node::vacant_nodes(state, &record.app).next().is_some(),
+            false => (state.tasks_of_app(id).count() as u64) < u64::from(record.app.instances),
+        };
         let is_resized =
             |command: &Command| matches!(command, Command::ResizeTask { task, .. } if is_instance(id, task.as_str()));
         let is_excused = state.deployments_of(id).next().is_some()
@@ -477,6 +495,13 @@ pub(crate) fn every_queued_launch_has_reasons(
             continue;
         }
         let reasons = decision.queue.no_match_reasons(state, key);
+        // Each node has a launch of its own, and some of these may be delayed.
+        if matches!(key, LaunchKey::App(id) if state.apps.get(id).is_some_and(|record| record.app.every_node)) {
+            if reasons.values().filter(|reasons| !reasons.is_empty()).count() < entry.count as usize {
+                return Err((NAME, format!("{key:?} has too few: {reasons:?}")));
+            }
+            continue;
+        }
         if let Some(agent) = state.agents.keys().find(|agent| reasons.get(*agent).is_none_or(Vec::is_empty)) {
             return Err((NAME, format!("{key:?} has none for {agent}")));
         }
@@ -502,7 +527,7 @@ pub(crate) fn no_app_falls_below_its_minimum(
         _ => None,
     };
     let killed: BTreeSet<TaskId> = decision.commands.iter().filter_map(task).collect();
-    for (id, record) in &state.apps {
+    for (id, record) in state.apps.iter().filter(|(_, record)| !record.app.every_node) {
         let app = &record.app;
         let settling = Settling::of(state, app);
         // Instances with volumes are scaled down by their numbers, whichever are up.
@@ -548,7 +573,7 @@ pub(crate) fn health_checks_kill_no_more_than_allowed(state: &ClusterState, deci
     });
     for task in unhealthy {
         let Workload::App { app: id, .. } = &task.spec.workload else { continue };
-        let Some(record) = state.apps.get(id) else { continue };
+        let Some(record) = state.apps.get(id).filter(|record| !record.app.every_node) else { continue };
         let (wanted, share) = (u64::from(record.app.instances), u64::from(record.app.upgrade.min_health_milli));
         let minimum = (wanted * share).div_ceil(1000).min(wanted.saturating_sub(1));
         let is_unreachable = |task: &Task| task.state == TaskState::Unreachable && task.kill.is_none();

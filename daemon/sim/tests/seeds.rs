@@ -83,6 +83,8 @@ fn seeds_hold(count: u64) {
         coverage.kept_instances,
         coverage.resizes,
         coverage.restarts,
+        coverage.launches_on_every_node,
+        coverage.moved_instances,
         coverage.addresses,
         coverage.returns_to_volumes,
         coverage.moved_volumes,

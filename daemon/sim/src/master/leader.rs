@@ -4,6 +4,7 @@ use super::frameworks::framework_launches;
 use super::{Input, LEADER_TIMEOUT, Outcome, Phase, Proc, Proposer};
 use crate::Mutant;
 use crate::plan::millis;
+use crate::reference::every_node::instances_are_replaced_in_waves;
 use crate::reference::{
     every_queued_launch_has_reasons, frameworks_launch_only_with_valid_offers, health_checks_kill_no_more_than_allowed,
     no_app_falls_below_its_minimum, offers_and_tasks_fit_together, offers_stay_within_limits, runs_follow_their_policies,
@@ -91,6 +92,7 @@ impl World {
             .and_then(|()| offers_stay_within_limits(&proc.state, &scheduler))
             .and_then(|()| frameworks_launch_only_with_valid_offers(&ended, &decision))
             .and_then(|()| no_app_falls_below_its_minimum(&proc.state, &decision, now.time))
+            .and_then(|()| instances_are_replaced_in_waves(&proc.state, &decision))
             .and_then(|()| runs_follow_their_policies(&proc.state, &decision, now.time))
             .and_then(|()| health_checks_kill_no_more_than_allowed(&proc.state, &decision))
             .and_then(|()| match proc.applied == self.reference.index() {

@@ -1,6 +1,6 @@
 //! Generates the plan of a seed.
 
-use super::{Checker, Crash, Fault, Ms, Place, Plan, Program, Request, frameworks, operators, policies, volumes};
+use super::{Checker, Crash, Fault, Ms, Place, Plan, Program, Request, frameworks, operators, policies, spread, volumes};
 use crate::rng::Rng;
 
 impl Plan {
@@ -50,6 +50,7 @@ impl Plan {
         operators::add_requests(agents, faults_end_at, &mut requests, &mut Rng::new(seed ^ 0x009e_4a70_25aa));
         volumes::add_requests(agents, faults_end_at, &mut requests, &mut Rng::new(seed ^ 0x0f01_0e55_da7a));
         policies::add_requests(faults_end_at, &mut requests, &mut Rng::new(seed ^ 0x0090_11c1_e536));
+        spread::add_requests(faults_end_at, &mut requests, &mut Rng::new(seed ^ 0x0e7e_4190_de55));
         add_network(&mut requests, &mut Rng::new(seed ^ 0x00ad_d4e5_5e50));
         if Rng::new(seed ^ 0x00c0_ffee_4ee9).chance(100) {
             change_strategy(&mut requests);
@@ -218,6 +219,7 @@ fn put_app(app: u8, rng: &mut Rng) -> Request {
         writes: false,
         mounts: Vec::new(),
         on_network: false,
+        every_node: false,
     }
 }
 

@@ -22,7 +22,7 @@ impl Writers {
         match command {
             Command::ChangeApps { changes, .. } => {
                 for change in changes {
-                    if !change.to.as_ref().is_some_and(|app| writes(app) && app.instances <= 1) {
+                    if !change.to.as_ref().is_some_and(|app| writes(app) && app.instances <= 1 && !app.every_node) {
                         self.single.remove(&change.id);
                     } else if change.based_on.is_none() && state.instance_count_of_app(&change.id) == 0 {
                         self.single.insert(change.id.clone(), None);
@@ -34,7 +34,7 @@ impl Writers {
                 let app = &state.apps[id].app;
                 if writes(app) {
                     // The only constraint in simulated apps is one instance per node.
-                    let is_alone = app.instances <= 1 || !app.constraints.is_empty();
+                    let is_alone = app.instances <= 1 || app.every_node || !app.constraints.is_empty();
                     self.launched.insert(launch.task.clone(), (id.clone(), self.launched.len(), is_alone));
                 }
                 if let Some(Some(home)) = self.single.get(id)

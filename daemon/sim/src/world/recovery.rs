@@ -4,6 +4,7 @@
 use super::{AGENT_TIMEOUT, EPOCH, Event, Stage, World, note};
 use crate::client::{self, BACKOFF_MAX, Client, KILL_GRACE, RETRY_DELAY, RETRY_DELAY_MAX};
 use crate::plan::{Ms, QUOTA_ROLES, Request, VolumeAction};
+use crate::reference::every_node;
 use drover_core::agent::Agent;
 use drover_core::alarms::{self, AlarmDecision};
 use drover_core::app::App;
@@ -247,7 +248,7 @@ impl World {
         }
         let is_complete = |id: &AppId, app: &App| {
             let elsewhere = state.tasks_of_app(id).filter(|task| task.is_running() && task.agent != lost);
-            elsewhere.count() == app.instances as usize || !self.fits_somewhere(app)
+            app.every_node || elsewhere.count() == app.instances as usize || !self.fits_somewhere(app)
         };
         let lacking = state.apps.iter().find(|(id, record)| {
             runs_forever(&record.app.program) && state.deployments_of(id).next().is_none() && !is_complete(id, &record.app)
@@ -376,6 +377,13 @@ impl World {
         let state = &self.reference.state;
         let running = tasks_on_reachable_agents(state, &app.id);
         let running = running.filter(|task| task.is_running() && settling::is_current(app, Instance::of(task))).count();
+        if app.every_node {
+            // A deployment waits for quotas and for what is held for other apps, but only for one node with enough resources.
+            let is_unlimited = state.roles.values().all(|record| record.quota.is_none());
+            return is_unlimited
+                && held_for_others(state, app.id.as_str()).is_empty()
+                && (running > 0 || fits_one_more(state, app));
+        }
         running >= app.instances as usize || fits_one_more(state, app)
     }
 
@@ -390,6 +398,20 @@ impl World {
         }
         if let Some(unhealthy) = tasks.iter().find(|task| task.is_running() && !task.passes_checks()) {
             return Some(format!("app {id} has {}, whose checks do not pass", unhealthy.id));
+        }
+        if app.every_node {
+            let state = &self.reference.state;
+            let has_problem = |agent: &&Agent| match every_node::tasks_on(state, app, agent)[..] {
+                [] => has_capacity(state, agent, id.as_str(), &app.resources) && self.fits_somewhere(app),
+                [only] if settling::is_current(app, Instance::of(only)) => !only.is_running(),
+                [old] => {
+                    !old.is_running() || (has_capacity(state, agent, id.as_str(), &app.resources) && self.fits_somewhere(app))
+                }
+                _ => true,
+            };
+            return every_node::nodes(state)
+                .find(has_problem)
+                .map(|agent| format!("app {id} is not deployed on {}", agent.info.id));
         }
         let running = tasks.iter().filter(|task| task.is_running()).count();
         let wanted = app.instances as usize;

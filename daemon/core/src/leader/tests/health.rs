@@ -38,7 +38,7 @@ impl Sim {
     }
 
     /// The agents check every running instance.
-    fn check(&mut self, verdict: impl Fn(&Task) -> Verdict) {
+    pub(super) fn check(&mut self, verdict: impl Fn(&Task) -> Verdict) {
         let running: Vec<Task> = self.state.tasks.values().filter(|task| task.is_running()).cloned().collect();
         for task in running {
             let last = task.health.checks.first().cloned().unwrap_or_default();
