@@ -3,7 +3,7 @@
 
 import { html, signal, useEffect, useState } from "../lib/html.js";
 import { Ago, ConfirmDialog, State } from "../lib/parts.js";
-import { count, list, moment, span } from "../lib/format.js";
+import { count, list, moment, shortTask, span } from "../lib/format.js";
 import { differences, valueText } from "../lib/definition.js";
 import { consequencesOf, readRelated } from "../lib/apps.js";
 import { events, now } from "../lib/live.js";
@@ -115,6 +115,30 @@ export const Restart = (props) => html`<${Change} ...${props} title=${`Restart $
   command=${`drover apps restart ${props.app.id}`} send=${(/** @type {boolean} */ force) => request("POST", pathTo("/v2/apps/{id}/restart", { id: props.app.id }), { query: { force } })}>
   <p>${props.app.instances === 1 ? "Its instance is" : `All ${props.app.instances} instances are`} replaced, as many at a time as the app's upgrade strategy allows.</p>
 <//>`;
+
+/** The most moves that the dialog lists. */
+const MOVES_MAX = 10;
+
+/** Shows the plan, and then starts its moves, or cancels those that are in progress. @param {Asked} props */
+export function Rebalance({ app: { id }, close }) {
+  const [plan, setPlan] = useState(/** @type {Api["RebalancedApp"] | null} */ (null));
+  const [problem, setProblem] = useState("");
+  useEffect(() => {
+    request("POST", "/drover/v1/rebalance", { body: { apps: [id], dryRun: true } }).then(({ apps }) => setPlan(apps[0]), (error) => setProblem(error.message));
+  }, []);
+  const moves = plan?.moves ?? [], cancel = Boolean(plan?.moving);
+  const answer = async (/** @type {boolean} */ isYes) => {
+    if (isYes) await request("POST", "/drover/v1/rebalance", { body: { apps: [id], cancel } });
+    close();
+  };
+  return html`<${ConfirmDialog} title=${`Rebalance ${id}?`} confirm=${cancel ? "Cancel the moves" : "Move"} disabled=${!cancel && !moves.length && "There is nothing to move"}
+    command=${`drover apps rebalance ${id}${cancel ? " --cancel" : ""}`} onAnswer=${answer}>
+    <p role="status">${!plan ? problem || "Searching for better nodes." : plan.because ? `No instance moves: ${plan.because}.`
+      : `${count(moves.length, "instance")} ${moves.length === 1 ? "is" : "are"} replaced on other nodes, with at least ${plan.minimum} up.`}</p>
+    <ul>${moves.slice(0, MOVES_MAX).map(({ task, from, to }) => html`<li>${shortTask(task)} from ${from} to ${to}</li>`)}
+      ${moves.length > MOVES_MAX && html`<li>and ${moves.length - MOVES_MAX} more</li>`}</ul>
+  <//>`;
+}
 
 /** @param {Asked} props */
 export const Stop = (props) => html`<${Change} ...${props} title=${`Stop ${props.app.id}?`} confirm="Stop" danger what="Stop"

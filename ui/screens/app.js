@@ -5,7 +5,7 @@ import { Fragment, html, useState } from "../lib/html.js";
 import { Ago, Button, Command, Empty, Head, Icon, Loaded, Loading, mayWrite, Memory, More, Reasons, ErrorMessage, Section, State } from "../lib/parts.js";
 import { bytes, clock, count, cpus, day, moment, number, shortTask, span } from "../lib/format.js";
 import { differences, fieldsOf, isDefault, valueText } from "../lib/definition.js";
-import { Delete, LastChange, Restart, RollBack, Scale, Stop, endBackoff, Undo } from "./app-changes.js";
+import { Delete, LastChange, Rebalance, Restart, RollBack, Scale, Stop, endBackoff, Undo } from "./app-changes.js";
 import { now, useLive } from "../lib/live.js";
 import { MARKS, markOf, taskState } from "../lib/marks.js";
 import { href, withQuery } from "../lib/router.js";
@@ -167,6 +167,7 @@ function Instances({ data: { app, tasks }, versions, open }) {
     <a class="btn" href=${href("edit", id)}>Edit</a>
     ${!everyNode && html`<${Button} onClick=${open(Scale, { versions })}>${instances ? "Scale" : "Start"}<//>`}
     ${instances > 0 && html`<${Button} onClick=${open(Restart)}>Restart<//>`}
+    ${instances > 1 && !everyNode && html`<${Button} onClick=${open(Rebalance)}>Rebalance<//>`}
     ${instances > 0 && !everyNode && html`<${Button} onClick=${open(Stop)}>Stop app<//>`}
     <${Button} kind="danger" onClick=${open(Delete, { versions: versions.length })}>Delete<//>
   </div>`;

@@ -171,7 +171,8 @@ impl Drains {
             let others = state.tasks_of_agent(agent).filter(|task| !state.is_on_every_node(task));
             let by_app: BTreeMap<&str, &Task> = others.map(|task| (task.spec.workload.name(), task)).collect_map();
             if by_app.is_empty() {
-                let last = state.tasks_of_agent(agent).filter(|task| task.kill.is_none() && task.unreachable_since.is_none());
+                let last =
+                    state.tasks_of_agent(agent).filter(|task| task.is_active() && !killed.contains(task.spec.workload.name()));
                 commands.extend(last.map(|task| kill_drained(task.id.clone(), LAST_TASK, now)));
             } else if by_app.keys().all(|app| !killed.contains(app)) && waits_for(state, agent, now).is_none() {
                 killed.extend(by_app.keys());

@@ -1,5 +1,5 @@
-//! Decides about an app with [`everyNode`](App::every_node). It only examines the [open nodes](ClusterState::open_nodes), unless
-//! instances have to be replaced.
+//! Decides about an app with [`everyNode`](App::every_node). It only examines the [open nodes](ClusterState::open_nodes), except
+//! during a deployment and while instances are replaced.
 //!
 //! Each node stops its instance before it starts the next. A new version is started on as many nodes together as the upgrade strategy
 //! allows to be down: a wave. A node leaves the wave when its new instance has come up, so a version that does not work stops there.
@@ -75,10 +75,16 @@ impl Scaling {
         self.commands.extend(misplaced.into_iter().map(|instance| kill(instance, NOT_ITS_NODE, now)));
         self.commands.extend(nodes.surplus.iter().map(|&instance| kill(instance, "its node has another instance", now)));
 
-        let needs_replacement = |&instance: &Instance<'_>| !is_current(app, instance) || instance.verdict() == Verdict::Failed;
+        let fit = NodeFit::of(state, app);
+        let fits =
+            |instance: &Instance<'_>| state.agents.get(instance.agent()).is_some_and(|agent| fit.reasons(agent).is_empty());
+        let needs_replacement = |instance: &Instance<'_>| {
+            if is_current(app, *instance) { instance.verdict() == Verdict::Failed } else { fits(instance) }
+        };
         let replaces = !misplaced_old.is_empty() || nodes.kept.iter().any(needs_replacement);
         let mut examined = nodes.kept.clone();
-        if replaces {
+        // A deployment waits for the settling time of instances whose nodes are not open.
+        if replaces || state.deployments_of(&app.id).next().is_some() {
             let open: BTreeSet<&AgentId> = state.open_nodes(&app.id).map(|agent| &agent.info.id).collect();
             let is_up = |id: &AgentId| state.agents.get(id).is_some_and(Agent::is_up);
             examined.extend(state.instances_of_app(&app.id).filter(|it| !open.contains(it.agent()) && is_up(it.agent())));
@@ -90,7 +96,7 @@ impl Scaling {
             return;
         }
 
-        let (fit, settling) = (NodeFit::of(state, app), Settling::of(state, app));
+        let settling = Settling::of(state, app);
         let (launching, full): (Vec<&Agent>, Vec<&Agent>) =
             nodes.vacant.iter().partition(|agent| fit.reasons(agent).is_empty());
         let stopping = nodes.stopping + instances.overdue.len();
@@ -100,8 +106,6 @@ impl Scaling {
         // An agent that has just reconnected has not reported its tasks yet.
         let mut old: Vec<Instance<'_>> = instances.old.iter().copied().filter(|it| it.unreachable_since().is_none()).collect();
         old.order_by_key(|&instance| instances.kill_order(app, instance));
-        let fits =
-            |instance: &Instance<'_>| state.agents.get(instance.agent()).is_some_and(|agent| fit.reasons(agent).is_empty());
         let mut replaceable = old.into_iter().filter(fits).peekable();
         // The nodes that a new version leaves keep the old one until the new one runs everywhere else.
         if in_wave == 0 && replaceable.peek().is_none() && (come_up > 0 || app.instances == 0) {

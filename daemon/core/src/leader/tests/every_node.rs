@@ -166,6 +166,21 @@ fn a_new_version_comes_in_waves() {
 }
 
 #[test]
+fn each_wave_waits_for_the_settling_time() {
+    let mut sim = Sim::with_exporter(&["a1", "b1"], |app| app.settling = Some(Millis(2000)));
+    for (seconds, deployments) in [(1, 1), (1, 0)] {
+        sim.pass_with_decisions(seconds);
+        assert_eq!(sim.state.deployments.len(), deployments);
+    }
+    sim.put_exporter(version("2"));
+    sim.settle();
+    for (replaced, deployments) in [(1, 1), (2, 1), (2, 1), (2, 0)] {
+        sim.pass_with_decisions(1);
+        assert_eq!((sim.exporters(Some("2")).split_whitespace().count(), sim.state.deployments.len()), (replaced, deployments));
+    }
+}
+
+#[test]
 fn a_deployment_leaves_out_an_unreachable_node_until_it_is_back() {
     let mut sim = Sim::with_exporter(&["a1", "b1", "c1"], |_| {});
     sim.cut.insert(AgentId::new("b1"));
