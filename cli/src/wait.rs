@@ -100,6 +100,10 @@ pub(crate) async fn finish(context: &CommandContext, watch: Watch, change: Chang
         let mut out = String::new();
         for (id, instances) in &deployed.apps {
             out.push_str(&match instances {
+                n if let Some(up) = deployed.incomplete.get(id) => {
+                    let dot = screen.out.dot(StatusDot::Bad);
+                    format!("{dot} {id}  {up}/{n} running after {after}; `drover why {id}` names the other nodes\n")
+                }
                 0 => format!("{} {id}  stopped after {after}\n", screen.out.dot(StatusDot::Off)),
                 n => format!("{} {id}  {n}/{n} running after {after}\n", screen.out.dot(StatusDot::Good)),
             });
@@ -120,6 +124,8 @@ pub(crate) async fn finish(context: &CommandContext, watch: Watch, change: Chang
 pub(crate) struct AppProgress {
     /// Desired number of instances.
     pub(crate) wanted: u64,
+    /// Whether it has `everyNode` and no deployment. Nodes that are unreachable or full may then still lack the new version.
+    pub(crate) is_on_its_nodes: bool,
     /// Tasks of the current configuration that are up, with their host.
     pub(crate) current: BTreeMap<String, String>,
     /// All tasks, with their host.
@@ -138,6 +144,7 @@ impl AppProgress {
         let has_checks = app.get("healthChecks").and_then(Value::as_array).is_some_and(|checks| !checks.is_empty());
         let mut progress = Self {
             wanted: app.get("instances").and_then(Value::as_u64).unwrap_or(0),
+            is_on_its_nodes: app["everyNode"] == true && app["deployments"].as_array().is_some_and(Vec::is_empty),
             version: text(app, "version"),
             ..Self::default()
         };
@@ -162,7 +169,8 @@ impl AppProgress {
     }
 
     fn is_deployed(&self) -> bool {
-        self.current.len() as u64 >= self.wanted && self.tasks.len() as u64 == self.wanted
+        (self.is_on_its_nodes && (self.wanted == 0 || !self.current.is_empty()))
+            || (self.current.len() as u64 >= self.wanted && self.tasks.len() as u64 == self.wanted)
     }
 }
 
@@ -187,6 +195,8 @@ pub(crate) fn node_of(task: &Value) -> &str {
 pub(crate) struct Deployed {
     /// The apps that exist, with their number of instances.
     pub(crate) apps: BTreeMap<String, u64>,
+    /// The apps with `everyNode` that are not up on all their nodes, with the number of those on which they are.
+    pub(crate) incomplete: BTreeMap<String, u64>,
     /// Time from the start of the wait.
     pub(crate) elapsed: Duration,
 }
@@ -229,7 +239,9 @@ impl Watch {
                 _ = &mut interrupt => return Err(state.detached()),
             };
             match updated {
-                Ok(true) => return Ok(Deployed { apps: state.wanted, elapsed: self.started.elapsed() }),
+                Ok(true) => {
+                    return Ok(Deployed { apps: state.wanted, incomplete: state.incomplete, elapsed: self.started.elapsed() });
+                }
                 Ok(false) => deadline.as_mut().reset(end),
                 // There is no leader, or the master has stopped. The accepted change is committed, so continue.
                 Err(failure) if failure.is_transient() => state.print_failure(&failure),
@@ -289,6 +301,8 @@ struct WaitState<'a> {
     /// Tasks of the first read that have not stopped yet, with their host. That read comes after the change was accepted.
     before: BTreeMap<String, String>,
     wanted: BTreeMap<String, u64>,
+    /// As in [`Deployed`].
+    incomplete: BTreeMap<String, u64>,
     /// Apps that were not up at the last read; all before the first.
     pending: Vec<String>,
     failures: Vec<FailedTask>,
@@ -320,6 +334,7 @@ impl<'a> WaitState<'a> {
             up: BTreeSet::new(),
             before: BTreeMap::new(),
             wanted: BTreeMap::new(),
+            incomplete: BTreeMap::new(),
             pending: change.apps.clone(),
             failures: Vec::new(),
             consecutive_failures: BTreeMap::new(),
@@ -388,6 +403,9 @@ impl<'a> WaitState<'a> {
         let present = apps.iter().filter_map(|(app, progress)| Some((app, progress.as_ref()?)));
         self.pending = present.filter(|(_, progress)| !progress.is_deployed()).map(|(app, _)| app.clone()).collect();
         if self.pending.is_empty() && !is_in_progress {
+            let counts =
+                apps.iter().filter_map(|(app, progress)| progress.as_ref().map(|it| (app, it.current.len() as u64, it.wanted)));
+            self.incomplete = counts.filter(|(_, up, wanted)| up < wanted).map(|(app, up, _)| (app.clone(), up)).collect();
             return Ok(have_jobs_stopped);
         }
         // No newer change has replaced it. Older versions pass, too.

@@ -47,17 +47,24 @@ with subtest("each node gets one instance, and the app cannot be scaled"):
 with subtest("a new version replaces one instance after the other"):
     apply_exporter("2")
     tasks = changes_since(version)
-    assert len(tasks) == 3 and all(one["startedAt"] <= then["stagedAt"] for one, then in itertools.pairwise(tasks)), tasks
+    assert len(tasks) == 3 and all(one["startedAt"] <= then["stagedAt"] for one, then in [tasks[:2], tasks[1:]]), tasks
     eventually("each node has one new unit", lambda: all(len(new) == 1 and new != old for old, new in zip(first, exporter_units(), strict=True)))
 
 with subtest("a drain stops it last, and it returns with its node"):
-    deploy(sleeper("/web", 3))
+    deploy(sleeper("/web", 3, cmd="trap '' TERM; exec sleep infinity", taskKillGracePeriodSeconds=2))
     wait_running("/web", 3)
     assert nodes_of("/web") == names
-    output = drover(f"nodes drain {node.name} --yes")
-    assert "stopped last" in output and "empty after" in output, output
-    stops = node.succeed("journalctl --quiet --output=cat --lines=2 --grep='^Stopped drover-' _PID=1 --output=short-unix | sort").splitlines()
-    assert ["exporter" in line for line in stops] == [False, True], stops
+    seen = []
+
+    def is_empty():
+        tasks = ask("GET", f"/drover/v1/tasks?node={node.name}")["tasks"]
+        seen.append({task["app"]: bool(task.get("ending")) for task in tasks})
+        return not tasks
+
+    assert "stopped last" in drover(f"nodes drain {node.name} --yes --detach")
+    eventually("the node is empty", is_empty)
+    while_web_stops = [apps for apps in seen if apps.get("/web")]
+    assert while_web_stops and all(apps.get("/exporter") is False for apps in while_web_stops), seen
     assert ask("GET", "/drover/v1/apps/exporter")["app"]["instances"] == 2
     drover(f"nodes resume {node.name}")
     wait_running("/exporter", 3)
