@@ -130,7 +130,10 @@ fn obstacle(state: &ClusterState, app: &App, now: Timestamp) -> Option<Stays> {
 }
 
 /// The number of instances by the value of each `GROUP_BY`, and last by node, which has no field.
-struct Spread<'a>(Vec<(Option<&'a str>, BTreeMap<Option<&'a str>, i64>)>);
+struct Spread<'a>(Vec<(Option<&'a str>, ByValue<'a>)>);
+
+/// `None`: nodes without the attribute.
+type ByValue<'a> = BTreeMap<Option<&'a str>, i64>;
 
 impl<'a> Spread<'a> {
     fn of(state: &'a ClusterState, app: &'a App) -> Self {

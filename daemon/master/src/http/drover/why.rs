@@ -142,7 +142,7 @@ fn unreachable_volume<'a>(state: &ClusterState, mut tasks: impl Iterator<Item = 
 fn stopping_or_unreachable(state: &ClusterState, app: &App) -> Option<String> {
     let is_awaited = |task: &&Task| task.kill.is_some() || task.unreachable_since.is_some();
     let task = state.tasks_of_app(&app.id).find(is_awaited).filter(|_| app.stops_first())?;
-    Some(match task.kill {
+    Some(match &task.kill {
         Some(kill) if app.every_node => format!("{} on {} is being stopped: {}", task.id, task.host, kill.why),
         None if app.every_node => format!("{} does not answer, and no other node takes over its instance", task.host),
         Some(_) => format!("{} on {} must stop before the next instance may write its data", task.id, task.host),
