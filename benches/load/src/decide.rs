@@ -266,6 +266,8 @@ pub(crate) fn running(agent: &AgentId, task: &TaskId, seq: u64) -> Command {
         usage: None,
         health: Health::default(),
         update: None,
+        restarts: None,
+        is_provisional: false,
     };
     Command::RecordStatus { agent: agent.clone(), status: Box::new(status), at: NOW }
 }

@@ -121,6 +121,7 @@ fn complete(effect: Effect) -> Option<Completion> {
             Completion::Started { task, unit: plan.name, outcome: StartOutcome::Started }
         }
         Effect::Stop { unit, .. } | Effect::Unload { unit, .. } => Completion::Stopped { unit, outcome: Ok(()) },
+        Effect::Resize { task, unit, .. } => Completion::Resized { task, unit, outcome: Ok(()) },
         Effect::QueryUnit { unit } => Completion::Observed { unit, outcome: Ok(None) },
         Effect::ReadUsage { unit, .. } => {
             Completion::UsageRead { unit, usage: Usage { cpu_nanos: Some(1), ..Usage::default() } }
