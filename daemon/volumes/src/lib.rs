@@ -12,6 +12,7 @@
 mod acl;
 mod attributes;
 mod blocks;
+mod cp;
 mod error;
 mod export;
 mod import;
@@ -24,6 +25,7 @@ mod snapshot;
 mod tree;
 mod wire;
 
+pub use cp::{pack, unpack, unpack_copy_of};
 pub use error::Error;
 pub use export::export;
 pub use import::{ImportRules, check_start, import};
