@@ -266,7 +266,9 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                 }
             }
         }
-        Command::ResetFailures { app, .. } | Command::MoveInstances { app, .. } => vec![Object::App(app)],
+        Command::ChangeRollout { app, .. } | Command::ResetFailures { app, .. } | Command::MoveInstances { app, .. } => {
+            vec![Object::App(app)]
+        }
         // The command has no effect if the task no longer exists, because task ids are never reused.
         Command::KillTask { task, .. } => match state.tasks.get(task).map(|task| (&task.spec.workload, &task.spec.options)) {
             Some((Workload::App { app, .. }, _)) => vec![Object::App(app)],

@@ -7,6 +7,7 @@ use crate::ids::{AppId, Role};
 use crate::image::Container;
 use crate::notifier::Notify;
 use crate::resources::Scalars;
+use crate::rollout::RolloutPolicy;
 use crate::route::Route;
 use crate::secret::SecretNotation;
 use crate::task_options::TaskOptions;
@@ -195,6 +196,9 @@ pub struct App {
     pub kill_selection: KillSelection,
     /// Limits while instances are replaced.
     pub upgrade: UpgradeStrategy,
+    /// Canaries, and when the rollout of a change has failed.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub rollout: RolloutPolicy,
     /// What happens to instances on an unreachable agent.
     pub unreachable: UnreachableStrategy,
     /// The roles whose resources it may use; empty: all that are offered to its role.
@@ -248,6 +252,7 @@ impl App {
             checks: Checks::default(),
             kill_selection: KillSelection::YoungestFirst,
             upgrade: UpgradeStrategy { min_health_milli: 1000, max_over_milli: 1000 },
+            rollout: RolloutPolicy::default(),
             unreachable: UnreachableStrategy::After { inactive: Millis(0), expunge: Millis(0) },
             accepted_roles: BTreeSet::new(),
             role: Role::any(),
@@ -337,6 +342,7 @@ impl App {
         copy.settling = self.settling;
         copy.kill_selection = self.kill_selection;
         copy.upgrade = self.upgrade;
+        copy.rollout = self.rollout;
         copy.unreachable = self.unreachable;
         copy.dependencies.clone_from(&self.dependencies);
         copy.notify.clone_from(&self.notify);

@@ -163,15 +163,17 @@ impl Plan {
     /// their position in the order of dependencies. Otherwise all of them would be scaled at the same time, like those of any
     /// cancelled deployment.
     pub fn take_over_steps(&mut self, state: &ClusterState) {
+        let cancelled = self.changes.iter().flat_map(|change| state.deployments_of(&change.id));
+        let cancelled: BTreeMap<_, _> = cancelled.map(|cancelled| (&cancelled.id, cancelled)).collect_map();
+        self.continue_actions(state, &mut cancelled.into_values().flat_map(Deployment::remaining_actions));
+    }
+
+    /// Adds these actions, for apps that the plan does not change.
+    pub(crate) fn continue_actions<'a>(&mut self, state: &ClusterState, actions: &mut dyn Iterator<Item = &'a Action>) {
         let after: BTreeMap<AppId, Option<App>> =
             self.changes.iter().map(|change| (change.id.clone(), change.to.clone())).collect_map();
-        let cancelled = after.keys().flat_map(|id| state.deployments_of(id)).map(|cancelled| (&cancelled.id, cancelled));
-        let mut remaining = BTreeMap::new();
-        for deployment in cancelled.collect_map().into_values() {
-            for action in deployment.remaining_actions().filter(|action| !after.contains_key(&action.app)) {
-                remaining.insert(&action.app, action.kind);
-            }
-        }
+        let unchanged = actions.filter(|action| !after.contains_key(&action.app));
+        let remaining: BTreeMap<&AppId, ActionKind> = unchanged.map(|action| (&action.app, action.kind)).collect_map();
         // A cycle of dependencies has no order.
         if !remaining.is_empty()
             && let Ok(steps) = steps(&Overlay { state, after: &after }, &remaining)
@@ -204,13 +206,17 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
                         Some(current) => app.notify.clone_from(&current.notify),
                         None => app.notify.notifiers.retain(|name| state.notifiers.contains_key(name)),
                     }
-                    rolled_back.extend((!app.notify.notifiers.is_empty()).then(|| id.clone()));
+                    let has_canaries = current.into_iter().chain([&*app]).any(|app| !crate::is_default(&app.rollout));
+                    rolled_back.extend((has_canaries || !app.notify.notifiers.is_empty()).then(|| id.clone()));
                 }
                 bad_secrets.extend(state.fill_in_secrets(&mut app.options).into_iter().map(|error| (id.clone(), error)));
                 if app.every_node {
                     app.instances = u32::try_from(state.nodes_for(&app).count()).unwrap_or(u32::MAX);
                 }
-                changed(ports.assign(*app, current)?, current, version)
+                // The same definition tries a failed rollout again.
+                let failed = state.apps.get(&id).filter(|record| record.has_failed_rollout());
+                let retry = || failed.map(|record| Some(App { version, ..record.app.clone() }));
+                changed(ports.assign(*app, current)?, current, version).or_else(retry)
             }
             (Edit::Restart, Some(current)) => Some(Some(App { version, last_config_change_at: version, ..current.clone() })),
             (Edit::UndoRestart(since), Some(current)) => {
@@ -255,6 +261,7 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
         current: 0,
         originals: after.keys().map(|id| (id.clone(), state.apps.get(id).map(|record| record.app.clone()))).collect_map(),
         kill_first: request.kill_first,
+        failure: None,
     };
     if !request.force {
         let changed = deployment.apps();

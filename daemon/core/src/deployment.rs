@@ -48,6 +48,9 @@ pub struct Deployment {
     /// Instances to kill first when scaling down, selected by a client.
     #[serde(rename = "preselected")]
     pub kill_first: BTreeSet<TaskId>,
+    /// Why it has failed. Only set in the event of its failure, unless it was cancelled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
 }
 
 impl Deployment {
@@ -105,6 +108,7 @@ mod tests {
             current: 0,
             originals: BTreeMap::new(),
             kill_first: BTreeSet::new(),
+            failure: None,
         };
         let waiting = |deployment: &Deployment| -> Vec<bool> {
             let waiting = deployment.waiting_apps();

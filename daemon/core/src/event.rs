@@ -75,8 +75,17 @@ pub enum EventKind {
     DeploymentStepSucceeded(Box<Deployment>),
     /// A deployment is complete.
     DeploymentSucceeded(Box<Deployment>),
-    /// A deployment was cancelled.
+    /// A deployment has failed or was cancelled.
     DeploymentFailed(Box<Deployment>),
+    /// The rollout of an app has made a step.
+    RolloutChanged {
+        /// The app.
+        app: AppId,
+        /// `canary`, `promoted`, `paused`, `resumed`, `failed` or `rolled-back`.
+        state: String,
+        /// Details as text.
+        message: String,
+    },
     /// A task was launched, its kill was requested, or its state changed.
     TaskChanged(Box<Task>),
     /// The results of a task's checks changed.
@@ -195,6 +204,7 @@ mod tests {
                 current: 0,
                 originals: [(app.id.clone(), Some(app.clone()))].into(),
                 kill_first: [].into(),
+                failure: None,
             };
             for kind in [EventKind::AppChanged(Box::new(app)), EventKind::DeploymentFailed(Box::new(deployment))] {
                 let event = Event { at: Timestamp(1), by: None, kind };

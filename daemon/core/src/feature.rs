@@ -122,6 +122,8 @@ pub enum Feature {
     Resizes,
     /// Nodes restart instances while the masters are away.
     Restarts,
+    /// Rollouts with canaries, deadlines and pauses.
+    Rollouts,
     /// The routes of apps.
     Routes,
     /// Apps with one instance on each node.
@@ -151,7 +153,7 @@ impl Feature {
             ContainerOptions | FrameworkImages => 11,
             NodeUpgrades => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
-            Resizes | Restarts => 12,
+            Resizes | Restarts | Rollouts => 12,
             EveryNode | Rebalancing => 12,
             JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets

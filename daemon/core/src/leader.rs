@@ -21,6 +21,7 @@ use crate::outbox;
 use crate::released_ports::{PortRelease, ReleasedPorts};
 use crate::repairs;
 use crate::resources::Scalars;
+use crate::rollouts;
 use crate::runs::{self, RunDecision};
 use crate::scaling::{self, Scaling, Unhealthy};
 use crate::state::{ClusterState, Command};
@@ -105,6 +106,8 @@ pub struct Scheduler {
     /// last contact with every agent that has sent nothing since.
     leading_since: Duration,
     decided_at: Now,
+    /// When the time of day was last set, by the monotonic clock.
+    clock_set_at: Option<Duration>,
     /// What the edges (nodes whose HAProxy routes traffic to apps) have confirmed, and the last log entry with events.
     edges: (Arc<Edges>, u64),
     released_ports: Arc<ReleasedPorts>,
@@ -202,6 +205,7 @@ impl Scheduler {
             proposal_bytes_max: u64::MAX,
             leading_since: now.monotonic,
             decided_at: now,
+            clock_set_at: None,
             edges: (Arc::default(), 0),
             released_ports: Arc::default(),
             fetch_locations: FetchLocations::default(),
@@ -304,6 +308,11 @@ impl Scheduler {
             scaling::decide(state, &scaled_apps, &changes.deployments, &mut self.unfinished, self.restart_pause, now.time);
         let mut runs = runs::decide(state, &changes.jobs, now.time);
         let alarms = alarms::decide(state, &changes.apps, &changes.jobs, now.time);
+        let ago = |at: Duration| Millis(u64::try_from(now.monotonic.saturating_sub(at).as_millis()).unwrap_or(u64::MAX));
+        let informed_at = now.time - ago(leading_since) + self.agent_timeout;
+        let clock = rollouts::Clock { now: now.time, informed_at, set_at: self.clock_set_at.map(|at| now.time - ago(at)) };
+        let rollouts = rollouts::decide(state, &changes.apps, clock, new_id);
+        scaling.wakes.extend(rollouts.wakes);
         scaling.wakes.extend(alarms.app_wakes);
         runs.wakes.extend(alarms.job_wakes);
         self.update_timers(&changes, &scaling, &runs);
@@ -328,6 +337,7 @@ impl Scheduler {
         };
         commands.extend(self.unhealthy.iter().flat_map(|(app, unhealthy)| unhealthy.kills(unplaced(app), now.time)));
         commands.extend(self.drains.kill_immovable_instances(state, &commands, now.time));
+        commands.extend(rollouts.commands);
         commands.extend(alarms.commands);
         commands.extend(runs.commands);
         let fits_nowhere = |key: &LaunchKey| self.queue_state.entries.get(key).is_some_and(|entry| entry.fits_nowhere);
@@ -401,6 +411,7 @@ impl Scheduler {
         let passed = now.monotonic.saturating_sub(self.decided_at.monotonic).as_millis();
         let expected = self.decided_at.time + Millis(u64::try_from(passed).unwrap_or(u64::MAX));
         let was_clock_changed = now.time.since(expected).max(expected.since(now.time)) > CLOCK_DRIFT_MAX;
+        self.clock_set_at = was_clock_changed.then_some(now.monotonic).or(self.clock_set_at);
         if was_clock_changed || before.limits != self.last_state.limits || before.notifiers != state.notifiers {
             changes.add_all(state);
         }

@@ -65,7 +65,7 @@ pub enum Subject {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename = "NoticeCause", rename_all = "snake_case")]
 pub enum Cause {
-    /// A run has failed after its last retry.
+    /// A run has failed after its last retry, or the rollout of an app has.
     Failed,
     /// A job has succeeded after a failure.
     Recovered,
@@ -196,6 +196,7 @@ impl Notice {
     /// What has happened, in a few words: `job backup failed`.
     pub fn headline(&self) -> String {
         let what = match self.cause {
+            Cause::Failed if matches!(self.subject, Subject::App(_)) => "could not be deployed",
             Cause::Failed => "failed",
             Cause::Recovered => "succeeded again",
             Cause::Late => "is late",

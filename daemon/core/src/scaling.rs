@@ -24,6 +24,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 mod every_node;
+mod held;
 pub mod rollout;
 
 /// A launched task that does not run within this time is killed and replaced (Marathon's `task_launch_timeout`).
@@ -127,7 +128,7 @@ pub fn decide<'a>(
     let waiting: BTreeSet<&AppId> = deployments.iter().flat_map(|deployment| deployment.waiting_apps()).collect_set();
     for id in apps {
         match state.apps.get(id) {
-            Some(_) if waiting.contains(id) => {}
+            Some(record) if waiting.contains(id) && record.held().is_none() => {}
             Some(record) if record.app.every_node => scaling.decide_on_every_node(state, record, restart_pause, now),
             Some(record) => scaling.decide_app(state, record, restart_pause, now),
             None => {
@@ -158,8 +159,23 @@ pub fn decide<'a>(
 
 impl Scaling {
     fn decide_app(&mut self, state: &ClusterState, record: &AppRecord, restart_pause: Millis, now: Timestamp) {
-        let app = &record.app;
-        let instances = Instances::of(state, app, now);
+        if let Some(held) = record.held() {
+            return self.decide_held(state, record, held, restart_pause, now);
+        }
+        let instances = Instances::of(state, &record.app, now);
+        self.decide_instances(state, record, &record.app, &instances, next_launch_at(record, restart_pause, now), now);
+    }
+
+    /// Brings these instances to the number and the configuration of `app`. `delayed_until`: the end of their back-off.
+    fn decide_instances(
+        &mut self,
+        state: &ClusterState,
+        record: &AppRecord,
+        app: &App,
+        instances: &Instances<'_>,
+        delayed_until: Option<Timestamp>,
+        now: Timestamp,
+    ) {
         self.wakes.extend(instances.wake_at.map(|at| (at, app.id.clone())));
         let desired = app.instances as usize;
         let kill_first: BTreeSet<&TaskId> = state.deployments_of(&app.id).flat_map(|d| &d.kill_first).collect_set();
@@ -169,12 +185,12 @@ impl Scaling {
         }
         self.commands.extend(instances.surplus.iter().map(|&instance| kill(instance, "the app was scaled down", now)));
         if instances.new.len() > desired {
-            let victims = victims(state, app, &instances, instances.new.len() - desired, &kill_first);
+            let victims = victims(state, app, instances, instances.new.len() - desired, &kill_first);
             self.commands.extend(victims.into_iter().map(|instance| kill(instance, "the app was scaled down", now)));
-        } else if let Some(unhealthy) = instances.unhealthy(record) {
+        } else if let Some(unhealthy) = instances.unhealthy(record, app) {
             self.unhealthy.insert(app.id.clone(), unhealthy);
         }
-        let moved = self.replace_old(state, app, &instances, now);
+        let moved = self.replace_old(state, app, instances, now);
         let missing = desired.min(instances.new_max(app)).saturating_sub(instances.new.len());
         let unreplaced = desired.saturating_sub(instances.new.len() + instances.old.len() + missing).min(instances.drained);
         if !moved.is_empty() || unreplaced > 0 {
@@ -185,7 +201,7 @@ impl Scaling {
         if missing == 0 {
             return;
         }
-        match next_launch_at(record, restart_pause, now) {
+        match delayed_until {
             None => {
                 self.missing.insert(app.id.clone(), missing);
             }
@@ -241,9 +257,13 @@ impl Scaling {
 
 /// The end of an app's back-off; `None` if the app can be launched now.
 fn next_launch_at(record: &AppRecord, restart_pause: Millis, now: Timestamp) -> Option<Timestamp> {
-    let least = if record.failures.count > QUICK_RESTARTS { restart_pause } else { Millis(0) };
-    let until = delayed_until(record.failures, record.app.backoff)?.max(record.failures.last_at + least);
-    (until > now && !clock_was_set_back(record.failures.last_at, now)).then_some(until)
+    delayed_launch_at(record.failures, record.app.backoff, restart_pause, now)
+}
+
+fn delayed_launch_at(failures: Failures, backoff: Backoff, restart_pause: Millis, now: Timestamp) -> Option<Timestamp> {
+    let least = if failures.count > QUICK_RESTARTS { restart_pause } else { Millis(0) };
+    let until = delayed_until(failures, backoff)?.max(failures.last_at + least);
+    (until > now && !clock_was_set_back(failures.last_at, now)).then_some(until)
 }
 
 /// The limits of a rolling replacement, computed like in Marathon.
@@ -395,7 +415,7 @@ impl<'a> Instances<'a> {
     /// The instances whose health checks have failed too often. At most as many as `minimumHealthCapacity` allows, but at least
     /// one, are replaced at the same time; the others wait until the replacements are healthy. Instances that have never been
     /// healthy are killed first. If the checks are broken, these are the replacements, so the other instances stay.
-    fn unhealthy(&self, record: &AppRecord) -> Option<Unhealthy> {
+    fn unhealthy(&self, record: &AppRecord, app: &App) -> Option<Unhealthy> {
         let has_failed = |instance: Instance<'_>| instance.is_running() && instance.verdict() == Verdict::Failed;
         let mut failed: Vec<Instance<'_>> = self.new.iter().copied().filter(|&instance| has_failed(instance)).collect();
         if failed.is_empty() {
@@ -407,8 +427,8 @@ impl<'a> Instances<'a> {
         let last_failure = record.last_failure.as_ref().map(|last| last.at);
         Some(Unhealthy {
             instances: failed.into_iter().map(|instance| (instance.task().id.clone(), failed_check(instance))).collect(),
-            replaced_max: unhealthy_replaced_max(&record.app),
-            being_replaced: (record.app.instances as usize).saturating_sub(present),
+            replaced_max: unhealthy_replaced_max(app),
+            being_replaced: (app.instances as usize).saturating_sub(present),
             terminating: self.new_killed + self.old_killed,
             last_failure: last_failure.filter(|_| !remaining().any(|instance| self.is_up(instance))),
         })
@@ -535,15 +555,21 @@ fn is_complete(state: &ClusterState, action: &Action, now: Timestamp) -> bool {
         ActionKind::StopApplication => {
             state.tasks_of_app(&action.app).all(|task| task.unreachable_since.is_some() && state.holds_volume(task))
         }
-        ActionKind::ScaleApplication | ActionKind::RestartApplication => {
-            if let Some(record) = state.apps.get(&action.app).filter(|record| record.app.every_node) {
-                return is_deployed(state, &record.app, &|settling, instance| settling.has_come_up(instance, now));
-            }
-            // It is enough that each instance has come up, even if its last probe failed.
-            has_all_instances(state, &action.app, |app, settling, instance| {
-                settling.has_come_up(instance, now) || is_never_replaced(app, instance)
-            })
+        ActionKind::ScaleApplication | ActionKind::RestartApplication => has_come_up(state, &action.app, now),
+    }
+}
+
+/// Whether an app has all its instances, and its rollout is not held. It is enough that each instance has come up, even if its last
+/// probe failed.
+pub(crate) fn has_come_up(state: &ClusterState, id: &AppId, now: Timestamp) -> bool {
+    match state.apps.get(id) {
+        Some(record) if record.held().is_some() => false,
+        Some(record) if record.app.every_node => {
+            is_deployed(state, &record.app, &|settling, instance| settling.has_come_up(instance, now))
         }
+        _ => has_all_instances(state, id, |app, settling, instance| {
+            settling.has_come_up(instance, now) || is_never_replaced(app, instance)
+        }),
     }
 }
 

@@ -6,6 +6,7 @@ use drover_core::ids::AppId;
 use drover_core::job::{AttemptReport, Skipped};
 use drover_core::repair::RepairChange;
 use drover_core::reservation::ReservationChange;
+use drover_core::rollout::RolloutStep;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::Workload;
 use std::time::Duration;
@@ -85,7 +86,9 @@ impl CommandLog {
             Command::AdvanceDeployment { id, .. } | Command::CancelDeployment { id, .. } => {
                 log.deployment_id = Some(id.to_string());
             }
-            Command::ResetFailures { app, .. } | Command::MoveInstances { app, .. } => log.app_id = Some(app.to_string()),
+            Command::ChangeRollout { app, .. } | Command::ResetFailures { app, .. } | Command::MoveInstances { app, .. } => {
+                log.app_id = Some(app.to_string())
+            }
             Command::PutJob { job, .. } => log.job_id = Some(job.name.to_string()),
             Command::SetOwners { apps, jobs, .. } => {
                 if let (Some(app), 1, 0) = (apps.keys().next(), apps.len(), jobs.len()) {
@@ -248,6 +251,10 @@ fn describe(command: &Command) -> String {
                 apps.join(" ")
             )
         }
+        Command::ChangeRollout { app, step: RolloutStep::FailRollout { failure, .. }, .. } => {
+            format!("the rollout of {app} has failed: {}", failure.summary())
+        }
+        Command::ChangeRollout { app, step, .. } => format!("the rollout of {app} makes the step {step:?}"),
         Command::CancelDeployment { id, .. } => format!("deployment {id} is cancelled"),
         Command::PutJob { job, .. } => format!("job {} is defined", job.name),
         Command::RemoveJob { name, .. } => format!("job {name} is removed"),

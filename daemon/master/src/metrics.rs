@@ -147,6 +147,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::PutContents { .. } => "put-contents",
         Command::AdvanceDeployment { .. } => "advance-deployment",
         Command::CancelDeployment { .. } => "cancel-deployment",
+        Command::ChangeRollout { .. } => "change-rollout",
         Command::ResetFailures { .. } => "reset-failures",
         Command::MoveInstances { .. } => "move-instances",
         Command::LaunchTask { .. } => "launch-task",

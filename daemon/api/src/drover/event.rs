@@ -74,6 +74,7 @@ pub enum EventType {
     DeploymentStepSucceeded,
     DeploymentSucceeded,
     DeploymentFailed,
+    RolloutChanged,
     TaskChanged,
     HealthChanged,
     NodeChanged,
@@ -101,13 +102,14 @@ pub enum EventType {
 
 impl EventType {
     /// All types that this release sends.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 27] = [
         Self::AppChanged,
         Self::AppRemoved,
         Self::DeploymentStarted,
         Self::DeploymentStepSucceeded,
         Self::DeploymentSucceeded,
         Self::DeploymentFailed,
+        Self::RolloutChanged,
         Self::TaskChanged,
         Self::HealthChanged,
         Self::NodeChanged,
@@ -139,6 +141,7 @@ impl EventType {
             Self::DeploymentStepSucceeded => "deployment-step-succeeded",
             Self::DeploymentSucceeded => "deployment-succeeded",
             Self::DeploymentFailed => "deployment-failed",
+            Self::RolloutChanged => "rollout-changed",
             Self::TaskChanged => "task-changed",
             Self::HealthChanged => "health-changed",
             Self::NodeChanged => "node-changed",
@@ -204,8 +207,13 @@ impl Event {
             EventKind::DeploymentSucceeded(deployment) => view.set_deployment(EventType::DeploymentSucceeded, deployment),
             EventKind::DeploymentFailed(deployment) => {
                 view.set_deployment(EventType::DeploymentFailed, deployment);
-                // A deployment never fails by itself. The type has the name of Marathon's event.
-                view.state = Some("cancelled".to_owned());
+                view.state = Some(if deployment.failure.is_some() { "failed" } else { "cancelled" }.to_owned());
+                deployment.failure.iter().for_each(|reason| view.message.clone_from(reason));
+            }
+            EventKind::RolloutChanged { app, state, message } => {
+                view.kind = EventType::RolloutChanged;
+                (view.app, view.state) = (Some(app.to_string()), Some(state.clone()));
+                view.message.clone_from(message);
             }
             EventKind::TaskChanged(task) => {
                 view.set_task(EventType::TaskChanged, task);

@@ -53,7 +53,7 @@ pub fn render(event: &Event) -> Vec<(&'static str, Value)> {
             new_event("deployment_step_failure", with_step(deployment)),
             new_event(
                 "deployment_failed",
-                json!({ "id": deployment.id, "plan": Plan::of(deployment), "reason": "it was cancelled" }),
+                json!({ "id": deployment.id, "plan": Plan::of(deployment), "reason": deployment.failure.as_deref().unwrap_or("it was cancelled") }),
             ),
         ],
         EventKind::TaskChanged(task) => {
@@ -68,6 +68,7 @@ pub fn render(event: &Event) -> Vec<(&'static str, Value)> {
             .map_or_else(Vec::new, |events| events.into_iter().map(|(kind, fields)| new_event(kind, fields)).collect()),
         EventKind::AppRemoved(_)
         | EventKind::AgentChanged { .. }
+        | EventKind::RolloutChanged { .. }
         | EventKind::AgentCordoned { .. }
         | EventKind::UpgradeChanged { .. }
         | EventKind::JobChanged(_)

@@ -65,6 +65,7 @@ fn deployment(id: &str, apps: &[&str]) -> Deployment {
         current: 0,
         originals: BTreeMap::new(),
         kill_first: BTreeSet::new(),
+        failure: None,
     }
 }
 

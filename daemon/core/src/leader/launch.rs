@@ -52,13 +52,13 @@ pub(super) fn pools_of(state: &ClusterState, key: &LaunchKey) -> Vec<(PoolId, u3
 
 /// Whether the tasks of a launch need host ports.
 pub(super) fn has_ports(state: &ClusterState, key: &LaunchKey) -> bool {
-    matches!(key, LaunchKey::App(id) if state.apps.get(id).is_some_and(|record| !record.app.ports.is_empty()))
+    matches!(key, LaunchKey::App(id) if state.definition_to_launch(id).is_some_and(|app| !app.ports.is_empty()))
 }
 
 /// The role to which the resources of a launch are charged.
 pub(super) fn role_of(state: &ClusterState, key: &LaunchKey) -> Option<Role> {
     match key {
-        LaunchKey::App(id) => Some(role_of_app(&state.apps.get(id)?.app)),
+        LaunchKey::App(id) => Some(role_of_app(state.definition_to_launch(id)?)),
         LaunchKey::Run(_) => Some(role_of_jobs()),
     }
 }
@@ -66,7 +66,7 @@ pub(super) fn role_of(state: &ClusterState, key: &LaunchKey) -> Option<Role> {
 /// The resources that each task of a launch needs.
 pub(super) fn scalars_of(state: &ClusterState, key: &LaunchKey) -> Option<Scalars> {
     match key {
-        LaunchKey::App(id) => Some(state.apps.get(id)?.app.template().room()),
+        LaunchKey::App(id) => Some(state.definition_to_launch(id)?.template().room()),
         LaunchKey::Run(id) => Some(state.jobs.get(&state.runs.get(id)?.job)?.job.template().room()),
     }
 }

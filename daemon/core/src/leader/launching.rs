@@ -140,7 +140,10 @@ impl Scheduler {
             let (workload, resources) = (request.workload(), launch.allocation.total());
             written.extend(writes);
             pools.into_iter().for_each(|(pool, _)| *pooled.entry(pool).or_default() += 1);
-            if has_hold {
+            // A held rollout may launch its other definition next.
+            let is_held =
+                matches!(&workload, WorkloadId::App(id) if state.apps.get(id).is_some_and(|app| app.held().is_some()));
+            if has_hold || is_held {
                 self.recheck.add(workload.clone());
             }
             self.change_usage(workload.clone(), &role, &resources, &Scalars::ZERO);

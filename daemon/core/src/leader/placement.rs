@@ -108,7 +108,7 @@ impl<'a> LaunchRequest<'a> {
     ) -> Option<Self> {
         let (source, role, requirements) = match key {
             LaunchKey::App(id) => {
-                let app = &state.apps.get(id)?.app;
+                let app = state.definition_to_launch(id)?;
                 let data_nodes = DataNodes::of(state, app, &is_gone);
                 let is_own_gone = |task: &Task| task.spec.workload.name() == id.as_str() && is_gone(task);
                 let volumes =

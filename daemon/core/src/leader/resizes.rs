@@ -46,7 +46,9 @@ impl Scheduler {
         due.sort_unstable();
         for id in due {
             self.unresized.remove(&id);
-            let Some(app) = state.apps.get(&id).map(|record| &record.app) else { continue };
+            let Some(app) = state.apps.get(&id).filter(|record| record.held().is_none()).map(|record| &record.app) else {
+                continue;
+            };
             let (before, mut agents) = (commands.len(), Vec::new());
             for task in state.instances_to_resize(app) {
                 let allocation = take_resources(&mut self.capacities, &mut self.quotas, app, task);

@@ -364,6 +364,7 @@ fn from_nothing(scheduler: &Scheduler) -> Scheduler {
         launch_bytes_max: scheduler.launch_bytes_max,
         proposal_bytes_max: scheduler.proposal_bytes_max,
         leading_since: scheduler.leading_since,
+        clock_set_at: scheduler.clock_set_at,
         edges: scheduler.edges.clone(),
         released_ports: Arc::clone(&scheduler.released_ports),
         fetch_locations: scheduler.fetch_locations.clone(),

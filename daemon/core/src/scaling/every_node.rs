@@ -4,7 +4,9 @@
 //! Each node stops its instance before it starts the next. A new version is started on as many nodes together as the upgrade strategy
 //! allows to be down: a wave. A node leaves the wave when its new instance has come up, so a version that does not work stops there.
 
-use super::{Instances, QUICK_RESTARTS, REPLACED, Scaling, Unhealthy, delayed_until, kill, unhealthy_replaced_max};
+use super::{
+    Instances, QUICK_RESTARTS, REPLACED, Scaling, Unhealthy, delayed_launch_at, delayed_until, kill, unhealthy_replaced_max,
+};
 use crate::agent::Agent;
 use crate::app::{App, Failures};
 use crate::every_node::NodeFit;
@@ -69,7 +71,20 @@ impl Scaling {
     ) {
         let app = &record.app;
         let nodes = Nodes::of(state, app);
-        self.launch_on(&nodes.vacant, record, restart_pause, now);
+        let held = record.held();
+        match held {
+            None => self.launch_on(&nodes.vacant, record, restart_pause, now),
+            Some(_) if state.launches_old(record) => {
+                match delayed_launch_at(record.old_failures(), app.backoff, restart_pause, now) {
+                    Some(until) => self.wakes.push((until, app.id.clone())),
+                    None => self.launch_on(&nodes.vacant, record, restart_pause, now),
+                }
+            }
+            Some(held) => {
+                let missing = held.new.saturating_sub(state.present_instances(record).new) as usize;
+                self.launch_on(&nodes.vacant[..missing.min(nodes.vacant.len())], record, restart_pause, now);
+            }
+        }
         let (misplaced, misplaced_old): (Vec<Instance<'_>>, Vec<Instance<'_>>) =
             nodes.misplaced.iter().partition(|&&instance| is_current(app, instance));
         self.commands.extend(misplaced.into_iter().map(|instance| kill(instance, NOT_ITS_NODE, now)));
@@ -106,9 +121,9 @@ impl Scaling {
         // An agent that has just reconnected has not reported its tasks yet.
         let mut old: Vec<Instance<'_>> = instances.old.iter().copied().filter(|it| it.unreachable_since().is_none()).collect();
         old.order_by_key(|&instance| instances.kill_order(app, instance));
-        let mut replaceable = old.into_iter().filter(fits).peekable();
+        let mut replaceable = old.into_iter().filter(|_| held.is_none()).filter(fits).peekable();
         // The nodes that a new version leaves keep the old one until the new one runs everywhere else.
-        if in_wave == 0 && replaceable.peek().is_none() && (come_up > 0 || app.instances == 0) {
+        if held.is_none() && in_wave == 0 && replaceable.peek().is_none() && (come_up > 0 || app.instances == 0) {
             self.commands.extend(misplaced_old.into_iter().map(|instance| kill(instance, REPLACED, now)));
         }
         let next = replaceable.take(unhealthy_replaced_max(app).saturating_sub(in_wave));
@@ -118,7 +133,7 @@ impl Scaling {
             self.outdated.insert(app.id.clone(), next);
         }
 
-        if let Some(unhealthy) = instances.unhealthy(record) {
+        if let Some(unhealthy) = instances.unhealthy(record, app) {
             // If an instance is up, the checks work, and a node on which it fails again and again has a problem of its own.
             let has_one_up = instances.new.iter().any(|&instance| instances.is_up(instance));
             let failures = record.failures_by_agent.recent(now, app.backoff.max);

@@ -207,6 +207,7 @@ impl ChangedObjects {
             | EventKind::DeploymentStepSucceeded(_)
             | EventKind::DeploymentSucceeded(_)
             | EventKind::DeploymentFailed(_)
+            | EventKind::RolloutChanged { .. }
             | EventKind::AgentCordoned { .. }
             | EventKind::UpgradeChanged { .. }
             | EventKind::VolumeChanged { .. }

@@ -57,7 +57,7 @@ impl ClusterState {
             measured.iter().map(|(change, bytes)| counts.bytes_added_by_app(&change.id, *bytes)).sum()
         })?;
         for id in &conflicts {
-            self.cancel_deployment(id, events).expect("it was found among the deployments");
+            self.fail_deployment(id, None, events).expect("it was found among the deployments");
         }
         for (change, bytes) in measured {
             self.index.byte_counts.replace_app_files(self.apps.get(&change.id).map(|record| &record.app), change.to.as_ref());
@@ -85,12 +85,15 @@ impl ClusterState {
                     if change.ownership.is_some() {
                         record.ownership.clone_from(&change.ownership);
                     }
+                    self.start_rollout(&mut record, change, events.at);
+                    // A failed rollout has had its notice.
+                    let notifies_rollback = change.notifies_rollback && record.failed_rollout.is_none();
                     let replaced = record.versions.insert(app.version, app.clone());
                     self.apps.insert(change.id.clone(), record);
                     self.index.byte_counts.define_version(&change.id, app, bytes);
                     replaced.iter().for_each(|replaced| self.index.byte_counts.remove_version(&change.id, replaced));
                     self.remove_old_versions(&change.id);
-                    if change.notifies_rollback {
+                    if notifies_rollback {
                         let notice = Notice::new(Subject::App(change.id.clone()), Cause::RolledBack, events.at);
                         self.notify(
                             &notice.because(&events.by.as_ref().map(|by| format!("requested by {by}")).unwrap_or_default()),
@@ -108,6 +111,7 @@ impl ClusterState {
             self.index.lock(deployment);
             self.index.byte_counts.add_deployment(deployment);
             self.deployments.insert(deployment.id.clone(), deployment.clone());
+            self.update_waits(&deployment.id, events.at);
         }
         Ok(())
     }
@@ -159,8 +163,12 @@ impl ClusterState {
             return Err(Rejection::Stale(format!("deployment {id}")));
         }
         events.push(EventKind::DeploymentStepSucceeded(Box::new(deployment.clone())));
+        let completed = deployment.current_actions().to_vec();
         deployment.current += 1;
-        if deployment.current >= deployment.steps.len() {
+        let is_done = deployment.current >= deployment.steps.len();
+        self.update_waits(id, events.at);
+        self.finish_rollouts(&completed);
+        if is_done {
             let done = self.deployments.remove(id).map(Arc::unwrap_or_clone).expect("it was just found");
             self.index.unlock(&done);
             self.index.byte_counts.remove_deployment(&done);
@@ -169,7 +177,13 @@ impl ClusterState {
         Ok(())
     }
 
-    pub(super) fn cancel_deployment(&mut self, id: &DeploymentId, events: &mut EventSink) -> Result<(), Rejection> {
+    /// `failure`: the reason; `None` if it is cancelled.
+    pub(super) fn fail_deployment(
+        &mut self,
+        id: &DeploymentId,
+        failure: Option<String>,
+        events: &mut EventSink,
+    ) -> Result<(), Rejection> {
         let deployment = self
             .deployments
             .remove(id)
@@ -177,7 +191,8 @@ impl ClusterState {
             .ok_or_else(|| Rejection::NotFound(format!("deployment {id}")))?;
         self.index.unlock(&deployment);
         self.index.byte_counts.remove_deployment(&deployment);
-        events.push(EventKind::DeploymentFailed(Box::new(deployment)));
+        self.end_waits(&deployment, events.at);
+        events.push(EventKind::DeploymentFailed(Box::new(Deployment { failure, ..deployment })));
         Ok(())
     }
 
@@ -201,6 +216,8 @@ impl AppRecord {
             failures_by_agent: same_config.map(|record| record.failures_by_agent.clone()).unwrap_or_default(),
             ownership: before.and_then(|record| record.ownership.clone()),
             data_nodes: before.map(|record| record.data_nodes.clone()).unwrap_or_default(),
+            rollout: None,
+            failed_rollout: None,
         }
     }
 }

@@ -25,6 +25,7 @@ use crate::quota::Quota;
 use crate::repair::RepairChange;
 use crate::reservation::ReservationChange;
 use crate::resources::Allocation;
+use crate::rollout::RolloutStep;
 use crate::secret::SealedValue;
 use crate::task::{TaskGroup, TaskState, TaskStatus};
 use crate::time::{Millis, Timestamp};
@@ -89,6 +90,8 @@ pub enum Command {
     AdvanceDeployment { id: DeploymentId, from_step: usize, at: Timestamp },
     /// Cancels a deployment at its current step.
     CancelDeployment { id: DeploymentId, at: Timestamp },
+    /// Makes a step of the rollout of an app. Rejected unless the app has this version, and its rollout allows the step.
+    ChangeRollout { app: AppId, version: Timestamp, step: RolloutStep, at: Timestamp },
     /// Resets the back-off of an app.
     ResetFailures { app: AppId, at: Timestamp },
     /// Replaces instances of an app by others on other nodes. Without `tasks`, it cancels the moves of the app.
@@ -211,7 +214,7 @@ pub struct AppChange {
     /// neither checked nor changed.
     #[serde(default, rename = "owner", skip_serializing_if = "Option::is_none")]
     pub ownership: Option<Ownership>,
-    /// Whether the app returns to an earlier version, and its notifiers get a notice of that.
+    /// Whether the app returns to an earlier version. Its notifiers get a notice of that, and it has no canaries.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub notifies_rollback: bool,
 }
@@ -291,6 +294,7 @@ impl Command {
             | Self::PutContents { at, .. }
             | Self::AdvanceDeployment { at, .. }
             | Self::CancelDeployment { at, .. }
+            | Self::ChangeRollout { at, .. }
             | Self::ResetFailures { at, .. }
             | Self::MoveInstances { at, .. }
             | Self::LaunchTask { at, .. }

@@ -54,19 +54,22 @@ impl Command {
             Self::SetNetwork { .. } | Self::AssignSubnet { .. } => used.add(Feature::ClusterNetwork),
             Self::ChangeCertificates { .. } => used.add(Feature::Certificates),
             Self::SetBounds { bounds, .. } => used.add_if(bounds.state_bytes.is_some(), Feature::StateSizeLimit),
-            Self::ChangeApps { changes, .. } => {
+            Self::ChangeApps { changes, deployment, .. } => {
+                used.add_if(deployment.failure.is_some(), Feature::Rollouts);
                 used.add_if(changes.iter().any(|change| change.ownership.is_some()), Feature::Owners);
                 used.add_if(changes.iter().any(|change| change.notifies_rollback), Feature::Notifiers);
                 // The originals in its deployment are part of the state already.
                 for app in changes.iter().filter_map(|change| change.to.as_ref()) {
                     used.add(app.template().feature());
                     used.add_if(app.settling.is_some(), Feature::SettlingTimes);
+                    used.add_if(!crate::is_default(&app.rollout), Feature::Rollouts);
                     used.add_if(!app.routes.is_empty(), Feature::Routes);
                     used.add_if(app.every_node, Feature::EveryNode);
                     used.add_if(!crate::is_default(&app.notify), Feature::Notifiers);
                     used.add_if(!crate::is_default(&app.secret_notation), Feature::Secrets);
                 }
             }
+            Self::ChangeRollout { .. } => used.add(Feature::Rollouts),
             Self::PutContents { .. } => used.add(Feature::Files),
             Self::LaunchTask { launch, .. } => add_launch(launch, used),
             Self::LaunchGroup { launches, .. } => {

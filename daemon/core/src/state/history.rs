@@ -28,14 +28,15 @@ impl ClusterState {
         while self.apps.get(app).is_some_and(|record| record.versions.len() > kept) && self.remove_least_useful_version(app) {}
     }
 
-    /// Removes an old version of an app: one that was only scaled or restarted, else the oldest. Returns whether there was one.
+    /// Removes an old version of an app: one that was only scaled or restarted, else the oldest, but none that its rollout needs.
+    /// Returns whether there was one.
     pub(super) fn remove_least_useful_version(&mut self, app: &AppId) -> bool {
         let Some(record) = self.apps.get_mut(app).filter(|record| record.versions.len() > 1) else { return false };
         let superseded = if self.version.has(Feature::SupersededVersions) { record.oldest_superseded() } else { None };
-        let removed = match superseded {
-            Some(at) => record.versions.remove(&at),
-            None => record.versions.pop_first(),
-        };
+        let (pinned, current) = (record.pinned_version().map(|app| app.version), record.app.version);
+        let is_removable = |at: &Timestamp| Some(*at) != pinned && *at != current;
+        let removable = superseded.into_iter().chain(record.versions.keys().copied()).find(is_removable);
+        let removed = removable.and_then(|at| record.versions.remove(&at));
         removed.iter().for_each(|removed| self.index.byte_counts.remove_version(app, removed));
         removed.is_some()
     }

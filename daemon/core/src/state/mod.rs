@@ -34,6 +34,7 @@ mod repairs;
 mod replaced;
 mod reservations;
 mod resizes;
+mod rollouts;
 mod run_policies;
 mod runs;
 mod secrets;
@@ -111,6 +112,7 @@ use crate::principal::Principal;
 use crate::quota::Quota;
 use crate::repair::Repairs;
 use crate::resources::Pools;
+use crate::rollout::{Rollout, RolloutFailure};
 use crate::secret::SecretRecord;
 use crate::table::Table;
 use crate::task::{Task, TaskFailure, Workload};
@@ -142,6 +144,12 @@ pub struct AppRecord {
     /// the latest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub data_nodes: Vec<AgentId>,
+    /// The rollout of its last change, until all instances have come up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Box<Rollout>>,
+    /// Why that rollout has failed, or the one that it rolls back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_rollout: Option<Box<RolloutFailure>>,
 }
 
 /// A job with its record.
@@ -395,7 +403,8 @@ impl ClusterState {
                 Ok(())
             }
             Command::AdvanceDeployment { id, from_step, at: _ } => self.advance_deployment(id, *from_step, events),
-            Command::CancelDeployment { id, at: _ } => self.cancel_deployment(id, events),
+            Command::CancelDeployment { id, at: _ } => self.fail_deployment(id, None, events),
+            Command::ChangeRollout { app, version, step, at: _ } => self.change_rollout(app, *version, step, events),
             Command::ResetFailures { app, at: _ } => self.reset_failures(app),
             Command::MoveInstances { app, tasks, at: _ } => self.move_instances(app, tasks),
             Command::LaunchTask { launch, at } => self.launch_task(launch, None, *at, events),

@@ -5,7 +5,7 @@
 //! for as long as a task was launched with them.
 
 use super::byte_counts::bytes_of_secret;
-use super::{ClusterState, EventSink, NewSecret, Rejection};
+use super::{AppRecord, ClusterState, EventSink, NewSecret, Rejection};
 use crate::app::App;
 use crate::event::EventKind;
 use crate::file::FileContent;
@@ -30,7 +30,10 @@ impl ClusterState {
     /// The apps and the jobs whose current definition names a secret. Looks at all definitions.
     pub fn users_of_secret(&self, name: &SecretName) -> (Vec<&App>, Vec<&Job>) {
         let names_it = |options: &TaskOptions| options.secrets().any(|secret| secret.name == *name);
-        let apps = self.apps.values().map(|record| &record.app).filter(|app| names_it(&app.options));
+        // A rollout may launch or restore the version before.
+        let may_use =
+            |record: &&AppRecord| record.pinned_version().into_iter().chain([&record.app]).any(|app| names_it(&app.options));
+        let apps = self.apps.values().filter(may_use).map(|record| &record.app);
         let jobs = self.jobs.values().map(|entry| &entry.job).filter(|job| names_it(&job.options));
         (apps.collect(), jobs.collect())
     }
@@ -110,11 +113,12 @@ impl ClusterState {
         Ok(())
     }
 
-    /// Removes a value if it is older than the previous one and no task has it.
+    /// Removes a value if it is older than the previous one and neither a task nor a rollout has it.
     pub(super) fn drop_value_if_unused(&mut self, secret: &SecretRef) {
         let is_old = self.secrets.get(&secret.name).is_some_and(|record| secret.version < record.version.saturating_sub(1));
         if is_old
             && self.versions_in_tasks(&secret.name, secret.version).next() != Some(secret.version)
+            && !self.is_pinned(secret)
             && let Some(value) = self.secrets.get_mut(&secret.name).and_then(|record| record.values.remove(&secret.version))
         {
             self.index.byte_counts.change_secrets(bytes_of_secret(&value), 0);

@@ -99,6 +99,7 @@ impl ClusterState {
             | Command::RaiseVersion { .. }
             | Command::AdvanceDeployment { .. }
             | Command::CancelDeployment { .. }
+            | Command::ChangeRollout { .. }
             | Command::ResetFailures { .. }
             | Command::ResizeTask { .. }
             | Command::MoveInstances { .. }

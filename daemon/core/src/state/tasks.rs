@@ -52,7 +52,12 @@ impl ClusterState {
             return Err(Rejection::Stale(format!("a volume of agent {}", launch.agent)));
         }
         Self::check_address(agent, launch)?;
-        self.check_secrets(&launch.spec.options)?;
+        // An old instance that a rollout keeps is replaced with the values that it had.
+        let is_old = matches!(&launch.spec.workload, Workload::App { app, version }
+            if self.apps.get(app).is_some_and(|record| record.held().is_some() && record.app.version != *version));
+        if !is_old {
+            self.check_secrets(&launch.spec.options)?;
+        }
         let (host, address) = (agent.info.host.clone(), agent.info.address);
         self.check_needed(launch)?;
         self.check_only_writer(launch)?;
@@ -118,7 +123,8 @@ impl ClusterState {
         match &launch.spec.workload {
             Workload::App { app: id, version } => {
                 let record = self.apps.get(id).ok_or_else(|| Rejection::NotFound(format!("app {id}")))?;
-                if record.app.version != *version {
+                let is_old = self.check_held(record, *version)?;
+                if record.app.version != *version && !is_old {
                     return Err(Rejection::Stale(format!("app {id}")));
                 }
                 if record.app.every_node {
@@ -126,7 +132,7 @@ impl ClusterState {
                 }
                 let since = record.app.last_config_change_at;
                 let desired = record.app.instances as usize;
-                if self.index.count_since(id, since) >= desired {
+                if !is_old && self.index.count_since(id, since) >= desired {
                     return Err(Rejection::Stale(format!("app {id}")));
                 }
             }
@@ -222,6 +228,8 @@ impl ClusterState {
             let backoff_max = record.app.backoff.max;
             record.failures = record.failures.and_one(at, record.app.backoff.consecutive_within());
             record.failures_by_agent.record(&task.agent, at, backoff_max);
+        } else if !task.health.has_passed() {
+            record.record_old_failure(at);
         }
     }
 
@@ -400,6 +408,8 @@ impl ClusterState {
                         if implicates_agent || (record.app.every_node && state != TaskState::Gone) {
                             record.failures_by_agent.record(&task.agent, events.at, backoff_max);
                         }
+                    } else {
+                        record.record_old_failure(events.at);
                     }
                     if state != TaskState::Finished {
                         record.last_failure = Some(TaskFailure {

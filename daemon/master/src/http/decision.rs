@@ -234,6 +234,7 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::PutContents { .. }
         | Command::AdvanceDeployment { .. }
         | Command::CancelDeployment { .. }
+        | Command::ChangeRollout { .. }
         | Command::ResetFailures { .. }
         | Command::MoveInstances { .. }
         | Command::LaunchTask { .. }
@@ -295,6 +296,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::ChangeApps { .. }
         | Command::PutContents { .. }
         | Command::AdvanceDeployment { .. }
+        | Command::ChangeRollout { .. }
         | Command::ResetFailures { .. }
         | Command::MoveInstances { .. }
         | Command::LaunchTask { .. }

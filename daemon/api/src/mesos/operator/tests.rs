@@ -70,6 +70,8 @@ pub(super) fn cluster() -> ClusterState {
         failures_by_agent: Default::default(),
         ownership: None,
         data_nodes: Vec::new(),
+        rollout: None,
+        failed_rollout: None,
     };
     state.apps.insert(web.id, record);
     add_task(&mut state, "shop_web.1", json!({ "app": { "app": "/shop/web", "version": NOW } }), &[31000]);

@@ -322,6 +322,7 @@ fn a_cluster_of_an_older_version_gets_no_checks_in_its_log() {
         current: 0,
         originals: BTreeMap::new(),
         kill_first: BTreeSet::new(),
+        failure: None,
     };
     let status = TaskStatus { health: task.health.clone(), ..sim.status(&task.id, 9, TaskState::Running) };
     let at = sim.now;

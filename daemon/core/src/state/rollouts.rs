@@ -1,0 +1,317 @@
+//! Records the [rollouts](crate::rollout) of apps, and answers what they hold back.
+
+use super::{AppChange, AppRecord, ClusterState, EventSink, Rejection};
+use crate::app::{App, Failures};
+use crate::deployment::{Action, ActionKind, Deployment};
+use crate::event::EventKind;
+use crate::feature::Feature;
+use crate::ids::{AppId, DeploymentId};
+use crate::instance::Instance;
+use crate::notice::{Cause, Notice, Subject};
+use crate::rollout::{Held, Rollout, RolloutPhase, RolloutStep};
+use crate::secret::SecretRef;
+use crate::time::Timestamp;
+
+impl AppRecord {
+    /// The instances that the app keeps now; `None`: its rollout, if it has one, may replace instances.
+    pub fn held(&self) -> Option<Held> {
+        let rollout = self.rollout.as_deref()?;
+        let (kept, instances) = (rollout.kept, self.app.instances);
+        let held = match rollout.paused {
+            Some(paused) => paused,
+            None if rollout.waits || self.is_preparing() => kept,
+            None => match rollout.phase {
+                RolloutPhase::Canary | RolloutPhase::CanaryUp => Held { new: kept.new.max(self.canaries()), ..kept },
+                // There is nothing else to run, so the app continues to try.
+                RolloutPhase::Failed if kept.old == 0 && kept.new >= instances => return None,
+                RolloutPhase::Failed => kept,
+                RolloutPhase::Replacing => return None,
+            },
+        };
+        Some(Held { new: held.new.min(instances), old: held.old.min(instances) })
+    }
+
+    /// Whether something has to succeed before an instance of the current configuration may start.
+    pub fn is_preparing(&self) -> bool {
+        false
+    }
+
+    /// Number of canaries of a new version.
+    pub fn canaries(&self) -> u32 {
+        self.app.rollout.canary.min(self.app.instances)
+    }
+
+    /// The last definition of which all instances came up, while a rollout has not succeeded.
+    pub fn healthy_version(&self) -> Option<&App> {
+        self.versions.get(&self.rollout.as_ref()?.healthy?)
+    }
+
+    /// Whether its rollout has failed, and no other has started since.
+    pub fn has_failed_rollout(&self) -> bool {
+        self.rollout.as_ref().is_some_and(|rollout| rollout.phase == RolloutPhase::Failed)
+    }
+
+    /// Consecutive failures of instances of earlier configurations during the rollout.
+    pub fn old_failures(&self) -> Failures {
+        let failures = |rollout: &Rollout| Failures { count: rollout.old_failures, last_at: rollout.old_failed_at };
+        self.rollout.as_deref().map(failures).unwrap_or_default()
+    }
+
+    /// The healthy version, if it may be launched or restored. It is not removed, and neither are its files and secrets.
+    pub(super) fn pinned_version(&self) -> Option<&App> {
+        self.healthy_version().filter(|_| self.may_wait())
+    }
+
+    /// Records progress, from which the deadline is measured.
+    pub(super) fn restart_deadline(&mut self, at: Timestamp) {
+        self.rollout.iter_mut().for_each(|rollout| rollout.since = at);
+    }
+
+    pub(super) fn record_old_failure(&mut self, at: Timestamp) {
+        let failures = self.old_failures().and_one(at, self.app.backoff.consecutive_within());
+        self.rollout.iter_mut().for_each(|rollout| (rollout.old_failures, rollout.old_failed_at) = (failures.count, at));
+    }
+
+    /// Whether its rollout is held, or may be held or fail later.
+    fn may_wait(&self) -> bool {
+        self.rollout.is_some() && (!crate::is_default(&self.app.rollout) || self.held().is_some())
+    }
+
+    fn is_new(&self, instance: Instance<'_>) -> bool {
+        instance.version() >= Some(self.app.last_config_change_at)
+    }
+}
+
+impl ClusterState {
+    /// The definition of the next instance of an app. While a rollout is held, missing old instances come first.
+    pub fn definition_to_launch(&self, id: &AppId) -> Option<&App> {
+        let record = self.apps.get(id)?;
+        Some(record.healthy_version().filter(|_| self.launches_old(record)).unwrap_or(&record.app))
+    }
+
+    /// Whether the next instance of an app replaces an old one that its rollout keeps.
+    pub fn launches_old(&self, record: &AppRecord) -> bool {
+        let Some(held) = record.held().filter(|held| held.old > 0 && record.healthy_version().is_some()) else { return false };
+        let (active, present) = (self.count_instances(record, Instance::is_active), self.present_instances(record));
+        // An unreachable old instance may come back, and must not delay a canary.
+        active.new >= held.new || present.old < held.old
+    }
+
+    /// The instances that have no kill request and stay on their node.
+    pub fn present_instances(&self, record: &AppRecord) -> Held {
+        let is_replaced = |since| record.app.unreachable_strategy().inactive_at(since) == Some(since);
+        self.count_instances(record, |instance| {
+            !instance.is_being_killed() && !instance.unreachable_since().is_some_and(is_replaced)
+        })
+    }
+
+    fn count_instances<'a>(&'a self, record: &AppRecord, counts: impl Fn(Instance<'a>) -> bool) -> Held {
+        let mut count = Held::default();
+        for instance in self.instances_of_app(&record.app.id).filter(|it| counts(*it) && !self.is_leaving(it.task())) {
+            *(if record.is_new(instance) { &mut count.new } else { &mut count.old }) += 1;
+        }
+        count
+    }
+
+    /// Rejects the launch of an instance that was planned before its rollout was held, or that another leader has launched.
+    /// Returns whether it is an old one.
+    pub(super) fn check_held(&self, record: &AppRecord, version: Timestamp) -> Result<bool, Rejection> {
+        let Some(held) = record.held() else { return Ok(false) };
+        let active = self.count_instances(record, Instance::is_active);
+        let is_old = version != record.app.version;
+        let is_needed = match is_old {
+            // A node that joins needs one more.
+            true if record.app.every_node => held.old > 0,
+            true => active.old < held.old,
+            false => active.new < held.new,
+        };
+        let is_known = !is_old || record.healthy_version().is_some_and(|app| app.version == version);
+        if is_needed && is_known { Ok(is_old) } else { Err(Rejection::Stale(format!("app {}", record.app.id))) }
+    }
+
+    /// Whether a rollout may still launch instances with this value of a secret. Looks at all apps.
+    pub(super) fn is_pinned(&self, secret: &SecretRef) -> bool {
+        self.apps.values().filter_map(AppRecord::pinned_version).any(|app| app.options.secrets().any(|own| own == secret))
+    }
+
+    /// Gives the record with a new definition its rollout. To be called while the state has the record before, and after instances
+    /// were moved to the new version.
+    pub(super) fn start_rollout(&self, record: &mut AppRecord, change: &AppChange, at: Timestamp) {
+        if !self.has(Feature::Rollouts) {
+            return;
+        }
+        let (app, before) = (&record.app, self.apps.get(&change.id));
+        let keeps_instances = |earlier: &App| {
+            earlier.last_config_change_at == app.last_config_change_at
+                || (earlier.can_keep_instances(app) && !earlier.same_config(app))
+        };
+        let is_rollback = change.notifies_rollback;
+        let unfinished = before.and_then(|before| before.rollout.as_deref());
+        let healthy = match (before, unfinished) {
+            (Some(before), None) => Some(&before.app).filter(|app| app.instances > 0),
+            (before, _) => before.and_then(AppRecord::healthy_version),
+        };
+        // The same instances are on their way.
+        let continued = unfinished.filter(|rollout| {
+            !is_rollback && rollout.phase != RolloutPhase::Failed && before.is_some_and(|before| keeps_instances(&before.app))
+        });
+        let present = self.present_instances(record);
+        let count = healthy.map_or(present.old, |healthy| healthy.instances).min(app.instances);
+        let kept = match healthy {
+            Some(healthy) if keeps_instances(healthy) && present.old == 0 => Held { new: count, old: 0 },
+            _ => Held { new: present.new, old: count.min(present.old.max(count.saturating_sub(present.new))) },
+        };
+        // More resources are no risk, and instances get them without a restart.
+        let is_tried = |healthy: &App| {
+            let only_grows = healthy.runs_same_program(app) && healthy.resources.mem_bytes <= app.resources.mem_bytes;
+            let returns = healthy.can_keep_instances(app) && before.is_some_and(|before| !before.app.can_keep_instances(app));
+            keeps_instances(healthy) || returns || (only_grows && !healthy.same_config(app))
+        };
+        let has_canaries = app.rollout.canary > 0
+            && !is_rollback
+            && !app.stops_first()
+            && kept.old > 0
+            && healthy.is_some_and(|healthy| !is_tried(healthy))
+            && continued.is_none_or(|rollout| rollout.phase.has_canaries());
+        let rollout = Rollout {
+            healthy: healthy.map(|healthy| healthy.version),
+            phase: if has_canaries { RolloutPhase::Canary } else { RolloutPhase::Replacing },
+            kept: match continued.filter(|rollout| rollout.phase.has_canaries()) {
+                Some(rollout) => rollout.kept,
+                None => kept,
+            },
+            paused: continued.and_then(|rollout| rollout.paused),
+            waits: false,
+            is_rollback: continued.map_or(is_rollback, |rollout| rollout.is_rollback),
+            since: at,
+            up: 0,
+            breaks: 0,
+            old_failures: 0,
+            old_failed_at: Timestamp::default(),
+        };
+        record.rollout = Some(Box::new(rollout));
+        if let Some(before) = before.filter(|before| before.has_failed_rollout()) {
+            record.failures = Failures::default();
+            record.failed_rollout = before.failed_rollout.clone().filter(|failure| failure.restored.is_some());
+        }
+    }
+
+    /// Must be called when a deployment has started or made a step, and when one of its apps is paused. While an earlier step may
+    /// take any time, the apps of later steps keep their instances, and their deadlines do not run.
+    pub(super) fn update_waits(&mut self, id: &DeploymentId, at: Timestamp) {
+        let Some(deployment) = self.deployments.share(id).filter(|deployment| deployment.steps.len() > 1) else { return };
+        let apps = deployment.apps();
+        if apps.iter().any(|app| self.apps.get(*app).is_some_and(AppRecord::may_wait)) {
+            let waiting = deployment.waiting_apps();
+            apps.into_iter().for_each(|app| self.set_waits(app, waiting.contains(app), at));
+        }
+    }
+
+    /// Must be called when a deployment is cancelled.
+    pub(super) fn end_waits(&mut self, deployment: &Deployment, at: Timestamp) {
+        deployment.apps().into_iter().for_each(|app| self.set_waits(app, false, at));
+    }
+
+    fn set_waits(&mut self, app: &AppId, waits: bool, at: Timestamp) {
+        let differs = self.apps.get(app).and_then(|record| record.rollout.as_ref()).is_some_and(|now| now.waits != waits);
+        if differs && let Some(record) = self.apps.get_mut(app) {
+            record.rollout.iter_mut().for_each(|rollout| rollout.waits = waits);
+            record.restart_deadline(at);
+        }
+    }
+
+    /// Must be called when a step of a deployment is complete.
+    pub(super) fn finish_rollouts(&mut self, step: &[Action]) {
+        for action in step.iter().filter(|action| action.kind != ActionKind::StartApplication) {
+            self.finish_rollout(&action.app);
+        }
+    }
+
+    fn finish_rollout(&mut self, id: &AppId) {
+        if self.apps.get(id).is_none_or(|record| record.rollout.is_none()) {
+            return;
+        }
+        let Some(record) = self.apps.get_mut(id) else { return };
+        let secrets: Vec<SecretRef> =
+            record.healthy_version().into_iter().flat_map(|app| app.options.secrets()).cloned().collect();
+        if record.has_failed_rollout() {
+            record.failed_rollout = None;
+        }
+        record.rollout = None;
+        secrets.iter().for_each(|secret| self.drop_value_if_unused(secret));
+        self.remove_old_versions(id);
+    }
+
+    pub(super) fn change_rollout(
+        &mut self,
+        id: &AppId,
+        version: Timestamp,
+        step: &RolloutStep,
+        events: &mut EventSink,
+    ) -> Result<(), Rejection> {
+        let stale = || Rejection::Stale(format!("the rollout of {id}"));
+        let record = self.apps.get(id).filter(|record| record.app.version == version).ok_or_else(stale)?;
+        let mut rollout = record.rollout.clone().ok_or_else(stale)?;
+        let deployment = self.deployments_of(id).next().map(|deployment| deployment.id.clone());
+        let (phase, is_paused) = (rollout.phase, rollout.paused.is_some());
+        let (state, message) = match step {
+            RolloutStep::Finish if record.held().is_none() => {
+                self.finish_rollout(id);
+                return Ok(());
+            }
+            _ if phase == RolloutPhase::Failed => return Err(stale()),
+            RolloutStep::Progress(up) => {
+                rollout.up = *up;
+                ("", String::new())
+            }
+            RolloutStep::CanariesUp if phase == RolloutPhase::Canary => {
+                rollout.phase = RolloutPhase::CanaryUp;
+                ("canary", "the canaries are up".to_owned())
+            }
+            RolloutStep::CanaryDown if phase == RolloutPhase::CanaryUp => {
+                (rollout.phase, rollout.breaks) = (RolloutPhase::Canary, rollout.breaks.saturating_add(1));
+                ("canary", "a canary is no longer up".to_owned())
+            }
+            RolloutStep::Promote if phase == RolloutPhase::CanaryUp && !is_paused => {
+                rollout.phase = RolloutPhase::Replacing;
+                ("promoted", String::new())
+            }
+            RolloutStep::Pause if !is_paused => {
+                let present = self.present_instances(record);
+                let old = record.held().map_or(present.old, |held| held.old);
+                // An instance that has been stopped for its replacement still gets it.
+                let count = rollout.kept.new.saturating_add(rollout.kept.old).min(record.app.instances);
+                rollout.paused = Some(Held { new: present.new.max(count.saturating_sub(old)), old });
+                ("paused", String::new())
+            }
+            RolloutStep::Resume if is_paused => {
+                rollout.paused = None;
+                ("resumed", String::new())
+            }
+            RolloutStep::FailRollout { failure, kept } => {
+                (rollout.phase, rollout.kept, rollout.paused) = (RolloutPhase::Failed, *kept, None);
+                (if failure.restored.is_some() { "rolled-back" } else { "failed" }, failure.summary())
+            }
+            _ => return Err(stale()),
+        };
+        rollout.since = events.at;
+        let record = self.apps.get_mut(id).ok_or_else(stale)?;
+        record.rollout = Some(rollout);
+        if !state.is_empty() {
+            events.push(EventKind::RolloutChanged { app: id.clone(), state: state.to_owned(), message });
+        }
+        if let RolloutStep::FailRollout { failure, .. } = step {
+            record.failed_rollout = Some(failure.clone());
+            let cause = if failure.restored.is_some() { Cause::RolledBack } else { Cause::Failed };
+            let notice = Notice { task: failure.task.clone(), ..Notice::new(Subject::App(id.clone()), cause, events.at) };
+            self.notify(&notice.because(&failure.reason));
+            if let Some(deployment) = &deployment {
+                self.fail_deployment(deployment, Some(format!("{id}: {}", failure.summary())), events)
+                    .expect("it has locked the app");
+            }
+        } else if let (RolloutStep::Pause, Some(deployment)) = (step, &deployment) {
+            self.update_waits(deployment, events.at);
+        }
+        Ok(())
+    }
+}
