@@ -32,6 +32,9 @@ Examples:
         /// A role, as in `drover roles`, that a deployer may use for frameworks, apps and jobs; it can use no others. Can be repeated
         #[arg(long = "resource-role", value_name = "ROLE")]
         resource_roles: Vec<String>,
+        /// Let a deployer use `drover exec`, `cp` and `forward` in the tasks below its path
+        #[arg(long)]
+        exec: bool,
         /// How long it is valid, such as 12h or 90d [default: set by the masters]
         #[arg(long, value_name = "SPAN")]
         expires: Option<String>,
@@ -89,8 +92,8 @@ impl From<RoleChoice> for AccessRole {
 /// `drover access …`.
 pub(crate) async fn run(context: &CommandContext, command: AccessCommand) -> Result<Exit, Failure> {
     match command {
-        AccessCommand::Create { name, role, path, resource_roles, expires } => {
-            create(context, AccessRequest { name, role: role.into(), path, resource_roles, expires_in: expires }).await
+        AccessCommand::Create { name, role, path, resource_roles, exec, expires } => {
+            create(context, AccessRequest { name, role: role.into(), path, resource_roles, exec, expires_in: expires }).await
         }
         AccessCommand::List => list(context).await,
         AccessCommand::Revoke { name } => {
@@ -129,7 +132,7 @@ async fn list(context: &CommandContext) -> Result<Exit, Failure> {
             Some(if is_over { StatusDot::Off } else { StatusDot::Good }),
             vec![
                 principal.name.clone(),
-                label(principal.role).to_owned(),
+                format!("{}{}", label(principal.role), if principal.exec { "+exec" } else { "" }),
                 principal.path.clone().unwrap_or_default(),
                 text::relative(principal.created_at, now),
                 text::relative(principal.expires_at, now),
@@ -158,6 +161,9 @@ async fn whoami(context: &CommandContext) -> Result<Exit, Failure> {
         list.line("Path", me.path.clone().unwrap_or_default());
         if !me.resource_roles.is_empty() {
             list.line("Resource roles", me.resource_roles.join(", "));
+        }
+        if me.exec && me.role == AccessRole::Deployer {
+            list.line("Exec", "allowed");
         }
         list.line("By", &me.via);
         list.render()

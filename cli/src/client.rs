@@ -13,13 +13,15 @@ use crate::exit::{Exit, Failure};
 use bytes::Bytes;
 use drover_api::drover::{PROBLEM_JSON, code};
 use drover_api::ordered::Order;
+use drover_api::routes::{Call, Target};
 use failures::{combine, connection_lost, failure_of, redirected, stalled, timed_out, unreachable, with_tls};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
+use hyper::upgrade::Upgraded;
 use hyper::{Method, Request, Response, StatusCode};
 use nix::unistd::{Uid, geteuid};
-use request::{JSON, RequestTemplate, Timeouts};
+use request::{JSON, RequestTemplate, Timeouts, WEBSOCKET};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -134,6 +136,12 @@ impl Client {
         self.stale
     }
 
+    /// The connection after the handshake of a WebSocket.
+    pub(crate) async fn open_websocket<C: Call>(&self, target: Target<C>) -> Result<Upgraded, Failure> {
+        let (master, response) = self.send_to_any(&RequestTemplate::new(C::ID, target.as_str(), WEBSOCKET, None)).await?;
+        hyper::upgrade::on(response).await.map_err(|error| connection_lost(&master, &error))
+    }
+
     /// Sends the request to one master after the other until one accepts it. A write is only repeated if it certainly had no effect on the
     /// master before.
     async fn send_to_any(&self, template: &RequestTemplate<'_>) -> Result<(String, Response<Incoming>), Failure> {
@@ -194,6 +202,12 @@ impl Client {
         if template.body.is_some() {
             // RFC 7240: the response need not repeat definitions that the client has sent and that do not change.
             request = request.header(header::CONTENT_TYPE, JSON).header("prefer", "return=minimal");
+        }
+        if template.accept == WEBSOCKET {
+            // 16 bytes in base64.
+            let key = format!("{:.21}A==", drover_pki::random_hex(11));
+            request = request.header(header::CONNECTION, "upgrade").header(header::UPGRADE, "websocket");
+            request = request.header(header::SEC_WEBSOCKET_VERSION, "13").header(header::SEC_WEBSOCKET_KEY, key);
         }
         if let Some(versions) = template.if_match {
             request = request.header(header::IF_MATCH, versions);

@@ -23,6 +23,7 @@ mod doctor;
 mod documents;
 mod endpoint;
 mod events;
+mod exec;
 mod exit;
 mod files;
 mod frameworks;
@@ -135,6 +136,12 @@ enum Command {
     /// Show the logs of apps, jobs, runs, tasks and nodes, from all machines in one stream
     #[command(visible_alias = "log")]
     Logs(logs::LogsArgs),
+    /// Run a command or a shell in a running task
+    Exec(exec::ExecArgs),
+    /// Copy a file or a directory from or into a running task
+    Cp(exec::cp::CpArgs),
+    /// Make a port of a running task reachable on this machine
+    Forward(exec::forward::ForwardArgs),
     /// Files in the directories of tasks
     #[command(subcommand, visible_alias = "file")]
     Files(files::FilesCommand),
@@ -264,6 +271,9 @@ async fn run(cli: Cli, screen: Screen) -> Result<Exit, Failure> {
         Some(Command::Tasks(command)) => tasks::run(context, command).await,
         Some(Command::Top(args)) => top::run(context, args).await,
         Some(Command::Logs(args)) => logs::run(context, args).await,
+        Some(Command::Exec(args)) => exec::run(context, args).await,
+        Some(Command::Cp(args)) => exec::cp::run(context, args).await,
+        Some(Command::Forward(args)) => exec::forward::run(context, args).await,
         Some(Command::Files(command)) => files::run(context, command).await,
         Some(Command::Secrets(command)) => secrets::run(context, command).await,
         Some(Command::Notifiers(command)) => notifiers::run(context, command).await,

@@ -62,6 +62,7 @@ async fn make_token(client: &Client, me: &WhoAmI) -> Result<AccessGrant, Failure
         role: me.role,
         path: me.path.clone(),
         resource_roles: me.resource_roles.clone(),
+        exec: false,
         expires_in: Some(TOKEN_TTL.to_owned()),
     };
     client.send(routes::GrantAccess::at(), &request).await?.decode()

@@ -96,7 +96,7 @@ fn apply(clock: &mut Clock, size: usize) -> anyhow::Result<()> {
         other => other,
     });
     let forced: Vec<Command> = forced.collect();
-    let deployer = Grant::Deployer { path: GroupId::root(), resource_roles: [].into() };
+    let deployer = Grant::Deployer { path: GroupId::root(), exec: false, resource_roles: [].into() };
     clock.time("access: checking a deployment of all", || check_all(&deployer, &forced, &state))?;
     jobs(clock, state)
 }

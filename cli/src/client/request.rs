@@ -12,6 +12,8 @@ pub(super) const JSON: &str = "application/json";
 pub(super) const LINES: &str = "application/x-ndjson";
 pub(super) const EVENTS: &str = "text/event-stream";
 pub(super) const FILE: &str = "application/octet-stream";
+/// Asks for a WebSocket.
+pub(super) const WEBSOCKET: &str = "*/*";
 
 /// The slowest connection on which a large request does not time out, in bytes per second.
 const UPLOAD_RATE_MIN: u64 = 32 << 10;

@@ -133,6 +133,12 @@ pub enum FrameError {
 #[derive(Debug, Default)]
 pub struct Decoder(BytesMut);
 
+/// The value of `Sec-WebSocket-Accept` for that of `Sec-WebSocket-Key` (RFC 6455, 4.2.2).
+pub fn websocket_accept(key: &[u8]) -> String {
+    let text = [key, b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"].concat();
+    data_encoding::BASE64.encode(ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, &text).as_ref())
+}
+
 impl Open {
     /// Checks what the types do not.
     ///
@@ -230,6 +236,11 @@ impl Decoder {
     /// Adds the next piece of the body. Take all frames before the next one, so that the memory stays bounded.
     pub fn push(&mut self, piece: &[u8]) {
         self.0.extend_from_slice(piece);
+    }
+
+    /// What has not been taken.
+    pub fn into_rest(self) -> Bytes {
+        self.0.freeze()
     }
 
     /// The next frame, if it is whole.

@@ -176,6 +176,7 @@ fn who_may(rule: Rule) -> &'static str {
     match rule {
         Rule::Open => "Needs no token.",
         Rule::Read => "For all roles.",
+        Rule::Exec => "For administrators, and deployers with `exec`.",
         Rule::ReadSecrets => "For deployers and administrators.",
         Rule::WriteApps | Rule::WriteJobs | Rule::WriteFrameworks => {
             "For administrators, and for deployers of what it changes."

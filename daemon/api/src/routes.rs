@@ -241,6 +241,8 @@ table! {
             one("follow", OneOf(&["0", "1"]), "With 0, the stream closes after the buffered events."),
             one("interval", Number, "Sends the events of this many milliseconds together."),
         ] };
+        /// A WebSocket into a task: runs a command, copies files, or connects to a port.
+        Exec GET "/drover/v1/tasks/{id}/exec" Exec, (id) () => () { kind: Kind::Stream, statuses: &[101] };
         /// Marathon's events, as server-sent events.
         MarathonEvents GET "/v2/events" Read { kind: Kind::Local, content_type: EVENT_STREAM, query: &[EVENT_TYPE] };
     }

@@ -14,6 +14,8 @@
 //! A deployer writes the secrets at or below its path. A task can print its secrets, so whoever decides what it runs must be allowed to
 //! write all of them. Scaling, restarting and starting what exists decide nothing of that.
 //!
+//! A deployer opens streams into tasks (`exec`, `cp`, `forward`) only if its grant has `exec`, and if it may decide what the task runs.
+//!
 //! Only an administrator decides where masters connect: it writes notifiers, sets or changes the `ping` of a job, and sets the secrets
 //! that these name. A deployer may name any notifier in `notify`, but one that runs a job only if it may write that job.
 //!
@@ -66,6 +68,8 @@ pub enum Object<'a> {
     Secret(&'a SecretName),
     /// Where masters connect: notifiers, the `ping` of jobs, and the secrets that these name.
     Destinations,
+    /// Streams into tasks. Which tasks, follows from the other objects.
+    Exec,
     /// Registered frameworks with their tasks.
     Frameworks,
     /// The resources of a role, including its reservations and volumes. To write them is to use them.
@@ -93,6 +97,9 @@ pub enum RequiredGrant {
     /// The role deployer or admin.
     #[error("this takes the role deployer or admin")]
     Deployer,
+    /// The role admin, or a deployer with `exec`.
+    #[error("this takes the role admin, or a deployer's token that was created with --exec")]
+    Exec,
     /// A path that contains the app.
     #[error("this takes a path that the app is in")]
     Path,
@@ -123,6 +130,8 @@ pub fn check(grant: &Grant, verb: Verb, object: Object<'_>) -> Result<(), Requir
     match (grant, verb, object) {
         (Grant::Admin, _, _) | (_, Verb::Read, Object::State) => Ok(()),
         (_, _, Object::Cluster) | (_, Verb::Write, Object::Destinations) => Err(RequiredGrant::Admin),
+        (Grant::Deployer { exec: true, .. }, _, Object::Exec) => Ok(()),
+        (_, _, Object::Exec) => Err(RequiredGrant::Exec),
         (Grant::Viewer, _, _) => Err(RequiredGrant::Deployer),
         (Grant::Deployer { .. }, Verb::Read, _) | (Grant::Deployer { .. }, Verb::Write, Object::AnyApp) => Ok(()),
         (Grant::Deployer { path, .. }, Verb::Write, Object::App(app)) => {
@@ -266,6 +275,21 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                 }
             }
         }
+        Command::RecordExec { task, .. } => {
+            let Some(task) = state.tasks.get(task) else { return vec![Object::Cluster] };
+            let options = &task.spec.options;
+            let mut objects: Vec<Object<'a>> = secrets(options).chain([Object::Exec]).collect();
+            match &task.spec.workload {
+                Workload::App { app, .. } => {
+                    objects.push(Object::App(app));
+                    objects.extend(state.apps.get(app).map(|now| Object::Role(&now.app.role)));
+                    objects.extend(options.volumes.iter().any(|volume| !volume.is_own()).then_some(Object::Neighbours(app)));
+                }
+                Workload::Run { job, .. } => objects.push(Object::Job(job, options.group.as_ref())),
+                Workload::Framework { role, .. } => objects.extend([Object::Frameworks, Object::Role(role)]),
+            }
+            objects
+        }
         Command::ChangeRollout { app, .. } | Command::ResetFailures { app, .. } | Command::MoveInstances { app, .. } => {
             vec![Object::App(app)]
         }
@@ -338,6 +362,7 @@ impl fmt::Display for Object<'_> {
             Self::Job(job, _) => write!(f, "job {job}"),
             Self::Secret(name) => write!(f, "secret {name}"),
             Self::Destinations => f.write_str("notifiers, `ping`, or a secret that these name"),
+            Self::Exec => f.write_str("in tasks"),
             Self::Frameworks => f.write_str("frameworks"),
             Self::Role(role) => write!(f, "role {role}"),
             Self::Cluster => f.write_str("the cluster"),

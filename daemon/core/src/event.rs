@@ -3,6 +3,7 @@
 use crate::agent::{Cordon, Reachability};
 use crate::app::App;
 use crate::deployment::Deployment;
+use crate::exec::ExecUse;
 use crate::health::Health;
 use crate::ids::{AgentId, AppId, FrameworkId, JobName, NotifierName, OwnerName, SecretName};
 use crate::job::{Run, Skipped};
@@ -155,6 +156,13 @@ pub enum EventKind {
         apps: Vec<AppId>,
         /// The jobs.
         jobs: Vec<JobName>,
+    },
+    /// A principal opens a stream into a task.
+    ExecOpened {
+        /// The task.
+        task: Box<Task>,
+        /// What the stream is for.
+        what: ExecUse,
     },
     /// A secret was set or deleted.
     SecretChanged {

@@ -108,6 +108,8 @@ pub enum Feature {
     Downloads,
     /// Secrets.
     Secrets,
+    /// The right to open streams into tasks, and the record of each.
+    Exec,
     /// Files in definitions.
     Files,
     /// Runs have their attempts and the slot of their chain, and skipped slots are events.
@@ -155,7 +157,7 @@ impl Feature {
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
             Resizes | Restarts | Rollouts => 12,
             EveryNode | Rebalancing => 12,
-            JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
+            Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,
         }

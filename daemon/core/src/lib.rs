@@ -24,6 +24,7 @@ pub mod container;
 pub mod device;
 pub mod download;
 pub mod event;
+pub mod exec;
 pub mod failures_by_agent;
 pub mod file;
 pub mod framework;

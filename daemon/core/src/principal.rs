@@ -20,6 +20,9 @@ pub enum Grant {
         /// `/`.
         #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
         resource_roles: BTreeSet<Role>,
+        /// Whether it may open streams into the tasks that it may write.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        exec: bool,
     },
     /// Reads and writes everything.
     Admin,
@@ -46,6 +49,11 @@ impl Grant {
             Self::Deployer { .. } => "deployer",
             Self::Admin => "admin",
         }
+    }
+
+    /// Whether it is a deployer that may open streams into tasks. An admin always may.
+    pub fn has_exec(&self) -> bool {
+        matches!(self, Self::Deployer { exec: true, .. })
     }
 
     /// The path of a deployer.

@@ -152,6 +152,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /drover/v1/tasks/*", "vdra"),
     ("GET /drover/v1/usage", "vdra"),
     ("POST /drover/v1/tasks/*/stop", " dra"),
+    ("GET /drover/v1/tasks/*/exec", "   a"),
     ("POST /drover/v1/apply", " dra"),
     ("POST /drover/v1/plan", " dra"),
     ("GET /drover/v1/files", " dra"),

@@ -36,7 +36,9 @@ impl Changes {
                 names.push(end);
             }
         }
-        Ok(Self { at: Timestamp(list[0].event.at.millis()), names, list: serde_json::value::to_raw_value(list)? })
+        // The commands of `exec` are hidden when a viewer's response is encoded.
+        let encoded = drover_api::secret::reveal(true, || serde_json::value::to_raw_value(list))?;
+        Ok(Self { at: Timestamp(list[0].event.at.millis()), names, list: encoded })
     }
 }
 

@@ -59,6 +59,7 @@ impl CommandLog {
             | Command::KillUnhealthy { task, .. }
             | Command::KillDrained { task, .. }
             | Command::ReportAttempt { task, .. }
+            | Command::RecordExec { task, .. }
             | Command::ExpungeTask { task, .. } => {
                 log.task_id = Some(task.to_string());
                 if let Some(known) = state.tasks.get(task) {
@@ -278,6 +279,7 @@ fn describe(command: &Command) -> String {
         Command::PutPrincipal { name, principal, .. } => format!("{name} gets a token with the access {}", principal.grant),
         Command::RemovePrincipal { name, .. } => format!("the token of {name} is revoked"),
         Command::PutSecret { secret, .. } => format!("secret {} is set: version {}", secret.name, secret.version),
+        Command::RecordExec { task, .. } => format!("a stream into task {task} is opened"),
         Command::RemoveSecret { name, .. } => format!("secret {name} is deleted"),
         Command::ChangeNotifier { name, to, .. } => {
             format!("notifier {name} is {}", if to.is_some() { "set" } else { "deleted" })

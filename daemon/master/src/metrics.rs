@@ -180,6 +180,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::PutPrincipal { .. } => "put-principal",
         Command::RemovePrincipal { .. } => "remove-principal",
         Command::PutSecret { .. } => "put-secret",
+        Command::RecordExec { .. } => "record-exec",
         Command::RemoveSecret { .. } => "remove-secret",
         Command::ChangeNotifier { .. } => "change-notifier",
         Command::SetAlarm { .. } => "set-alarm",

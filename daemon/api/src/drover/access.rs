@@ -31,6 +31,9 @@ pub struct AccessPrincipal {
     /// For a deployer: the roles that its frameworks, apps and jobs may have, with their subroles. Empty: it is not restricted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resource_roles: Vec<String>,
+    /// For a deployer: whether it may use `exec`, `cp` and `forward`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exec: bool,
     /// When the token was created.
     pub created_at: Time,
     /// When the token expires.
@@ -63,6 +66,9 @@ pub struct AccessRequest {
     /// For a deployer: the roles that its frameworks, apps and jobs may have, with their subroles. Empty: it is not restricted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resource_roles: Vec<String>,
+    /// Whether it may use `exec`, `cp` and `forward`. An administrator always may, and a viewer never.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exec: bool,
     /// Lifetime of the token, a time span such as `90d`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_in: Option<String>,
@@ -99,6 +105,9 @@ pub struct WhoAmI {
     /// For a deployer: the roles that its frameworks, apps and jobs may have, with their subroles. Empty: it is not restricted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub resource_roles: Vec<String>,
+    /// Whether it may use `exec`, `cp` and `forward`. An administrator always may, and a viewer never.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exec: bool,
     /// How the client was authenticated: `socket`, `token` or `anonymous`.
     pub via: String,
 }

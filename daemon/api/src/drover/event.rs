@@ -3,6 +3,7 @@
 use super::task::has_quit;
 use super::{ApiVersion, NodeState, Run, RunState, Skipped, TaskHealth, TaskState, Time, health_cause, termination_message};
 use drover_core::event::EventKind;
+use drover_core::exec::ExecUse;
 use drover_core::ids::FrameworkId;
 use drover_core::task;
 use drover_core::volume::VolumeOwner;
@@ -60,6 +61,9 @@ pub struct Event {
     /// Details as text.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
+    /// The command or the path of `exec-opened`. A viewer gets `(hidden)`.
+    #[serde(default, skip_serializing_if = "Option::is_none", serialize_with = "as_secret")]
+    pub command: Option<String>,
 }
 
 /// Types of events.
@@ -85,6 +89,7 @@ pub enum EventType {
     JobRemoved,
     OwnerChanged,
     SecretChanged,
+    ExecOpened,
     NotifierChanged,
     FrameworkSubscribed,
     FrameworkDisconnected,
@@ -120,6 +125,7 @@ impl EventType {
         Self::JobRemoved,
         Self::OwnerChanged,
         Self::SecretChanged,
+        Self::ExecOpened,
         Self::NotifierChanged,
         Self::FrameworkSubscribed,
         Self::FrameworkDisconnected,
@@ -151,6 +157,7 @@ impl EventType {
             Self::JobChanged => "job-changed",
             Self::JobRemoved => "job-removed",
             Self::OwnerChanged => "owner-changed",
+            Self::ExecOpened => "exec-opened",
             Self::SecretChanged => "secret-changed",
             Self::NotifierChanged => "notifier-changed",
             Self::FrameworkSubscribed => "framework-subscribed",
@@ -187,6 +194,7 @@ impl Event {
             node: None,
             state: None,
             message: String::new(),
+            command: None,
         };
         match &event.kind {
             EventKind::AppChanged(app) => {
@@ -295,6 +303,20 @@ impl Event {
                     }
                 };
             }
+            EventKind::ExecOpened { task, what } => {
+                view.set_task(EventType::ExecOpened, task);
+                let (state, command) = match what {
+                    ExecUse::Command(line) if line.is_empty() => ("shell", None),
+                    ExecUse::Command(line) => ("command", Some(line)),
+                    ExecUse::CopyFrom(path) => ("copy-from", Some(path)),
+                    ExecUse::CopyTo(path) => ("copy-to", Some(path)),
+                    ExecUse::Forward(port) => {
+                        view.message = format!("port {port}");
+                        ("forward", None)
+                    }
+                };
+                (view.state, view.command) = (Some(state.to_owned()), command.cloned());
+            }
             EventKind::SecretChanged { name, version } => {
                 view.kind = EventType::SecretChanged;
                 view.secret = Some(name.to_string());
@@ -384,6 +406,10 @@ impl Event {
         }
         self.message = apps.join(", ");
     }
+}
+
+fn as_secret<S: serde::Serializer>(value: &Option<String>, serializer: S) -> Result<S::Ok, S::Error> {
+    crate::secret::Secret(value).serialize(serializer)
 }
 
 fn count(n: u64, noun: &str) -> String {

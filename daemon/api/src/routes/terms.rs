@@ -16,6 +16,8 @@ pub enum Rule {
     WriteApps,
     /// To write some job.
     WriteJobs,
+    /// To open streams into some task.
+    Exec,
     /// To register frameworks.
     WriteFrameworks,
     /// To read what only administrators see.
@@ -33,6 +35,7 @@ impl Rule {
             Self::ReadSecrets => (Verb::Read, Object::Environments),
             Self::WriteApps => (Verb::Write, Object::AnyApp),
             Self::WriteJobs => (Verb::Write, Object::AnyJob),
+            Self::Exec => (Verb::Write, Object::Exec),
             Self::WriteFrameworks => (Verb::Write, Object::Frameworks),
             Self::ReadCluster => (Verb::Read, Object::Cluster),
             Self::WriteCluster => (Verb::Write, Object::Cluster),

@@ -81,6 +81,7 @@ pub fn render(event: &Event) -> Vec<(&'static str, Value)> {
         | EventKind::RunChanged(_)
         | EventKind::SlotsSkipped(_)
         | EventKind::SecretChanged { .. }
+        | EventKind::ExecOpened { .. }
         | EventKind::NotifierChanged { .. }
         | EventKind::MasterRemoved(_)
         | EventKind::NetworkChanged { .. }

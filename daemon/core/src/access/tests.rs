@@ -19,11 +19,15 @@ fn group(path: &str) -> GroupId {
 }
 
 fn deployer(path: &str) -> Grant {
-    Grant::Deployer { path: GroupId::parse(path).unwrap(), resource_roles: BTreeSet::new() }
+    Grant::Deployer { path: GroupId::parse(path).unwrap(), exec: false, resource_roles: BTreeSet::new() }
 }
 
 fn deployer_with_roles(path: &str, roles: &[&str]) -> Grant {
-    Grant::Deployer { path: GroupId::parse(path).unwrap(), resource_roles: roles.iter().map(|role| Role::new(*role)).collect() }
+    Grant::Deployer {
+        path: GroupId::parse(path).unwrap(),
+        exec: false,
+        resource_roles: roles.iter().map(|role| Role::new(*role)).collect(),
+    }
 }
 
 #[test]

@@ -157,7 +157,7 @@ fn a_manual_change_causes_a_warning_if_the_next_apply_reverts_it() {
 #[test]
 fn a_client_must_be_allowed_to_write_everything_of_the_owner() {
     let state = cluster(&["/shop/a:shop", "/shop/b:ci", "/x:ci", "etl:ops"]);
-    let grant = Grant::Deployer { path: GroupId::parse("/shop").unwrap(), resource_roles: [].into() };
+    let grant = Grant::Deployer { path: GroupId::parse("/shop").unwrap(), exec: false, resource_roles: [].into() };
     let is_allowed = |name: &str| {
         let declaration = Declaration {
             owner: owner(name),

@@ -219,7 +219,7 @@ fn pings_leave_in_order_unless_they_are_outdated() {
 fn only_administrators_decide_where_masters_connect() {
     let mut state = cluster();
     put_job(&mut state, notifying("old", &["pager"], Some("http://a")));
-    let deployer = Grant::Deployer { path: GroupId::parse("/shop").unwrap(), resource_roles: Default::default() };
+    let deployer = Grant::Deployer { path: GroupId::parse("/shop").unwrap(), exec: false, resource_roles: Default::default() };
     let removal = plan(&state, &NotifierName::parse("mail").unwrap(), None, NOW).unwrap().remove(0);
     for (command, is_allowed) in [
         (plan_job(&state, notifying("new", &["ops", "mail"], None)), true),

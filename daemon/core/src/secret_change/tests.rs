@@ -240,7 +240,7 @@ fn a_deployer_cannot_read_a_secret_outside_its_path_through_a_task() {
     let of_app = |app: App| put(&state, &[app]).unwrap().command();
     let of_job = |job: Job| put_job(&state, job).unwrap();
     let prints = || Program::Shell("echo $X".into());
-    let grant = Grant::Deployer { path: GroupId::parse("/shop").unwrap(), resource_roles: BTreeSet::new() };
+    let grant = Grant::Deployer { path: GroupId::parse("/shop").unwrap(), exec: false, resource_roles: BTreeSet::new() };
     for (command, is_allowed) in [
         (set(&state, "/shop/key", value("k")).unwrap(), true),
         (set(&state, "/shopping/key", value("k")).unwrap(), false),

@@ -218,6 +218,7 @@ impl ChangedObjects {
             | EventKind::RunChanged(_)
             | EventKind::SlotsSkipped(_)
             | EventKind::SecretChanged { .. }
+            | EventKind::ExecOpened { .. }
             | EventKind::CertificateChanged { .. }
             | EventKind::NotifierChanged { .. }
             | EventKind::MasterRemoved(_)

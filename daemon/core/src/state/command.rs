@@ -7,6 +7,7 @@ use crate::agent::{AgentInfo, Cordon};
 use crate::app::App;
 use crate::certificate::CertificateChange;
 use crate::deployment::Deployment;
+use crate::exec::ExecUse;
 use crate::file::Contents;
 use crate::framework::{FrameworkInfo, Launch};
 use crate::ids::{
@@ -189,6 +190,8 @@ pub enum Command {
     PutSecret { secret: Box<NewSecret>, at: Timestamp },
     /// Deletes a secret with all its values. Rejected while an app or a job names it.
     RemoveSecret { name: SecretName, at: Timestamp },
+    /// Records that a principal opens a stream into a task. It changes nothing.
+    RecordExec { task: TaskId, what: ExecUse, at: Timestamp },
     /// Applies these commands in their order, all or none. Rejected if one of them is a list itself, or has a principal.
     Atomic(Vec<Command>),
     /// A command that an API client has requested. The events contain the `principal`. `planned_on`: rejected if definitions of
@@ -328,6 +331,7 @@ impl Command {
             | Self::UseJoinToken { at, .. }
             | Self::PutSecret { at, .. }
             | Self::RemoveSecret { at, .. }
+            | Self::RecordExec { at, .. }
             | Self::PutPrincipal { at, .. }
             | Self::RemovePrincipal { at, .. } => *at,
             Self::Atomic(commands) => commands.first().map_or(Timestamp(0), Self::at),

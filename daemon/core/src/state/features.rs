@@ -119,7 +119,9 @@ impl Command {
             Self::PutPrincipal { principal, .. } => {
                 used.add(Feature::Principals);
                 used.add_if(principal.grant.resource_roles().next().is_some(), Feature::ResourceRoles);
+                used.add_if(principal.grant.has_exec(), Feature::Exec);
             }
+            Self::RecordExec { .. } => used.add(Feature::Exec),
             Self::RemovePrincipal { .. } => used.add(Feature::Principals),
             Self::PutSecret { .. } | Self::RemoveSecret { .. } => used.add(Feature::Secrets),
             Self::Atomic(commands) => {

@@ -441,6 +441,13 @@ impl ClusterState {
             Command::PutPrincipal { name, principal, at } => self.put_principal(name, principal, *at),
             Command::RemovePrincipal { name, at: _ } => self.remove_principal(name),
             Command::PutSecret { secret, at: _ } => self.put_secret(secret, events),
+            Command::RecordExec { task, what, at: _ } => match self.tasks.get(task) {
+                Some(task) => {
+                    events.push(EventKind::ExecOpened { task: Box::new(Task::clone(task)), what: what.clone() });
+                    Ok(())
+                }
+                None => Err(Rejection::NotFound(format!("task {task}"))),
+            },
             Command::RemoveSecret { name, at: _ } => self.remove_secret(name, events),
             Command::SubscribeFramework { id, info, at } => self.subscribe_framework(id, info, *at, events),
             Command::DisconnectFramework { id, remove_at, at } => self.disconnect_framework(id, *remove_at, *at, events),

@@ -124,6 +124,7 @@ impl ClusterState {
             | Command::PutJoinToken { .. }
             | Command::UseJoinToken { .. }
             | Command::RemoveSecret { .. }
+            | Command::RecordExec { .. }
             | Command::PutPrincipal { .. }
             | Command::RemovePrincipal { .. } => 0,
         };

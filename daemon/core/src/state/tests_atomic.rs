@@ -103,7 +103,7 @@ fn checks_before_the_proposal_see_each_command_of_a_list() {
     assert!(state.check_size_limit(&list(vec![put_app(&state, "/a", 1), put_job(&state, "new", 1)])).is_ok());
     assert!(state.check_size_limit(&list(vec![put_app(&state, "/a", 1), put_job(&state, "new", 60)])).is_err());
 
-    let grant = Grant::Deployer { path: GroupId::parse("/shop").unwrap(), resource_roles: BTreeSet::new() };
+    let grant = Grant::Deployer { path: GroupId::parse("/shop").unwrap(), exec: false, resource_roles: BTreeSet::new() };
     let forbidden = |commands| check_all(&grant, &list(commands), &state).err().map(|forbidden| forbidden.objects);
     assert_eq!(forbidden(vec![put_app(&state, "/shop/a", 1), put_app(&state, "/shop/b", 1)]), None);
     assert_eq!(forbidden(vec![put_app(&state, "/shop/a", 1), remove_job("old")]), Some(vec!["job old".to_owned()]));

@@ -212,7 +212,7 @@ fn no_volume_is_made_beside_one_that_moves_or_after_a_recovery() {
 
 #[test]
 fn an_import_needs_the_right_to_the_secrets_of_the_owner() {
-    let grant = Grant::Deployer { path: GroupId::parse("/db").unwrap(), resource_roles: BTreeSet::new() };
+    let grant = Grant::Deployer { path: GroupId::parse("/db").unwrap(), exec: false, resource_roles: BTreeSet::new() };
     let mut state = cluster();
     let import = command(&state, "import v a 1");
     assert!(check_all(&grant, [&import], &state).is_ok());

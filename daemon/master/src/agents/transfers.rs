@@ -162,7 +162,7 @@ impl Agents {
         body.await.map_or_else(|_| status(StatusCode::GONE), Response::new)
     }
 
-    fn transfers(&self) -> MutexGuard<'_, HashMap<String, (AgentId, oneshot::Sender<Opened>)>> {
+    pub(super) fn transfers(&self) -> MutexGuard<'_, HashMap<String, (AgentId, oneshot::Sender<Opened>)>> {
         self.transfers.lock().expect("no thread panics while it has this lock")
     }
 

@@ -36,8 +36,8 @@ use drover_core::time::Timestamp;
 use drover_pki::client::Body;
 use futures_util::{StreamExt, stream};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
-use hyper::header::{AUTHORIZATION, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderMap, HeaderValue};
-use hyper::{Request, Response};
+use hyper::header::{AUTHORIZATION, CONTENT_DISPOSITION, CONTENT_TYPE, HeaderMap, HeaderValue, UPGRADE};
+use hyper::{Method, Request, Response};
 use site::SiteCheck;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +62,8 @@ pub(super) async fn admit<B>(
             if !request.headers().contains_key(AUTHORIZATION)
                 && let Some(session_token) = session::token_of(api.cluster, request, origin)
             {
-                site.check_session(request.method())?;
+                // A WebSocket starts with `GET`, and can write.
+                site.check_session(if request.headers().contains_key(UPGRADE) { &Method::POST } else { request.method() })?;
                 token = Some(session_token);
             }
             match (token, origin) {

@@ -33,6 +33,9 @@ const TOKEN_LOOKUPS_MAX: usize = 64;
 /// Number of files that are downloaded from sandboxes at a time. Each download uses one of the queries that all agents share.
 const DOWNLOADS_MAX: usize = 16;
 
+/// Number of streams into tasks that pass through this master.
+pub(super) const EXECS_MAX: usize = 256;
+
 /// Shared by all request handlers.
 pub(crate) struct Api {
     pub(crate) consensus: Consensus,
@@ -67,6 +70,8 @@ pub(crate) struct Api {
     /// Of Mesos' operator API.
     pub(super) subscribers: Subscribers,
     pub(super) log_streams: Arc<Semaphore>,
+    pub(super) execs: Arc<Semaphore>,
+    pub(super) exec_shares: TokenShares,
     pub(super) downloads: Arc<Semaphore>,
     pub(super) requests: Arc<Semaphore>,
     /// For requests over the Unix socket. Separate from `requests`: the holder of a token cannot keep an administrator from
@@ -123,6 +128,8 @@ impl Api {
             subscribers: Subscribers::default(),
             event_streams: Arc::new(Semaphore::new(limits.event_subscribers)),
             log_streams: Arc::new(Semaphore::new(limits.log_streams)),
+            execs: Arc::new(Semaphore::new(EXECS_MAX)),
+            exec_shares: TokenShares::new(EXECS_MAX),
             downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
             requests: Arc::new(Semaphore::new(limits.requests)),
             socket_requests: Arc::new(Semaphore::new(limits.requests)),

@@ -92,6 +92,7 @@ impl Caller {
             role: role_of(&self.grant),
             path: self.grant.path().map(ToString::to_string),
             resource_roles: self.grant.resource_roles().map(ToString::to_string).collect(),
+            exec: check(&self.grant, Verb::Write, Object::Exec).is_ok(),
             via: via.to_owned(),
         }
     }
@@ -106,11 +107,11 @@ pub(super) fn role_of(grant: &Grant) -> AccessRole {
 }
 
 /// The grant for a role. `None` if a deployer has no path, or another role has one. Only a deployer has resource roles.
-pub(super) fn grant_for(role: AccessRole, path: Option<GroupId>, resource_roles: BTreeSet<Role>) -> Option<Grant> {
+pub(super) fn grant_for(role: AccessRole, path: Option<GroupId>, resource_roles: BTreeSet<Role>, exec: bool) -> Option<Grant> {
     match (role, path) {
         (AccessRole::Viewer, None) => Some(Grant::Viewer),
         (AccessRole::Admin, None) => Some(Grant::Admin),
-        (AccessRole::Deployer, Some(path)) => Some(Grant::Deployer { path, resource_roles }),
+        (AccessRole::Deployer, Some(path)) => Some(Grant::Deployer { path, resource_roles, exec }),
         _ => None,
     }
 }

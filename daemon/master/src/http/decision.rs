@@ -262,6 +262,7 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::UseJoinToken { .. }
         | Command::PutSecret { .. }
         | Command::RemoveSecret { .. }
+        | Command::RecordExec { .. }
         | Command::PutPrincipal { .. }
         | Command::RemovePrincipal { .. } => false,
     }
@@ -328,6 +329,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::UseJoinToken { .. }
         | Command::PutSecret { .. }
         | Command::RemoveSecret { .. }
+        | Command::RecordExec { .. }
         | Command::PutPrincipal { .. }
         | Command::RemovePrincipal { .. }
         | Command::By { .. } => false,

@@ -24,6 +24,7 @@ mod dialect;
 mod drover;
 mod encoded_events;
 mod events;
+mod exec;
 pub(crate) mod forward;
 mod frame_sender;
 mod fuzzing;

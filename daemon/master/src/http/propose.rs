@@ -154,6 +154,7 @@ fn is_always_logged(command: &Command) -> bool {
             | Command::PutJoinToken { .. }
             | Command::PutSecret { .. }
             | Command::RemoveSecret { .. }
+            | Command::RecordExec { .. }
             | Command::ChangeNotifier { .. }
             | Command::PutPrincipal { .. }
             | Command::RemovePrincipal { .. }

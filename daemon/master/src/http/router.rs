@@ -8,7 +8,7 @@ use super::request::{Origin, PREFER, allows_stale, is_read, request_id, without_
 use super::routing::{self, Lookup, Match};
 use super::shared_responses::{RequestKey, can_wait};
 use super::token_shares::TokenShare;
-use super::{body, chronos, drover, events, mesos, named_metrics, v2};
+use super::{body, chronos, drover, events, exec, mesos, named_metrics, v2};
 use crate::clock;
 use crate::metrics;
 use crate::scrape;
@@ -16,6 +16,7 @@ use bytes::Bytes;
 use drover_api::request_id::REQUEST_ID_HEADER;
 use drover_api::routes::{Direct, Id, Kind, Mesos, Open};
 use drover_consensus::computing;
+use drover_core::ids::TaskId;
 use drover_pki::client::{self, Body};
 use drover_telemetry::{Format, Samples};
 use http_body_util::BodyExt;
@@ -119,6 +120,9 @@ impl Api {
         if let Id::Direct(route) = route.id {
             return match route {
                 Direct::Events | Direct::MarathonEvents => events::serve(&self, &request, caller, dialect),
+                Direct::Exec => {
+                    Box::pin(exec::serve(self, caller, TaskId::new(found.parameters[0].as_str()), request, origin)).await
+                }
                 Direct::Metrics => self.metrics(&request),
                 Direct::OpenApi => {
                     let mut response = Response::new(client::full(Bytes::from_static(drover_api::OPENAPI.as_bytes())));

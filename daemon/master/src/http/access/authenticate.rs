@@ -54,7 +54,7 @@ impl Api {
         let who: WhoAmI = serde_json::from_slice(&body.to_bytes()).map_err(|_| Rejection::NoLeader)?;
         let path = who.path.and_then(|path| GroupId::parse(&path).ok());
         let resource_roles = who.resource_roles.into_iter().map(Role::new).collect();
-        let grant = grant_for(who.role, path, resource_roles).ok_or(Rejection::NoLeader)?;
+        let grant = grant_for(who.role, path, resource_roles, who.exec).ok_or(Rejection::NoLeader)?;
         Ok(Caller { name: who.name, grant, ..caller })
     }
 }

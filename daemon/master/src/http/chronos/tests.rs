@@ -415,7 +415,7 @@ fn a_deployer_only_reports_and_kills_the_attempts_of_its_jobs() {
         run.callback = Some(Callback::Awaited);
         cluster.state.runs.insert(run.id.clone(), run);
     }
-    cluster.grant = Grant::Deployer { path: shop, resource_roles: Default::default() };
+    cluster.grant = Grant::Deployer { path: shop, exec: false, resource_roles: Default::default() };
     let task = |job: &str| format!("task/ct:{}:0:{job}:", NOW.0);
     let (five, code) = (|| json!({"numAdditionalElementsProcessed": 5}), |code: i32| json!({"statusCode": code}));
     for (method, path, body, expect) in [

@@ -40,6 +40,7 @@ fn to_api(name: &PrincipalName, principal: &Principal) -> AccessPrincipal {
         role: role_of(&principal.grant),
         path: principal.grant.path().map(ToString::to_string),
         resource_roles: principal.grant.resource_roles().map(ToString::to_string).collect(),
+        exec: principal.grant.has_exec(),
         created_at: principal.created_at.into(),
         expires_at: principal.expires_at.into(),
     }
@@ -102,6 +103,9 @@ pub(super) fn read_request(body: &[u8]) -> Result<(PrincipalName, Grant, Millis)
         }
         _ => {}
     }
+    if request.exec && request.role == AccessRole::Viewer {
+        reject("/exec", "is not for viewers: use the role deployer".into());
+    }
     let resource_roles = read_resource_roles(&request).map_err(|why| reject("/resourceRoles", why)).unwrap_or_default();
     let lifetime = match &request.expires_in {
         None => LIFETIME_DEFAULT,
@@ -112,7 +116,7 @@ pub(super) fn read_request(body: &[u8]) -> Result<(PrincipalName, Grant, Millis)
             })
         }
     };
-    match (name, grant_for(request.role, path, resource_roles)) {
+    match (name, grant_for(request.role, path, resource_roles, request.exec)) {
         (Some(name), Some(grant)) if errors.is_empty() => Ok((name, grant, lifetime)),
         _ => Err(ProblemResponse::invalid(errors)),
     }

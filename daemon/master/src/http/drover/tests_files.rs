@@ -133,7 +133,7 @@ fn a_hash_does_not_give_access_to_the_file_of_another_app_or_job() {
         assert!(error.contains("a file with this sha256"), "{line}: {error}");
         assert_eq!(cluster.send(line, &request(&invented)), Err(error), "the error does not show whether the content exists");
     }
-    let blog = Grant::Deployer { path: GroupId::parse("/blog").unwrap(), resource_roles: BTreeSet::new() };
+    let blog = Grant::Deployer { path: GroupId::parse("/blog").unwrap(), exec: false, resource_roles: BTreeSet::new() };
     assert_eq!(cluster.files_for(&blog, &[("app", "/blog/web")]), Ok(one("own")));
     for (query, status) in [(("app", "/shop/web"), 403), (("job", "j"), 403), (("app", "/none"), 404), (("sha256", "0"), 400)] {
         assert_eq!(cluster.files_for(&blog, &[query]), Err(status), "{query:?}");

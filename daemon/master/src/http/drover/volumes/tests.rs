@@ -125,7 +125,7 @@ fn a_lost_volume_only_goes_to_a_node_that_reports_its_directory() {
 #[test]
 fn a_deployer_only_reaches_the_volumes_below_its_path() {
     let (state, path) = (state(), GroupId::parse("/shop").unwrap());
-    let deployer = Grant::Deployer { path, resource_roles: BTreeSet::new() };
+    let deployer = Grant::Deployer { path, exec: false, resource_roles: BTreeSet::new() };
     for verb in ["export", "move", "replace"] {
         check(&state, &deployer, &format!("{verb} /shop/db:data"), "ok");
         check(&state, &deployer, &format!("{verb} /queue:log:0"), "403");

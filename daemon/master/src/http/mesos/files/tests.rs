@@ -83,6 +83,7 @@ fn only_those_who_may_write_the_app_job_or_framework_read_its_files() {
     let state = cluster();
     let deployer = |path: &str, role: Option<&str>| Grant::Deployer {
         path: GroupId::parse(path).unwrap(),
+        exec: false,
         resource_roles: role.map(drover_core::ids::Role::new).into_iter().collect(),
     };
     let grants = [
