@@ -313,8 +313,9 @@ fn render(event: &Event, name: &str, style: Style, zone: &TimeZone) -> String {
         };
         parts.push(style.paint(color, state));
     }
-    let has_message = subject.is_none_or(|subject| *subject != event.message) && !event.message.is_empty();
-    let message = if has_message { format!(": {}", text::hanging(&event.message, 4)) } else { String::new() };
+    let details = event.command.as_ref().unwrap_or(&event.message);
+    let has_message = subject.is_none_or(|subject| subject != details) && !details.is_empty();
+    let message = if has_message { format!(": {}", text::hanging(details, 4)) } else { String::new() };
     let by = event.by.as_ref().map(|by| format!(", {by}")).unwrap_or_default();
     format!("{}{message}  {}\n", parts.join(" "), style.paint(Color::Grey, &format!("({}{by})", event.index)))
 }
