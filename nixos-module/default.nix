@@ -267,6 +267,13 @@ in
               '';
             };
 
+            exec = lib.mkOption {
+              type = types.nullOr types.bool;
+              default = null;
+              example = false;
+              description = "Whether `drover exec`, `cp` and `forward` reach the tasks of this machine. If `null`, they do.";
+            };
+
             tasks = {
               users = lib.mkOption {
                 type = types.listOf types.nonEmptyStr;

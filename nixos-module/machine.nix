@@ -381,10 +381,11 @@ in
     "drover-frameworks"
   ]) units.slice;
 
-  # Path below the directory of units -> text. These names apply to the units of all tasks, and of all checks with a command.
+  # Path below the directory of units -> text. These names apply to the units of all tasks, of checks with a command, and of `drover exec`.
   dropIns = forEach (optionals cfg.agent.enable [
     "drover-.service.d/10-path.conf"
     "droverd-check-.service.d/10-path.conf"
+    "droverd-exec-.service.d/10-path.conf"
   ]) (_: taskDefaults);
 
   # A switch fails if any unit is failed at its end, and that of a crashed task is until the agent has its result. So while a switch runs,

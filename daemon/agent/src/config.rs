@@ -40,6 +40,8 @@ pub struct AgentConfig {
     pub task_slice: String,
     /// What tasks may use beyond the defaults of the sandbox.
     pub permissions: Permissions,
+    /// Whether `drover exec`, `cp` and `forward` reach its tasks.
+    pub allows_exec: bool,
     /// `None`: it runs no images, even if crun is installed.
     pub images: Option<ImagesConfig>,
     /// Its part of the cluster network.
@@ -89,6 +91,8 @@ pub struct Limits {
     pub tasks: u32,
     /// Most log streams at a time. Further streams stay empty.
     pub log_streams: usize,
+    /// Most commands, copies and forwarded connections in tasks at a time. Further ones are rejected.
+    pub exec_streams: usize,
     /// Most bytes in one message of the leader. A longer one closes the session.
     pub message: usize,
     /// Time between two measurements of a task's resource usage; `None` turns them off.
@@ -97,7 +101,13 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { tasks: TASKS_MAX, log_streams: 64, message: 64 << 20, usage_interval: Some(Millis::from_secs(10)) }
+        Self {
+            tasks: TASKS_MAX,
+            log_streams: 64,
+            exec_streams: 64,
+            message: 64 << 20,
+            usage_interval: Some(Millis::from_secs(10)),
+        }
     }
 }
 
@@ -133,6 +143,7 @@ impl AgentConfig {
             manager: Manager::System,
             task_slice: "drover.slice".to_owned(),
             permissions: Permissions::default(),
+            allows_exec: true,
             images: Some(ImagesConfig::default()),
             network: NetworkConfig::default(),
             downloads: DownloadsConfig::default(),

@@ -15,6 +15,7 @@ use crate::clock::{now, sleep_until};
 use crate::config::AgentConfig;
 use crate::contents::Contents;
 use crate::downloads::Downloads;
+use crate::exec::Execs;
 use crate::executor_listener::ExecutorRequest;
 use crate::executors::Executors;
 use crate::facts::manager_cgroup;
@@ -104,6 +105,7 @@ pub(crate) struct Driver {
     usage: UsageMeter,
     volumes: Volumes,
     queries: NodeQueries,
+    execs: Execs,
     /// `None` if the kernel does not limit the number of processes, or no inotify instance is available.
     forks: Option<ForkWatch>,
     ports: PortWatch,
@@ -150,6 +152,7 @@ impl Driver {
         let tree = Tree::find();
         let upgrader = Upgrader::new(config.upgrade.clone(), info.boot_id.clone(), &config.data_dir.join("agent"));
         let queries = NodeQueries::new(session.streams.clone(), tree.clone(), &facts, images, network.clone(), upgrader);
+        let execs = Execs::new(session.streams.clone(), &facts, config);
         let manager = manager_cgroup(facts.manager).map(|path| format!("/{}", path.display())).unwrap_or_default();
         let usage = UsageMeter::new(tree, config.limits.usage_interval, manager, &facts.task_slice);
         let forks = facts
@@ -173,6 +176,7 @@ impl Driver {
             usage,
             volumes,
             queries,
+            execs,
             forks,
             ports,
             network,
@@ -232,6 +236,7 @@ impl Driver {
                 self.watch_forks();
                 self.state.reconcile_if_due(now());
                 self.write_and_execute()?;
+                self.execs.update(&self.state);
                 self.prober.update(self.state.ledger(), self.state.units());
                 if self.state.has_reconciled() {
                     self.network.update(self.state.ledger());
@@ -387,6 +392,9 @@ impl Driver {
                 MasterMessage::Query { stream, query: NodeQuery::DeleteVolume { volume } } if self.state.has_reconciled() => {
                     return self.queries.delete_volume(stream, volume, &self.volumes, &self.state);
                 }
+                MasterMessage::Query { stream, query: NodeQuery::Exec(order) } => {
+                    return self.execs.start(stream, order, &self.state, *self.address.borrow());
+                }
                 MasterMessage::Query { stream, query } => {
                     return self.queries.reply(stream, query, &self.usage, self.state.ledger(), self.logs.is_journal_late());
                 }
@@ -406,6 +414,7 @@ impl Driver {
                 info!(units = units.len(), "connected to systemd");
                 self.prober.use_connection(systemd.clone());
                 self.queries.use_connection(systemd.clone());
+                self.execs.use_connection(systemd.clone());
                 self.network.use_connection(systemd.clone());
                 self.executors.use_connection(systemd.clone());
                 self.operations.use_connection(systemd);
@@ -512,6 +521,7 @@ impl Driver {
             let permissions = self.permissions.borrow_and_update().clone();
             self.state.set_permissions(permissions.clone());
             self.prober.set_permissions(permissions.clone());
+            self.execs.set_permissions(permissions.clone());
             self.session.hello.send_modify(|hello| hello.info.permissions = Some(permissions));
         }
     }

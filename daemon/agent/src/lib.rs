@@ -19,6 +19,7 @@
 //! * `store` looks up the Nix store paths that a task names, and fetches missing ones in a unit, 8 at a time.
 //! * `images` pulls the image of a task in a unit, 8 at a time, and removes unused ones in another. It does both for operators, too.
 //! * `transfers` runs the units that copy, export and import volumes, at most 8, and forwards their streams.
+//! * `exec` runs a unit for each command, copy and forwarded connection in a task, 64 by default, and forwards its frames.
 //! * `volumes` prepares and deletes volumes in units, and measures them on a blocking thread.
 //! * `devices` copies the device nodes of a task in a unit, as a part of its start.
 //! * `reservations` protects the reserved memory of tasks, in one Tokio task at a time.
@@ -46,11 +47,13 @@ mod background;
 mod bridge;
 mod certificates;
 mod clock;
+mod companion;
 mod config;
 mod contents;
 mod devices;
 mod downloads;
 mod driver;
+mod exec;
 mod executable;
 mod executor_listener;
 mod executors;
@@ -233,6 +236,7 @@ pub fn run(
             abilities: Ability::names_of_this_release(),
             network: network.report(),
         };
+        info.abilities.retain(|name| config.allows_exec || name != Ability::Exec.as_str());
         info.abilities.extend(config.upgrade.abilities());
         // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
         let span = info_span!("agent", agent_id = %info.id);

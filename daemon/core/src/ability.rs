@@ -42,7 +42,8 @@ pub enum Ability {
     ClusterNetwork,
 }
 
-/// Lists the abilities that agents announce by name, in [`AgentInfo::abilities`]. Every agent of this release has them.
+/// Lists the abilities that agents announce by name, in [`AgentInfo::abilities`]. Every agent of this release has them, unless its
+/// configuration turns off `exec`.
 macro_rules! named {
     ($($ability:ident $name:literal),*) => {
         impl Ability {
@@ -104,7 +105,12 @@ impl fmt::Display for Ability {
             Self::Volumes => ("volumes", "them"),
             Self::Downloads => ("downloads", "them"),
             Self::Secrets => ("secrets", "them"),
-            Self::Exec => ("exec", "exec, cp and forward"),
+            Self::Exec => {
+                return f.write_str(
+                    "exec: it has `exec = false` in [agent], or its drover is too old for exec, cp and forward; change that, and restart \
+                     droverd-agent",
+                );
+            }
             Self::Files => ("files", "them"),
             Self::ContainerOptions => ("container", "networks, volumes and parameters"),
             Self::Init => ("container", "the parameter init"),

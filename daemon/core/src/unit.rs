@@ -61,8 +61,8 @@ pub use limits::{limits, limits_of_running, memory_reservations};
 pub use missing_program::{EXIT_NOT_FOUND, missing_program_hint};
 pub(crate) use name::fetch_unit_name;
 pub use name::{
-    DOWNLOAD_UNITS, check_unit_name, container_name, devices_unit_name, download_unit_name, is_fetch_unit, is_unit_of_a_task,
-    pull_unit_name, sandbox_directory, slice_of, slices_for_one, unit_name, volume_directory,
+    DOWNLOAD_UNITS, EXEC_UNITS, check_unit_name, container_name, devices_unit_name, download_unit_name, exec_unit_name,
+    is_fetch_unit, is_unit_of_a_task, pull_unit_name, sandbox_directory, slice_of, slices_for_one, unit_name, volume_directory,
 };
 pub use network::{NAMES, NAMES_FILES, NETWORK_TARGET, RESOLV_CONF, mounted_resolv_conf, names_directory};
 pub use observed::{ActiveState, JournalResult, LEFTOVER_PROCESSES_GRACE, ListedUnit, ObservedUnit, UnitPatch};

@@ -5,6 +5,7 @@ mod bridge;
 mod check;
 mod container;
 mod contents;
+mod exec;
 mod files;
 mod names;
 mod oci;
@@ -50,6 +51,13 @@ enum Action {
     Run { plan: PathBuf },
     /// Run the shell command of a health check in a container.
     Check { container: String, number: usize, command: String },
+    /// Run a command, copy files or forward a port in the container of a task with this unit.
+    Exec {
+        #[command(flatten)]
+        stream: crate::exec::Options,
+        container: String,
+        unit: String,
+    },
     /// Close the ports and release the addresses of stopped containers.
     Disconnect,
     /// Remove these layers, and unused images.
@@ -81,6 +89,9 @@ pub(crate) fn main(Options { runtime, action }: Options) -> ExitCode {
             }
             Action::Run { plan } => container::run(&node, &plan),
             Action::Check { container, number, command } => check::run(&node, &container, number, &command),
+            Action::Exec { stream, container, unit } => {
+                crate::exec::serve(&stream, &exec::Container::open(&node, &container, &unit)?)
+            }
             Action::Disconnect => bridge::disconnect_stopped(node.bridge.as_ref()).map(|()| ExitCode::SUCCESS),
             Action::Collect { keep, unused_since, layers_only, layers } => {
                 let removed = remove_layers(&node, &layers);

@@ -2,6 +2,7 @@
 
 mod device;
 mod download;
+mod exec;
 mod image;
 mod logging;
 mod network;
@@ -65,6 +66,9 @@ enum RoleCommand {
     /// Download the files of a task, in a unit that the agent has started.
     #[command(hide = true)]
     Download(download::Options),
+    /// Run a command, copy files or forward a port in a task, in a unit that the agent has started.
+    #[command(hide = true)]
+    Exec(exec::Options),
     /// Prepare or delete volumes, in a unit that the agent has started.
     #[command(hide = true)]
     Volume(volume::Options),
@@ -94,6 +98,7 @@ fn main() -> ExitCode {
     match arguments.command {
         Some(RoleCommand::Image(options)) => return image::main(options),
         Some(RoleCommand::Download(options)) => return download::main(options),
+        Some(RoleCommand::Exec(options)) => return exec::main(options),
         Some(RoleCommand::Transfer(options)) => return transfer::main(options),
         Some(RoleCommand::Network(options)) => return network::main(options),
         Some(RoleCommand::Resolver(options)) => return resolver::main(options),
@@ -157,6 +162,7 @@ fn resolve(arguments: &Arguments) -> anyhow::Result<Config> {
             | RoleCommand::Image(_)
             | RoleCommand::Device(_)
             | RoleCommand::Download(_)
+            | RoleCommand::Exec(_)
             | RoleCommand::Network(_)
             | RoleCommand::Resolver(_)
             | RoleCommand::Volume(_)

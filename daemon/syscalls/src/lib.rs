@@ -1,5 +1,5 @@
-//! System calls for volumes that neither nix nor rustix wraps: id-mapped mounts and project quotas. This is the only unsafe code in
-//! drover's programs, so it contains nothing but the calls.
+//! System calls without a safe function in nix or rustix as drover builds them: id-mapped mounts, project quotas, capabilities, and the
+//! session of a child. This is the only unsafe code in drover's programs, so it contains nothing but the calls.
 
 #![expect(unsafe_code, reason = "no library has safe functions for these calls")]
 
@@ -7,6 +7,8 @@ use nix::libc::{self, c_long, c_uint};
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 
 // linux/mount.h
 const OPEN_TREE_CLONE: c_uint = 1;
@@ -16,6 +18,9 @@ const MOUNT_ATTR_RDONLY: u64 = 0x1;
 const MOUNT_ATTR_NOSUID: u64 = 0x2;
 const MOUNT_ATTR_NODEV: u64 = 0x4;
 const MOUNT_ATTR_IDMAP: u64 = 0x10_0000;
+
+// linux/capability.h
+const CAPABILITY_VERSION_3: u32 = 0x2008_0522;
 
 // linux/fs.h
 const FS_XFLAG_PROJINHERIT: u32 = 0x200;
@@ -126,6 +131,32 @@ pub fn files_of_project(file: &File, project: u32) -> io::Result<u64> {
 pub fn limit_project(file: &File, project: u32, bytes: Option<u64>) -> io::Result<()> {
     let blocks_hard = bytes.map_or(0, |bytes| bytes.div_ceil(QUOTA_BLOCK_BYTES));
     control_quota(file, SET_PROJECT_QUOTA, project, &mut Quota { blocks_hard, valid: QIF_BLIMITS, ..Quota::default() })
+}
+
+/// Makes the child of a command the leader of a new session. With `has_terminal`, its standard input becomes the controlling terminal.
+pub fn lead_session(command: &mut Command, has_terminal: bool) {
+    let prepare = move || {
+        nix::unistd::setsid()?;
+        if has_terminal {
+            // SAFETY: TIOCSCTTY takes a number.
+            result(unsafe { libc::ioctl(libc::STDIN_FILENO, libc::TIOCSCTTY, 0) }.into())?;
+        }
+        Ok(())
+    };
+    // SAFETY: It only makes system calls, and neither allocates nor locks.
+    unsafe { command.pre_exec(prepare) };
+}
+
+/// Drops all capabilities of this thread except those in the mask. Threads that it starts afterwards have the same.
+///
+/// # Errors
+/// It lacks one of them.
+pub fn keep_capabilities(mask: u64) -> io::Result<()> {
+    let mut header = [CAPABILITY_VERSION_3, 0];
+    // The effective, the permitted and the inheritable set, for each half of the mask.
+    let sets = [mask as u32, (mask >> 32) as u32].map(|half| [half, half, 0]);
+    // SAFETY: The kernel reads and may write the two numbers of `header`, and reads the six of `sets`.
+    result(unsafe { libc::syscall(libc::SYS_capset, header.as_mut_ptr(), sets.as_ptr()) }).map(drop)
 }
 
 fn attributes_of(file: &File) -> io::Result<FileAttributes> {

@@ -346,6 +346,31 @@ impl Systemd {
         properties: &[(String, PropertyValue)],
         streams: [Option<BorrowedFd<'_>>; 3],
     ) -> Result<RunResult, Error> {
+        self.run_until(unit, properties, streams, |_| true).await
+    }
+
+    /// Like [`Self::run_with_streams`], for a `Type=simple` unit, which has no job while it runs.
+    ///
+    /// # Errors
+    /// As for [`Self::run`].
+    pub async fn run_service(
+        &self,
+        unit: &str,
+        properties: &[(String, PropertyValue)],
+        streams: [Option<BorrowedFd<'_>>; 3],
+    ) -> Result<RunResult, Error> {
+        self.run_until(unit, properties, streams, |state| matches!(state.active, ActiveState::Inactive | ActiveState::Failed))
+            .await
+    }
+
+    /// Starts a unit, and waits until its start job has finished and `is_over` holds.
+    async fn run_until(
+        &self,
+        unit: &str,
+        properties: &[(String, PropertyValue)],
+        streams: [Option<BorrowedFd<'_>>; 3],
+        is_over: fn(&ObservedUnit) -> bool,
+    ) -> Result<RunResult, Error> {
         let call = "StartTransientUnit to run";
         // Subscribe before the call, because the reply and the signals can arrive in any order.
         let mut signals = self.shared.subscribe_to_unit(unit);
@@ -354,14 +379,20 @@ impl Systemd {
             job => job?,
         };
         let mut state = ObservedUnit { name: unit.to_owned(), ..ObservedUnit::default() };
-        let apply = |signal: UnitSignal| {
+        let apply = |signal: UnitSignal, state: &mut ObservedUnit| {
             if let UnitSignal::Changed(patch) = signal {
-                patch.apply_to(&mut state);
+                patch.apply_to(state);
             }
         };
-        Ok(match job_result(&job, call, &mut signals, apply).await? {
+        let result = job_result(&job, call, &mut signals, |signal| apply(signal, &mut state)).await?;
+        while !is_over(&state) {
+            apply(signals.recv().await.ok_or(Error::NoReply { call, source: None })?, &mut state);
+        }
+        Ok(match result {
+            result if ["done", "failed"].contains(&result.as_str()) && state.active == ActiveState::Failed => {
+                RunResult::Failed(Box::new(state))
+            }
             result if result == "done" => RunResult::Succeeded,
-            result if result == "failed" && state.active == ActiveState::Failed => RunResult::Failed(Box::new(state)),
             result => RunResult::Cancelled(result),
         })
     }

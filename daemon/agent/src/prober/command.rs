@@ -3,20 +3,18 @@
 //! systemd stops the command at its timeout and unloads the unit, even if the agent has stopped meanwhile.
 
 use super::output::Output;
+use crate::companion::{Companion, RunningTask};
 use drover_core::health::{ProbeReport, ProbeResult};
 use drover_core::node::ProbeRequest;
-use drover_core::ordered::Collect;
-use drover_core::sandbox::Manager;
 use drover_core::task::{Program, TaskSpec};
 use drover_core::time::{Millis, Timestamp};
 use drover_core::unit::{
-    DeviceGrant, EXIT_CREDENTIALS, EXIT_NOT_FOUND, NodeFacts, ObservedUnit, PropertyValue, StartError, UnitsPerSlice,
-    check_unit_name, container_name, device_properties, exec, missing_program_hint, plan_with_devices, unit_name,
+    EXIT_CREDENTIALS, EXIT_NOT_FOUND, NodeFacts, ObservedUnit, PropertyValue, StartError, check_unit_name, container_name,
+    missing_program_hint,
 };
 use drover_pki::client::error_chain;
 use drover_systemd::{Error, RunResult, Systemd};
 use nix::sys::signal::Signal;
-use std::collections::BTreeMap;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 use tracing::{debug, info};
@@ -27,40 +25,17 @@ const OVERHEAD: Duration = Duration::from_secs(2);
 /// The part of that in which a command in a container is killed, in microseconds.
 const KILL_TIMEOUT_US: u64 = 700_000;
 
-/// Task properties that a oneshot unit cannot have or that concern the task's exit. `LogExtraFields=` is excluded
-/// because systemd keeps its files after the unit is gone (`drover_systemd::LogFieldFiles`). The links to volumes exist
-/// already, unless the task has removed them. systemd would remove the runtime directory of a container with this unit.
-const EXCLUDED_PROPERTIES: &[&str] = &[
-    "ExitType",
-    "LogExtraFields",
-    "NotifyAccess",
-    "RemainAfterExit",
-    "RuntimeDirectory",
-    "RuntimeMaxUSec",
-    "StateDirectorySymlink",
-    "SuccessExitStatus",
-    "WatchdogUSec",
-];
-
-/// Highest syslog level that is logged. It excludes systemd's messages about each start.
-const SYSLOG_LEVEL: i32 = 3;
-
 #[derive(Debug)]
 pub(super) struct Command {
     unit: String,
-    properties: BTreeMap<String, PropertyValue>,
-    /// The task's unit.
-    task_unit: String,
-    /// Whether it needs mounts for the devices of that unit.
-    has_devices: bool,
+    plan: Companion,
     timeout: Millis,
     /// Explains a program that was not found.
     hint: &'static str,
 }
 
 impl Command {
-    /// Plans a unit that runs the command instead of the task's program. `slice` is the one in which the task's unit runs;
-    /// [`plan_with_devices`] might choose another part of it. `devices` are the paths of those that it has.
+    /// Plans a unit that runs the command instead of the task's program. `slice` and `devices` are those of the task's unit.
     ///
     /// # Errors
     /// Lists everything that this node's systemd does not support.
@@ -73,48 +48,22 @@ impl Command {
         facts: &NodeFacts,
     ) -> Result<Self, String> {
         use PropertyValue as V;
-        let text = |text: &str| V::Text(text.to_owned());
-        let spec = TaskSpec { program: Program::Shell(line.to_owned()), ..spec.clone() };
-        // Without numbers of units, because `Slice` is replaced below.
-        // Without cat, because the output of a command is a pipe already.
-        // Without variables, because the command reads the file of its task.
-        let grant = DeviceGrant { paths: devices.to_vec(), variables: Vec::new() };
-        let has_devices = !devices.is_empty() && spec.image.is_none() && facts.manager == Manager::System;
-        let planned =
-            plan_with_devices(&request.task, &spec, &NodeFacts { cat: None, ..facts.clone() }, &UnitsPerSlice::new(), &grant)
-                .map_err(|errors| errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))?;
-        let task_unit = unit_name(&request.task);
-        let own = [
-            ("Type", text("oneshot")),
+        let task = RunningTask { id: &request.task, spec, slice, devices };
+        let (container, check) = (container_name(&request.task), request.check.to_string());
+        let mut plan =
+            Companion::new(task, Program::Shell(line.to_owned()), &["check", "--", &container, &check, line], facts)?;
+        plan.set(vec![
+            ("Type", V::Text("oneshot".to_owned())),
             ("Description", V::Text(format!("drover check of {}", request.task))),
-            ("Slice", text(slice)),
-            // Shares the task's /tmp, and its network namespace if it has one.
-            ("JoinsNamespaceOf", V::Texts(vec![task_unit.clone()])),
-            ("CollectMode", text("inactive-or-failed")),
             ("TimeoutStartUSec", V::U64(request.timeout.0.saturating_mul(1000).max(1))),
-            ("KillMode", text("control-group")),
-            ("KillSignal", V::I32(Signal::SIGKILL as i32)),
-            ("StandardOutput", text("null")),
-            ("LogLevelMax", V::I32(SYSLOG_LEVEL)),
-        ];
-        let mut properties: BTreeMap<String, V> = planned.properties.into_iter().collect_map();
-        properties.retain(|name, _| !EXCLUDED_PROPERTIES.contains(&name.as_str()));
-        properties.extend(own.map(|(name, value)| (name.to_owned(), value)));
-        if let (Some(_), Some(images)) = (&spec.image, &facts.images) {
-            let (container, check) = (container_name(&request.task), request.check.to_string());
-            let words =
-                [images.droverd.as_str(), "image", "--runtime", &facts.runtime, "check", "--", &container, &check, line];
-            let own = [
-                ("ExecStart", exec(words.map(str::to_owned).into())),
-                // At the timeout, droverd kills the command in such a way that no zombie stays in the container.
-                ("KillMode", text("mixed")),
-                ("KillSignal", V::I32(Signal::SIGTERM as i32)),
-                ("TimeoutStopUSec", V::U64(KILL_TIMEOUT_US)),
-            ];
-            properties.extend(own.map(|(name, value)| (name.to_owned(), value)));
+        ]);
+        if spec.image.is_some() {
+            // At the timeout, droverd kills the command in such a way that no zombie stays in the container.
+            plan.stop_in_order(KILL_TIMEOUT_US);
         }
+        let spec = TaskSpec { program: Program::Shell(line.to_owned()), ..spec.clone() };
         let (unit, hint) = (check_unit_name(&request.task, request.check), missing_program_hint(&spec, facts));
-        Ok(Self { unit, properties, task_unit, has_devices, timeout: request.timeout, hint })
+        Ok(Self { unit, plan, timeout: request.timeout, hint })
     }
 
     /// Runs the command and waits for its result.
@@ -146,20 +95,15 @@ impl Command {
     }
 
     async fn run_to_end(&self, systemd: &Systemd, output: BorrowedFd<'_>) -> Result<ProbeResult, Error> {
-        let mut properties: Vec<_> = self.properties.iter().map(|(name, value)| (name.clone(), value.clone())).collect();
-        if self.properties.contains_key("DynamicUser") {
-            // systemd names a dynamic user after its unit. Two units with the same user name share the user.
-            properties.push(("User".to_owned(), PropertyValue::Text(systemd.user_of(&self.task_unit).await?)));
-        }
-        if self.has_devices {
-            properties.extend(device_properties(&systemd.devices_of(&self.task_unit).await?));
-        }
+        let properties = self.plan.complete(systemd).await?;
         Ok(match systemd.run_with_output(&self.unit, &properties, Some(output)).await? {
             RunResult::Succeeded => ProbeResult::Exited(0),
             RunResult::Failed(unit) if unit.result == "exit-code" && unit.exec_main_status == EXIT_NOT_FOUND => {
                 ProbeResult::Failed(format!("the command exited with status {EXIT_NOT_FOUND}; {}", self.hint))
             }
-            RunResult::Failed(unit) => result_of(&unit, self.properties.keys().any(|name| name.starts_with("LoadCredential"))),
+            RunResult::Failed(unit) => {
+                result_of(&unit, self.plan.properties.keys().any(|name| name.starts_with("LoadCredential")))
+            }
             RunResult::Cancelled(job_result) => {
                 debug!(unit = self.unit, end = job_result, "a check's command was cancelled");
                 ProbeResult::NotRun
@@ -207,7 +151,7 @@ mod tests {
     use crate::prober::tests::{facts, request, spec};
     use drover_core::health::Probe;
     use drover_core::ids::TaskId;
-    use drover_core::unit::{ActiveState, plan};
+    use drover_core::unit::{ActiveState, UnitsPerSlice, plan};
 
     fn command(user: Option<&str>) -> Command {
         let spec = TaskSpec { user: user.map(str::to_owned), ..spec() };
@@ -220,7 +164,7 @@ mod tests {
         use PropertyValue as V;
         let command = command(None);
         assert_eq!(command.unit, "droverd-check-0-web.1.service");
-        let of = |name: &str| command.properties.get(name);
+        let of = |name: &str| command.plan.properties.get(name);
         let spec = spec();
         let task = plan(&TaskId::new("web.1"), &spec, &facts(), &UnitsPerSlice::new()).unwrap();
         let changed: Vec<&str> =
@@ -245,8 +189,8 @@ mod tests {
         assert_eq!((of("AddRef"), of("KillSignal")), (None, Some(&V::I32(9))));
         assert_eq!(of("DynamicUser"), Some(&V::Bool(true)));
         let named = self::command(Some("www-data"));
-        assert_eq!(named.properties.get("User"), Some(&V::Text("www-data".into())));
-        assert!(!named.properties.contains_key("DynamicUser"));
+        assert_eq!(named.plan.properties.get("User"), Some(&V::Text("www-data".into())));
+        assert!(!named.plan.properties.contains_key("DynamicUser"));
     }
 
     #[test]

@@ -16,6 +16,9 @@ const FETCH_PREFIX: &str = "droverd-fetch-";
 /// The pattern of the names that [`download_unit_name`] returns.
 pub const DOWNLOAD_UNITS: &str = "droverd-fetch-for-*.service";
 
+/// The pattern of the names that [`exec_unit_name`] returns.
+pub const EXEC_UNITS: &str = "droverd-exec-*.service";
+
 /// systemd's limit for a unit name.
 const NAME_BYTES_MAX: usize = 255;
 
@@ -31,6 +34,11 @@ pub fn unit_name(task: &TaskId) -> String {
 /// Returns the unit that runs the command of a task's nth check, such as `droverd-check-0-prod_web.9b1d….service`.
 pub fn check_unit_name(task: &TaskId, check: usize) -> String {
     unit_of_key(&format!("droverd-check-{check}-"), task.as_str())
+}
+
+/// Returns the unit of a stream of `drover exec`, `cp` or `forward`, such as `droverd-exec-8a1c…-prod_web.9b1d….service`.
+pub fn exec_unit_name(task: &TaskId, stream: &str) -> String {
+    unit_of_key(&format!("droverd-exec-{:016x}-", hash(stream)), task.as_str())
 }
 
 /// Returns the unit that prepares the devices of a task.

@@ -1,6 +1,6 @@
 //! `[agent]`: tasks run on this machine.
 
-use super::reader::{Reader, count, duration, milli, size, text, text_map, texts};
+use super::reader::{Reader, boolean, count, duration, milli, size, text, text_map, texts};
 use super::values::{address, fit, host_and_port, meant_as_megabytes, ports, set, size_within, unreachable_address};
 use drover_agent::{AgentConfig, ApiListen, Manager, MetricsListen};
 use drover_core::agent::{ABSENCE_MAX, ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX};
@@ -49,6 +49,7 @@ pub(super) fn agent(reader: &mut Reader<'_>, name: &str, data_dir: &Path) -> Age
         absence if absence > ABSENCE_MAX => Err("must be at most 168h".to_owned()),
         absence => Ok(absence),
     });
+    config.allows_exec = reader.value("exec", config.allows_exec, boolean);
     config.permissions = reader.table("tasks", permissions);
     let (runs_images, images) = reader.table("images", super::images::images);
     config.downloads = reader.table("downloads", |reader| super::downloads::downloads(reader, &images.settings));
@@ -168,6 +169,7 @@ fn agent_limits(reader: &mut Reader<'_>, default: drover_agent::Limits) -> drove
     drover_agent::Limits {
         tasks: u32::try_from(tasks).unwrap_or(u32::MAX),
         log_streams: fit(reader.value("log_streams", default.log_streams as u64, count(0..=10_000))),
+        exec_streams: fit(reader.value("exec_streams", default.exec_streams as u64, count(1..=1000))),
         message: fit(reader.value("message", default.message as u64, size_within(1 << 20, 1 << 30, "1M", "1G"))),
         usage_interval: reader.value("usage_interval", default.usage_interval, usage_interval),
     }

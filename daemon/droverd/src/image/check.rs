@@ -12,6 +12,7 @@ use nix::sys::signal::{SigSet, Signal, raise};
 use rustix::process::{Pid, Resource, Rlimit, kill_process, prlimit};
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
 use std::process::{Child, ExitCode};
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ const KILL_INTERVAL: Duration = Duration::from_millis(1);
 /// Runs a shell command with the user, the environment and the sandbox of the container's program.
 pub(super) fn run(node: &NodeImages, container: &str, number: usize, command: &str) -> anyhow::Result<ExitCode> {
     let directory = container_directory(container);
-    let mut process = read_json::<serde_json::Value>(&directory.join("config.json"))?["process"].take();
+    let mut process = process_of(&directory)?;
     process["args"] = ["/bin/sh", "-c", command].as_slice().into();
     let path = directory.join(format!("check-{number}.json"));
     fs::write(&path, process.to_string())?;
@@ -44,19 +45,29 @@ pub(super) fn run(node: &NodeImages, container: &str, number: usize, command: &s
     }
 }
 
+/// What crun needs to start a process like the first of the container with this directory.
+pub(super) fn process_of(directory: &Path) -> anyhow::Result<serde_json::Value> {
+    Ok(read_json::<serde_json::Value>(&directory.join("config.json"))?["process"].take())
+}
+
+/// Kills one descendant of `root` that has no children.
+pub(super) fn kill_a_leaf(root: Pid) {
+    // One at a time, the oldest first: a shell waits for its newest child, and reaps the others meanwhile.
+    let mut next = oldest_child(root);
+    while let Some(pid) = next {
+        // A shell must not continue with its next command. Both calls fail if the process has exited.
+        prlimit(Some(pid), Resource::Nproc, Rlimit { current: Some(0), maximum: Some(0) }).ok();
+        next = oldest_child(pid);
+        if next.is_none() {
+            kill_process(pid, rustix::process::Signal::KILL).ok();
+        }
+    }
+}
+
 /// Returns when crun has exited. If a process does not reap its children, systemd kills the unit meanwhile.
 fn kill_command(crun: &mut Child) -> anyhow::Result<()> {
     while crun.try_wait()?.is_none() {
-        // One at a time, the oldest first: a shell waits for its newest child, and reaps the others meanwhile.
-        let mut next = oldest_child(Pid::from_child(crun));
-        while let Some(pid) = next {
-            // A shell must not continue with its next command. Both calls fail if the process has exited.
-            prlimit(Some(pid), Resource::Nproc, Rlimit { current: Some(0), maximum: Some(0) }).ok();
-            next = oldest_child(pid);
-            if next.is_none() {
-                kill_process(pid, rustix::process::Signal::KILL).ok();
-            }
-        }
+        kill_a_leaf(Pid::from_child(crun));
         std::thread::sleep(KILL_INTERVAL);
     }
     Ok(())
