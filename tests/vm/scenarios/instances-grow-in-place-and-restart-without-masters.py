@@ -9,6 +9,7 @@ PAGE = 'echo >> {0}/starts; mkdir left {1} && echo "$PASSWORD $(cat /run/secrets
 COMMON = {
     "cpus": 0.1,
     "mem": 32,
+    "network": "cluster",
     "settlingSeconds": 0,
     "taskKillGracePeriodSeconds": 0,
     "env": {"PASSWORD": {"secret": "/shop/key"}},
