@@ -184,7 +184,12 @@ pub(crate) async fn apply_documents(
     };
     let (removed, removed_jobs) = (removed(&applied.apps), removed(&applied.jobs));
     // Apps that do not change may have been failing before, so they are not waited for. If nothing changes, all are.
-    let is_change = |change: &&drover::Change| kind_of(change) != ChangeKind::None;
+    // The same definition gets a new version if its rollout has failed.
+    let is_retry = |change: &drover::Change| {
+        change.name.starts_with('/')
+            && change.before.as_ref().zip(change.after.as_ref()).is_some_and(|(a, b)| a["version"] != b["version"])
+    };
+    let is_change = |change: &&drover::Change| kind_of(change) != ChangeKind::None || is_retry(change);
     let changes_anything = applied.apps.iter().chain(&applied.jobs).chain(&applied.notifiers).any(|change| is_change(&change));
     let changed: BTreeSet<&String> = applied.apps.iter().filter(is_change).map(|change| &change.name).collect_set();
     let apps: Vec<String> = documents.apps.keys().filter(|app| !changes_anything || changed.contains(app)).cloned().collect();

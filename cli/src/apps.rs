@@ -1,6 +1,7 @@
 //! `drover apps`: reads and changes apps through Marathon's API, `/v2`.
 
 mod rebalance;
+mod rollout;
 mod view;
 
 use crate::apply::{ApplyOptions, Request, apply_documents};
@@ -15,7 +16,7 @@ use crate::screen::{Format, Listing, StatusDot, Table};
 use crate::text;
 use crate::wait::{self, Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
-use drover_api::drover::{AppItem, AppState, ApplyRequest, changed_fields};
+use drover_api::drover::{AppItem, AppState, ApplyRequest, RolloutAction, changed_fields};
 use drover_api::ordered::{Collect, Order};
 use drover_api::routes;
 use drover_api::v2::DeploymentResult;
@@ -84,6 +85,34 @@ Examples:
         /// Cancel conflicting deployments
         #[arg(long)]
         force: bool,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// Accept the canaries of an app, and replace its other instances
+    #[command(after_help = "\
+Examples:
+  drover apps promote /shop/web")]
+    Promote {
+        /// The id of the app
+        app: String,
+        #[command(flatten)]
+        wait: WaitArgs,
+    },
+    /// Pause the rollout of an app: no further instance is added or replaced
+    #[command(after_help = "\
+Examples:
+  drover apps pause /shop/web")]
+    Pause {
+        /// The id of the app
+        app: String,
+    },
+    /// Continue a paused rollout
+    #[command(after_help = "\
+Examples:
+  drover apps resume /shop/web")]
+    Resume {
+        /// The id of the app
+        app: String,
         #[command(flatten)]
         wait: WaitArgs,
     },
@@ -175,6 +204,9 @@ pub(crate) async fn run(context: &CommandContext, command: AppsCommand) -> Resul
             let request = context.client.call(routes::RestartApp::at(&id).with("force", force));
             change(context, request, vec![id], false, &wait).await
         }
+        AppsCommand::Promote { app, wait } => rollout::proceed(context, &app, RolloutAction::Promote, &wait).await,
+        AppsCommand::Pause { app } => rollout::pause(context, &app).await,
+        AppsCommand::Resume { app, wait } => rollout::proceed(context, &app, RolloutAction::Resume, &wait).await,
         AppsCommand::Rebalance(args) => rebalance::run(context, args).await,
         AppsCommand::Stop { app, force, wait } => {
             if let Some(group) = group_of(&app)? {

@@ -57,7 +57,7 @@ pub(crate) struct EventsArgs {
     job: Option<String>,
 }
 
-/// How `deployment-failed` is shown. A deployment only fails by being replaced, rolled back or cancelled.
+/// How `deployment-failed` is shown if the deployment was replaced, reverted or cancelled.
 const CANCELLED: &str = "deployment-cancelled";
 
 /// Selects events, and prints them.
@@ -292,7 +292,7 @@ fn is_wanted(types: &[String], kind: EventType, name: &str) -> bool {
 fn render(event: &Event, name: &str, style: Style, zone: &TimeZone) -> String {
     let type_name = match event.kind {
         EventType::Unknown => name,
-        EventType::DeploymentFailed => CANCELLED,
+        EventType::DeploymentFailed if event.state.as_deref() != Some("failed") => CANCELLED,
         kind => kind.label(),
     };
     let mut parts = vec![text::journal(event.at, zone), style.paint(Color::Bold, type_name)];

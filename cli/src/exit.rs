@@ -51,10 +51,10 @@ pub(crate) const TABLE: &str =
   3  `status NAME`: it is not active; `why NAME`: not all instances are up, or the framework has no offers
   4  no such app, job, task or node, or the name is ambiguous
   5  no node offers what the task needs
-  6  the deployment was cancelled, or an app of it keeps failing
+  6  the deployment has failed or was cancelled, or an app of it keeps failing
  69  no leader, or no master can be reached
  77  permission denied
-124  timeout; the change continues in the cluster
+124  timeout, or a rollout waits for `apps promote` or `apps resume`; the change continues in the cluster
 130  interrupted by ^C; the change continues in the cluster
 
 `jobs run --wait` and `logs -f` of a task or a run exit with the code of its process (128 + N for signal N).

@@ -8,7 +8,7 @@ use crate::exit::{Exit, Failure};
 use crate::names::short_task;
 use crate::screen::{Color, StatusDot};
 use crate::{logs, text, why};
-use drover_api::drover::{Event, EventType};
+use drover_api::drover::{Event, EventType, RolloutStatus};
 use drover_api::ordered::Collect;
 use drover_api::routes::{self, Target};
 use serde_json::{Value, json};
@@ -39,13 +39,16 @@ const REASONS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of the first read of the state, if the command's own timeout has passed.
 const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The default of `--timeout`.
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(300);
+
 /// Options of commands that wait.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct WaitArgs {
     /// Return as soon as the change is accepted
     #[arg(long, alias = "detach")]
     pub(crate) no_block: bool,
-    /// How long to wait until all instances are up
+    /// How long to wait until all instances are up; the default is extended while the deadline of a rollout runs
     #[arg(long, value_name = "SPAN", default_value = "5min", value_parser = text::parse_span)]
     pub(crate) timeout: Duration,
 }
@@ -134,6 +137,8 @@ pub(crate) struct AppProgress {
     pub(crate) version: String,
     /// The last failure: the task, and its host with the message.
     pub(crate) failure: Option<(String, String)>,
+    /// The state of its rollout, with the version that has failed as text.
+    pub(crate) rollout: Option<(RolloutStatus, String)>,
 }
 
 impl AppProgress {
@@ -146,6 +151,9 @@ impl AppProgress {
             wanted: app.get("instances").and_then(Value::as_u64).unwrap_or(0),
             is_on_its_nodes: app["everyNode"] == true && app["deployments"].as_array().is_some_and(Vec::is_empty),
             version: text(app, "version"),
+            rollout: app
+                .get("rolloutStatus")
+                .and_then(|status| Some((serde_json::from_value(status.clone()).ok()?, text(status, "failedVersion")))),
             ..Self::default()
         };
         for task in app.get("tasks").and_then(Value::as_array).into_iter().flatten() {
@@ -227,7 +235,7 @@ impl Watch {
         let mut state = WaitState::new(context, change, self.started);
         let mut events = self.events;
         // The state is read at least once, also if the request has taken all the time.
-        let end = self.started + timeout;
+        let mut end = self.started + timeout;
         let deadline = tokio::time::sleep_until(end.max(Instant::now() + FIRST_READ_TIMEOUT));
         tokio::pin!(deadline);
         let interrupt = tokio::signal::ctrl_c();
@@ -242,7 +250,13 @@ impl Watch {
                 Ok(true) => {
                     return Ok(Deployed { apps: state.wanted, incomplete: state.incomplete, elapsed: self.started.elapsed() });
                 }
-                Ok(false) => deadline.as_mut().reset(end),
+                Ok(false) => {
+                    // Otherwise the command would time out just before the rollout ends.
+                    if state.has_running_time && timeout == TIMEOUT_DEFAULT {
+                        end = Instant::now() + timeout;
+                    }
+                    deadline.as_mut().reset(end);
+                }
                 // There is no leader, or the master has stopped. The accepted change is committed, so continue.
                 Err(failure) if failure.is_transient() => state.print_failure(&failure),
                 Err(failure) => return Err(failure),
@@ -296,6 +310,8 @@ struct WaitState<'a> {
     printed_reason: String,
     has_printed_failure: bool,
     cancelled: bool,
+    /// Whether a rollout will fail or be promoted by itself.
+    has_running_time: bool,
     /// Tasks that have been up at any read; some may have stopped since.
     up: BTreeSet<String>,
     /// Tasks of the first read that have not stopped yet, with their host. That read comes after the change was accepted.
@@ -331,6 +347,7 @@ impl<'a> WaitState<'a> {
             printed_reason: String::new(),
             has_printed_failure: false,
             cancelled: false,
+            has_running_time: false,
             up: BTreeSet::new(),
             before: BTreeMap::new(),
             wanted: BTreeMap::new(),
@@ -377,7 +394,10 @@ impl<'a> WaitState<'a> {
     fn keeps_failing(&self, app: &str, progress: &AppProgress) -> bool {
         let missing = progress.wanted.saturating_sub(progress.current.len() as u64);
         let failures = self.consecutive_failures.get(app).copied().unwrap_or(0);
-        missing > 0 && failures >= missing + EXTRA_FAILURES
+        // The masters decide when such a rollout has failed.
+        let is_judged =
+            progress.rollout.as_ref().is_some_and(|(status, _)| status.due_at.is_some() || status.state == "canary");
+        !is_judged && missing > 0 && failures >= missing + EXTRA_FAILURES
     }
 
     /// Reads the state once. Returns whether the change is deployed.
@@ -394,6 +414,7 @@ impl<'a> WaitState<'a> {
         let have_jobs_stopped = self.have_jobs_stopped().await?;
         self.has_printed_failure = false;
         self.print_progress(&apps);
+        self.check_rollouts(&apps).await?;
         if !is_in_progress && removed.iter().any(Option::is_some) {
             return Err(self.superseded());
         }
@@ -421,6 +442,37 @@ impl<'a> WaitState<'a> {
         }
         self.print_reason().await;
         Ok(false)
+    }
+
+    /// Fails if the rollout of this change has failed, or only continues on an operator's request.
+    async fn check_rollouts(&mut self, apps: &BTreeMap<String, Option<AppProgress>>) -> Result<(), Failure> {
+        let (mut failed, mut waiting) = (Vec::new(), None);
+        self.has_running_time = false;
+        for (app, progress) in apps {
+            let Some((status, version)) = progress.as_ref().and_then(|progress| progress.rollout.as_ref()) else { continue };
+            self.has_running_time |= status.due_at.is_some();
+            if status.state == "failed" || self.change.version.as_ref().is_some_and(|own| version >= own) {
+                failed.push((app, status));
+            } else if let Some(command) = &status.continue_with {
+                waiting = Some(
+                    Failure::new(Exit::TimedOut, format!("{app} is not deployed yet: {}", status.summary))
+                        .remedy(command.clone()),
+                );
+            }
+        }
+        let Some((cause, status)) = failed.iter().max_by_key(|(_, status)| status.failed_task.is_some()).copied() else {
+            return waiting.filter(|_| !self.has_running_time).map_or(Ok(()), Err);
+        };
+        if let Some(task) = &status.failed_task {
+            for line in logs::newest(self.context, "task", task, LOG_LINES, self.context.screen.err).await {
+                self.context.screen.notice(&format!("  {}", line.trim_end()));
+            }
+        }
+        let mut failure = Failure::new(Exit::DeploymentFailed, format!("the deployment of {} has failed", self.subject()));
+        for (app, status) in failed {
+            failure = failure.because(format!("{app}: {}", status.summary));
+        }
+        Err(failure.remedy(format!("drover why {cause}")))
     }
 
     /// Whether the deleted jobs have no more tasks.

@@ -64,7 +64,7 @@ const OVER = 10_000;
 
 /** @type {Api["EventType"][]} */
 const TYPES = ["app-changed", "app-removed", "deployment-started", "deployment-step-succeeded", "deployment-succeeded",
-  "deployment-failed", "task-changed", "health-changed", "node-changed", "cordon-changed", "upgrade-changed", "job-changed", "job-removed", "owner-changed", "run-changed", "slots-skipped",
+  "deployment-failed", "rollout-changed", "task-changed", "health-changed", "node-changed", "cordon-changed", "upgrade-changed", "job-changed", "job-removed", "owner-changed", "run-changed", "slots-skipped",
   "framework-subscribed", "framework-disconnected", "framework-removed", "master-removed", "version-raised", "volume-changed", "secret-changed", "notifier-changed",
   "network-changed", "certificate-changed"];
 

@@ -208,7 +208,8 @@ const CAUSES_MAX: usize = 3;
 /// The warnings of an app, the progress of its deployment, and the failed checks that neither of them names.
 pub(super) fn warnings_and_rollout(detail: &AppDetail, style: Style, now: Timestamp) -> String {
     let rollout = detail.rollout.as_ref().map(|rollout| rollout_page(rollout, style, now)).unwrap_or_default();
-    let shown = warning::render(&detail.warnings, style, now) + &rollout;
+    let status = detail.rollout_status.as_ref().map(|status| format!("Rollout: {}\n", status.summary)).unwrap_or_default();
+    let shown = warning::render(&detail.warnings, style, now) + &status + &rollout;
     let causes = detail.tasks.iter().filter_map(|task| Some((task, task.health_cause.as_ref()?)));
     let lines = causes.filter(|(_, cause)| !shown.contains(*cause)).take(CAUSES_MAX).map(|(task, cause)| {
         format!("  {} on {} fails a check: {}\n", short_task(&task.id), task.node, text::hanging(cause, 4))

@@ -42,6 +42,7 @@ mod rebalance;
 mod repair;
 pub(crate) mod resource_limits;
 mod role;
+mod rollout;
 mod schedule;
 mod secret;
 mod services;
@@ -89,6 +90,7 @@ pub use repair::{
 };
 pub use resource_limits::{ResourceLimit, ResourceLimits};
 pub use role::{QuotaAmounts, QuotaChanges, Role, RoleRequest, Roles, RolesRequest};
+pub use rollout::{RolloutAction, RolloutChanged, RolloutRequest, RolloutStatus};
 pub use schedule::Upcoming;
 pub use secret::{GenerateRequest, SecretChange, SecretItem, SecretOutcome, SecretValue, Secrets};
 pub use services::{

@@ -257,6 +257,8 @@ table! {
         ] };
         /// An app with its instances and its rollout.
         ShowApp GET "/drover/v1/apps/{id+}" Read, (id) () => d::AppDetail;
+        /// Promotes the canaries of an app, or pauses or resumes its rollout.
+        ChangeRollout POST "/drover/v1/rollouts/{id+}" WriteApps, (id) d::RolloutRequest => d::RolloutChanged;
         /// Moves instances to other nodes, so that their apps are spread better.
         Rebalance POST "/drover/v1/rebalance" WriteApps, () d::RebalanceRequest => d::RebalancePlan { is_body_optional: true };
         /// The tasks that run or may still run.

@@ -40,6 +40,12 @@ pub fn file() -> Value {
 #[rustfmt::skip]
 pub fn app() -> Value {
     let share = || json!({ "type": "number", "minimum": 0, "maximum": 1 });
+    let rollout = object([
+        ("deadline", duration(), "The rollout fails if no further new instance comes up for this time."),
+        ("canary", whole(), "How many instances of a new version run in addition to the old ones until they are promoted."),
+        ("promote", duration(), "Canaries are promoted when they have been up for this time. Default: by drover apps promote."),
+        ("rollback", boolean(), "Whether a failed rollout restores the last healthy version."),
+    ]);
     let upgrade = object([
         ("minimumHealthCapacity", share(), "The share of instances that must stay up. Default: 1."),
         ("maximumOverCapacity", share(), "The share of additional instances. Default: 1."),
@@ -75,6 +81,7 @@ pub fn app() -> Value {
         ("backoffFactor", json!({ "type": "number", "minimum": 1 }), "How the delay grows with each failure. Default: 1.15."),
         ("maxLaunchDelaySeconds", duration(), "The longest delay after failures. Default: 5 min."),
         ("killSelection", words("YOUNGEST_FIRST OLDEST_FIRST"), "Which instances are stopped first. Default: YOUNGEST_FIRST."),
+        ("rollout", rollout, "Canaries, and when a change has failed."),
         ("upgradeStrategy", upgrade, "How many instances run during a change of version."),
         ("unreachableStrategy", json!({ "anyOf": [words("disabled"), unreachable] }), "What happens to instances on an unreachable node."),
         ("residency", ignored(residency, &["relaunchEscalationTimeoutSeconds"]), "Accepted for an app with volumes; it changes nothing."),

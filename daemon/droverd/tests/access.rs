@@ -147,6 +147,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /drover/v1/apps", "vdra"),
     ("GET /drover/v1/apps/**", "vdra"),
     ("POST /drover/v1/rebalance", " dra"),
+    ("POST /drover/v1/rollouts/**", " dra"),
     ("GET /drover/v1/nodes", "vdra"),
     ("GET /drover/v1/tasks", "vdra"),
     ("GET /drover/v1/tasks/*", "vdra"),

@@ -1,6 +1,6 @@
 //! Apps in lists, and the progress of their deployments. Their definitions have Marathon's format (`GET /v2/apps/{id}`).
 
-use super::{ApiVersion, ListCounts, ResourceLimits, Task, Time, Use, Warning, is_zero};
+use super::{ApiVersion, ListCounts, ResourceLimits, RolloutStatus, Task, Time, Use, Warning, is_zero};
 use serde::{Deserialize, Serialize};
 
 /// Response of `GET /apps`.
@@ -128,6 +128,9 @@ pub struct AppDetail {
     /// The deployment that changes the app.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,
+    /// The state of its rollout, if that has a policy, is paused or has failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout_status: Option<RolloutStatus>,
     /// At most 100 instances, those with problems first. `GET /tasks?app=` has all of them.
     pub tasks: Vec<Task>,
 }

@@ -5,10 +5,12 @@ use super::container::ContainerView;
 use super::embed::Embed;
 use super::network::NetworkView;
 use super::persistent::ResidencyView;
+use super::rollout::RolloutView;
 use super::routes::RouteView;
 use super::secrets::{self, SourceView};
 use super::task::Task;
 use super::{Decimal, Time};
+use crate::drover::RolloutStatus;
 use crate::notifier::NotifyView;
 use crate::template::downloads::DownloadView;
 use crate::template::network::NetworkMode;
@@ -56,6 +58,9 @@ pub struct App<'a> {
     /// request.
     #[serde(skip_serializing_if = "Option::is_none")]
     tasks_up: Option<u32>,
+    /// An extension of drover; only with `embed=settling`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rollout_status: Option<RolloutStatus>,
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -80,6 +85,7 @@ impl<'a> App<'a> {
             notify: if embed.unit || embed.settling { NotifyView::of(&app.notify) } else { NotifyView::default() },
             settling_seconds: app.settling.filter(|_| embed.settling).map(|span| Decimal::milli(span.0)),
             tasks_up: None,
+            rollout_status: None,
         }
     }
 
@@ -103,6 +109,7 @@ impl<'a> App<'a> {
             last_task_failure: failure.map(|failure| LastTaskFailure::of(id, failure)),
             readiness_check_results: embed.readiness.then(|| checks::readiness(state, id)),
             task_stats: embed.task_stats.then(|| stats(state, &record.app, now)),
+            rollout_status: embed.settling.then(|| RolloutStatus::of(record)).flatten(),
             tasks_up: embed.settling.then(|| settling::count_up(state, &record.app, now)),
             ..Self::definition(&record.app, embed)
         }
@@ -174,6 +181,9 @@ struct Definition<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     port_definitions: Option<Vec<PortDefinition<'a>>>,
     upgrade_strategy: UpgradeStrategy,
+    /// An extension of drover.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rollout: Option<RolloutView>,
     unreachable_strategy: UnreachableStrategy,
     #[serde(skip_serializing_if = "Option::is_none")]
     residency: Option<ResidencyView>,
@@ -271,6 +281,7 @@ impl<'a> Definition<'a> {
             routes: app.routes.iter().map(RouteView::of).collect(),
             require_ports: app.require_ports,
             port_definitions: (mode == NetworkMode::Host).then(|| app.ports.iter().map(port).collect()),
+            rollout: RolloutView::of(app.rollout),
             upgrade_strategy: UpgradeStrategy {
                 minimum_health_capacity: Decimal::milli(app.upgrade.min_health_milli.into()),
                 maximum_over_capacity: Decimal::milli(app.upgrade.max_over_milli.into()),

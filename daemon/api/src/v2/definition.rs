@@ -4,7 +4,7 @@
 use super::error::{Error, ValidationErrors};
 use super::network::NetworkMembers;
 use super::secrets::{self, SecretMembers};
-use super::{checks, container, every_node, fields, persistent, routes};
+use super::{checks, container, every_node, fields, persistent, rollout, routes};
 use crate::members::Search;
 use crate::notifier::read_notify;
 use crate::read::{Dialect, JsonField, Reading};
@@ -15,6 +15,7 @@ use drover_core::health::{HealthCheck, ReadinessCheck};
 use drover_core::ids::{AppId, GroupId, Role};
 use drover_core::kernel_limits::TooLarge;
 use drover_core::notifier::Notify;
+use drover_core::rollout::RolloutPolicy;
 use drover_core::route::Route;
 use drover_core::services::ServiceDefinition;
 use drover_core::services::labels::{self, Labels};
@@ -267,6 +268,7 @@ struct AppMembers {
     readiness: Option<Option<ReadinessCheck>>,
     kill_selection: Option<KillSelection>,
     upgrade: Option<UpgradeStrategy>,
+    rollout: Option<RolloutPolicy>,
     unreachable: Option<UnreachableStrategy>,
     accepted_roles: Option<BTreeSet<Role>>,
     role: Option<Role>,
@@ -333,6 +335,7 @@ impl AppMembers {
             health: at.get("healthChecks").and_then(|value| checks::health_checks(&value, errors)),
             readiness: at.get("readinessChecks").and_then(|value| checks::readiness_checks(&value, errors)),
             kill_selection: at.get("killSelection").and_then(|value| fields::kill_selection(&value, errors)),
+            rollout: at.get("rollout").and_then(|value| rollout::read(&value, errors)),
             upgrade: at.get("upgradeStrategy").and_then(|value| fields::upgrade(&value, errors)),
             unreachable: at.get("unreachableStrategy").and_then(|value| fields::unreachable(&value, errors)),
             accepted_roles: at.get("acceptedResourceRoles").and_then(|value| fields::accepted_roles(&value, errors)),
@@ -428,6 +431,7 @@ impl AppMembers {
         set(&mut app.constraints, constraints);
         set(&mut app.kill_selection, self.kill_selection);
         set(&mut app.upgrade, self.upgrade);
+        set(&mut app.rollout, self.rollout);
         set(&mut app.unreachable, self.unreachable);
         set(&mut app.accepted_roles, self.accepted_roles);
         set(&mut app.role, self.role);
@@ -451,6 +455,7 @@ impl AppMembers {
         persistent::remove_entries(&mut app);
         secrets::remove_entries(&mut app);
         every_node::check(&app, path, errors);
+        rollout::check(&app, path, errors);
         check_volumes(&app, self.has_residency, path, errors);
         checks::resolve_ports(&mut app, path, errors);
         routes::check(&app, path, errors);

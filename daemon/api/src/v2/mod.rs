@@ -14,6 +14,7 @@ mod every_node;
 pub(crate) mod fields;
 mod network;
 pub(crate) mod persistent;
+mod rollout;
 mod routes;
 mod secrets;
 

@@ -25,6 +25,8 @@ pub struct InstanceReplacement<'a> {
 pub enum WaitsFor {
     /// An earlier step of the deployment.
     EarlierStep,
+    /// The promotion of canaries, or the end of a pause.
+    Held,
     /// Other instances to be up, because a minimum number of instances must stay up.
     Others {
         /// The minimum.
@@ -87,6 +89,8 @@ pub fn replacements<'a>(
         let is_ending = old.is_some_and(Instance::is_being_killed);
         match new {
             _ if is_waiting => Some(WaitsFor::EarlierStep),
+            None if record.held().is_some_and(|held| index >= held.new as usize) => Some(WaitsFor::Held),
+            Some(instance) if record.held().is_some() && old.is_some() && instances.is_up(instance) => Some(WaitsFor::Held),
             Some(instance) if instances.is_up(instance) => match old {
                 None => None,
                 Some(_) if is_ending => Some(WaitsFor::Termination),

@@ -19,6 +19,7 @@ mod principals;
 mod rebalance;
 mod repairs;
 mod roles;
+mod rollouts;
 mod router;
 mod runs;
 mod schedule;

@@ -11,7 +11,9 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::http::listing::count;
 use crate::http::problem::ProblemResponse;
-use drover_api::drover::{ApiVersion, NodeReason, NodeReasons, Subject, SubjectKind, TaskHealth, Waiting, Why, health_cause};
+use drover_api::drover::{
+    ApiVersion, NodeReason, NodeReasons, RolloutStatus, Subject, SubjectKind, TaskHealth, Waiting, Why, health_cause,
+};
 use drover_core::app::{App, Failures};
 use drover_core::every_node;
 use drover_core::health::Verdict;
@@ -91,6 +93,14 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
             let is_recent = record.failures.count > 0 && now.since(record.failures.last_at) < RECENT;
             let reason = staging(state.tasks_of_app(&id), &mut staging_task).or_else(|| stopping_or_unreachable(state, app));
             reason.or_else(|| last_failure(record).filter(|_| is_recent)).unwrap_or_else(|| in_progress(state, app, up))
+        };
+        // A held rollout is the whole reason, unless one of its instances is missing.
+        let is_idle = record.held().is_some_and(|held| state.present_instances(record) == held);
+        let summary = match RolloutStatus::of(record) {
+            Some(RolloutStatus { summary, continue_with: Some(command), .. }) if is_idle => format!("{summary}: `{command}`"),
+            Some(status) if is_idle && status.state != "canary" => status.summary,
+            Some(status) => format!("{}; {}", summary.trim_end_matches('.'), status.summary),
+            None => summary,
         };
         Some(Why {
             api_version: ApiVersion,

@@ -71,6 +71,14 @@ impl<'a> Effects<'a> {
         let limits = ReplacementLimits::of(app);
 
         let mut effect = self.cancelled_deployments(&app.id);
+        if self.state.apps.get(id).is_some_and(|record| record.has_failed_rollout() && record.app.same_config(app)) {
+            effect.push("its failed rollout is tried again".to_owned());
+        }
+        if replaced > 0 && app.rollout.canary > 0 {
+            let canaries = instances_are(app.rollout.canary.min(app.instances) as usize, "canary ", "started");
+            let until = if app.rollout.promote.is_some() { "that has stayed up" } else { "`drover apps promote`" };
+            effect.push(format!("{canaries} first; nothing is replaced until {until}"));
+        }
         if resized > 0 && app.instances > 0 {
             effect.push(instances_are(resized.min(app.instances as usize), "", "given the new resources without a restart"));
         }

@@ -5,7 +5,7 @@ use super::words;
 use crate::http::listing::{Listed, contains};
 use crate::http::tally::Tally;
 use crate::http::task_index::TaskIndex;
-use drover_api::drover::{AppCells, AppItem, AppState};
+use drover_api::drover::{AppCells, AppItem, AppState, RolloutStatus};
 use drover_core::deployment::{ActionKind, Deployment};
 use drover_core::every_node::{LeftOut, left_out};
 use drover_core::ids::{AgentId, AppId, DeploymentId};
@@ -74,7 +74,7 @@ impl<'a> AppStates<'a> {
         let is_waiting = |queued: &QueuedLaunch| queued.fits_nowhere && self.now.since(queued.since) >= LAUNCH_TIMEOUT;
         match () {
             () if wanted == 0 && tasks.is_empty() => AppState::Suspended,
-            () if tasks.unhealthy > 0 || self.is_failing(record, waiting) => AppState::Failing,
+            () if tasks.unhealthy > 0 || record.has_failed_rollout() || self.is_failing(record, waiting) => AppState::Failing,
             () if let Some(node) = self.left_out(record) => match node.agent.is_up() {
                 true => AppState::Waiting,
                 false => AppState::Unreachable,
@@ -155,6 +155,12 @@ impl<'a> AppStates<'a> {
         let AppRow { record, tasks, .. } = row;
         let wanted = record.app.instances;
         match row.state {
+            AppState::Failing if record.has_failed_rollout() => Some("its rollout has failed".to_owned()),
+            AppState::Deploying
+                if let Some(RolloutStatus { summary, continue_with: Some(_), .. }) = RolloutStatus::of(record) =>
+            {
+                Some(summary)
+            }
             AppState::Failing => Some(match self.next_attempt(row) {
                 Some(wait) => format!("{}, again in {}", in_short(record), words::span(wait)),
                 None if tasks.failing > 0 => format!("{} of {} fail their health checks", tasks.failing, tasks.running),

@@ -54,6 +54,7 @@ pub(crate) fn app(api: &Api, path: &str) -> Result<AppDetail, ProblemResponse> {
                 .into_iter()
                 .chain(warnings::routing_warning(&id, &routing_errors))
                 .collect(),
+            rollout_status: drover_api::drover::RolloutStatus::of(row.record),
             rollout: rollout::rollout(&states, &row, api.config.limits.restart_pause),
             tasks: tasks::tasks_with_usage(state, instances, states.now, &usage),
         })

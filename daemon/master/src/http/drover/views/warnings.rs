@@ -284,6 +284,17 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
     let build = |severity, message: String| warning(SubjectKind::App, id, severity, message);
     let since = states.since(row).map(Into::into);
     match row.state {
+        AppState::Failing
+            if let Some(failure) = row.record.failed_rollout.as_ref().filter(|_| row.record.has_failed_rollout()) =>
+        {
+            Some(Warning {
+                since: Some(failure.at.into()),
+                because: Some(sentence(&failure.reason)),
+                next: Some("No further instance is replaced until it is applied again or rolled back.".to_owned()),
+                remedy: Some(format!("drover why {id}")),
+                ..build(Severity::Warning, format!("the rollout of {id} has failed"))
+            })
+        }
         AppState::Failing => Some(failing_app(states, row)),
         _ if let Some(node) = states.left_out(row.record) => Some(Warning {
             because: Some(format!("{node}.")),

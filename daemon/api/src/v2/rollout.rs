@@ -1,0 +1,73 @@
+//! The member `rollout` of an app, an extension of drover.
+
+use super::error::ValidationErrors;
+use crate::read::JsonField;
+use crate::units::period;
+use drover_core::app::App;
+use drover_core::rollout::RolloutPolicy;
+use drover_core::time::Millis;
+use serde::Serialize;
+
+/// Most canaries of an app.
+const CANARIES_MAX: u32 = 1000;
+
+/// The shortest and the longest `deadline` and `promote`.
+const TIMES: [Millis; 2] = [Millis::from_secs(1), Millis::from_secs(30 * 86_400)];
+
+/// Canaries, and when a rollout has failed.
+#[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "RolloutPolicy"))]
+pub(super) struct RolloutView {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deadline: Option<String>,
+    canary: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    promote: Option<String>,
+    rollback: bool,
+}
+
+impl RolloutView {
+    pub(super) fn of(policy: RolloutPolicy) -> Option<Self> {
+        let RolloutPolicy { deadline, canary, promote, rollback } = policy;
+        let view = || Self { deadline: deadline.map(period), canary, promote: promote.map(period), rollback };
+        (policy != RolloutPolicy::default()).then(view)
+    }
+}
+
+pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<RolloutPolicy> {
+    if !at.is_object(errors) {
+        return None;
+    }
+    let time = |name: &'static str, errors: &mut ValidationErrors| {
+        let value = at.get(name)?;
+        let time = value.period(errors)?;
+        if time < TIMES[0] || time > TIMES[1] {
+            value.error(errors, "must be from 1 second to 30 days");
+        }
+        Some(time)
+    };
+    let policy = RolloutPolicy {
+        deadline: time("deadline", errors),
+        canary: at.get("canary").and_then(|value| value.whole(errors, 0..=CANARIES_MAX)).unwrap_or(0),
+        promote: time("promote", errors),
+        rollback: at.get("rollback").and_then(|value| value.boolean(errors)).unwrap_or(false),
+    };
+    let lacks_canary = at.get("canary").is_none_or(|value| value.as_number() == Some(0.0));
+    if policy.promote.is_some() && lacks_canary {
+        errors.push(&format!("{}/promote", at.path), "must be left out without canaries, or set canary to 1 or more");
+    }
+    if policy.rollback && lacks_canary && at.get("deadline").is_none() {
+        errors.push(&format!("{}/rollback", at.path), "needs a deadline or a canary, because nothing else fails a rollout");
+    }
+    Some(policy)
+}
+
+/// Rejects canaries of an app that cannot have an additional instance.
+pub(super) fn check(app: &App, path: &str, errors: &mut ValidationErrors) {
+    if app.rollout.canary > 0 && app.stops_first() {
+        let cause = if app.every_node { "each node has one instance" } else { "its data has one writer" };
+        let why =
+            format!("must be 0, because a canary is an additional instance, and {cause}; use deadline and rollback instead");
+        errors.push(&format!("{path}/rollout/canary"), why);
+    }
+}
