@@ -362,6 +362,31 @@ let
             '';
           };
 
+          rollout = {
+            deadline = mkMember types.nonEmptyStr {
+              example = "5min";
+              description = ''
+                The rollout of a change fails if no further new instance comes up for this time, and so does the switch. Set
+                {option}`services.drover.apply.timeout` to more than that.
+              '';
+            };
+            canary = mkMember types.ints.unsigned {
+              example = 1;
+              description = "Number of instances of a new version that run in addition to the old ones until they are promoted.";
+            };
+            promote = mkMember types.nonEmptyStr {
+              example = "2min";
+              description = ''
+                Canaries are promoted when they have been up for this time. If `null`, they wait for {command}`drover apps promote`, and
+                the switch reports that as a failure as soon as they are up.
+              '';
+            };
+            rollback = mkMember types.bool {
+              example = true;
+              description = "Whether a failed rollout restores the last healthy version.";
+            };
+          };
+
           everyNode = mkMember types.bool {
             example = true;
             description = ''

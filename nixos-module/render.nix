@@ -93,6 +93,7 @@ let
     // {
       instances = null;
       everyNode = null;
+      rollout = { };
       ports = null;
       routes = [ ];
       labels = { };
@@ -270,6 +271,7 @@ let
       cmd = if isList app.command then null else app.command;
       args = if isList app.command then app.command else null;
       inherit (app) instances everyNode labels user;
+      rollout = withoutNull app.rollout;
       env = environmentOf app;
       routes = map withoutNull app.routes;
       healthChecks = map checkOf app.healthChecks;

@@ -6,6 +6,7 @@ import { Ago, Button, Command, Empty, Head, Icon, Loaded, Loading, mayWrite, Mem
 import { bytes, clock, count, cpus, day, moment, number, shortTask, span } from "../lib/format.js";
 import { differences, fieldsOf, isDefault, valueText } from "../lib/definition.js";
 import { Delete, LastChange, Rebalance, Restart, RollBack, Scale, Stop, endBackoff, Undo } from "./app-changes.js";
+import { RolloutControl } from "./app-rollout.js";
 import { now, useLive } from "../lib/live.js";
 import { MARKS, markOf, taskState } from "../lib/marks.js";
 import { href, withQuery } from "../lib/router.js";
@@ -48,6 +49,7 @@ export default function App({ id, query }) {
         ${isDelayed(data) && html`<${Button} allowed=${mayWrite(id)} onClick=${() => endBackoff(id).then(app.reload)}>Try now<//>`}
         ${mayWrite(id) && html`<a class="btn" href=${href("edit", id)}>Edit</a>`}`} />
       ${data.app.cells.waiting > 0 && html`<${Why} app=${id} command=${`drover why ${id}`} />`}
+      ${(data.rollout || data.rolloutStatus) && html`<${RolloutControl} id=${id} status=${data.rolloutStatus} />`}
       ${data.rollout && html`<${Rollout} id=${id} data=${data} versions=${versions} undo=${open(Undo)} />`}
       <${Instances} data=${data} versions=${versions} open=${open} />
       <${VolumesOf} of=${{ app: id }} />

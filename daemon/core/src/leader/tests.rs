@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 mod bursts;
+mod canaries;
 mod certificates;
 mod draining;
 mod every_node;
