@@ -1,8 +1,8 @@
 // @ts-check
 // The state of an app's rollout, and the buttons that promote, pause and resume it.
 
-import { html, useState } from "../lib/html.js";
-import { Button, Section } from "../lib/parts.js";
+import { html } from "../lib/html.js";
+import { Button, mayWrite, Section } from "../lib/parts.js";
 import { request } from "../lib/api.js";
 
 /** What can be done in each state. @type {Record<string, string[]>} */
@@ -10,12 +10,9 @@ const ACTIONS = { "canary-up": ["Promote", "Pause"], paused: ["Resume"], failed:
 
 /** @param {{ id: string, status?: Api["RolloutStatus"] | null }} props */
 export function RolloutControl({ id, status }) {
-  const [problem, setProblem] = useState("");
-  const send = (/** @type {string} */ action) => request("POST", `/drover/v1/rollouts${id}`, { body: { action: action.toLowerCase() } })
-    .then(() => setProblem(""), (error) => setProblem(error.message));
+  const send = (/** @type {string} */ action) => request("POST", `/drover/v1/rollouts${id}`, { body: { action: action.toLowerCase() } });
   const buttons = (ACTIONS[status?.state ?? ""] ?? ["Pause"]).map((action) =>
-    html`<${Button} key=${action} onClick=${() => send(action)}>${action}<span class="vh"> the rollout</span><//>`);
+    html`<${Button} key=${action} allowed=${mayWrite(id)} onClick=${() => send(action)}>${action}<span class="vh"> the rollout</span><//>`);
   return html`<${Section} id="rollout-state" title="Rollout" command=${status?.continueWith ?? `drover why ${id}`} end=${buttons}>
-    <p>${status?.summary ?? "in progress"}</p>
-    ${problem && html`<p role="alert">${problem}</p>`}<//>`;
+    <p>${status?.summary ?? "in progress"}</p><//>`;
 }
