@@ -49,7 +49,7 @@ impl ClusterState {
     }
 
     fn advance_node(&mut self, upgrade: &mut Upgrade, Advance { agent, to, boot, failure }: Advance, events: &mut EventSink) {
-        let (settings, at) = (upgrade.settings, events.at);
+        let (settings, started_at, at) = (upgrade.settings, upgrade.started_at, events.at);
         let Some(node) = upgrade.nodes.iter_mut().find(|node| node.agent == agent) else { return };
         let message = failure.as_ref().map(|failure| failure.why.clone()).unwrap_or_default();
         if to == UpgradeStep::Failed {
@@ -61,6 +61,7 @@ impl ClusterState {
 
         let Some(known) = self.agents.get(&agent) else { return };
         node.own_drain = node.current_drain(known).cloned();
+        let has_failed_before = node.own_drain.as_ref().is_some_and(|own| own.drain.since < started_at);
         let cordon = match to {
             UpgradeStep::Draining if known.drain().is_none() => {
                 let drain = Drain { since: at, deadline: at + settings.deadline + settings.timeout + DRAIN_MARGIN };
@@ -69,6 +70,7 @@ impl ClusterState {
             }
             UpgradeStep::Draining | UpgradeStep::Upgrading | UpgradeStep::Rebooting | UpgradeStep::Done => return,
             // A machine that may be broken gets no tasks.
+            UpgradeStep::Pending | UpgradeStep::Failed if has_failed_before => return,
             UpgradeStep::Failed if node.failure.as_ref().is_some_and(|failure| failure.step != UpgradeStep::Draining) => return,
             UpgradeStep::Pending | UpgradeStep::Recovering | UpgradeStep::Failed => match node.own_drain.take() {
                 Some(own) => own.before,
