@@ -65,7 +65,7 @@ const OVER = 10_000;
 /** @type {Api["EventType"][]} */
 const TYPES = ["app-changed", "app-removed", "deployment-started", "deployment-step-succeeded", "deployment-succeeded",
   "deployment-failed", "rollout-changed", "task-changed", "health-changed", "node-changed", "cordon-changed", "upgrade-changed", "job-changed", "job-removed", "owner-changed", "run-changed", "slots-skipped",
-  "framework-subscribed", "framework-disconnected", "framework-removed", "master-removed", "version-raised", "volume-changed", "secret-changed", "notifier-changed",
+  "framework-subscribed", "framework-disconnected", "framework-removed", "master-removed", "version-raised", "exec-opened", "volume-changed", "secret-changed", "notifier-changed",
   "network-changed", "certificate-changed"];
 
 /** @param {Connection} state */

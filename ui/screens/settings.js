@@ -115,7 +115,7 @@ function Access({ isAdmin }) {
   const [made, setMade] = useState(/** @type {Api["AccessGrant"] | null} */ (null));
   const [revoked, revoke] = useState(/** @type {string | null} */ (null));
   const note = access.data && access.data.principals.length > 0 && count(access.data.principals.length, "token");
-  const row = (/** @type {Api["AccessPrincipal"]} */ { name, role, path, createdAt, expiresAt }) => html`<tr key=${name}><th scope="row">${name}</th><td>${role}</td><td>${path ? html`<code>${path}</code>` : html`<span class="dim">everything</span>`}</td>
+  const row = (/** @type {Api["AccessPrincipal"]} */ { name, role, path, exec, createdAt, expiresAt }) => html`<tr key=${name}><th scope="row">${name}</th><td>${role}${exec && ", with exec"}</td><td>${path ? html`<code>${path}</code>` : html`<span class="dim">everything</span>`}</td>
     <td class="dim m">${moment(createdAt)}</td><td class="dim w">${moment(expiresAt)}</td>
     <td class="n">${who.value && who.value.via === "token" && who.value.name === name ? html`<span class="dim">you</span>` : html`<${Button} kind="quiet" onClick=${() => revoke(name)}>Revoke<span class="vh"> ${name}</span><//>`}</td></tr>`;
   return html`<${Section} id="access" title="Access tokens" note=${note} command="drover access list">
@@ -141,27 +141,28 @@ function Access({ isAdmin }) {
 
 /** @param {{ take: (grant: Api["AccessGrant"]) => void }} props */
 function NewAccess({ take }) {
-  const [draft, setDraft] = useState({ name: "", role: /** @type {Api["AccessRole"]} */ ("viewer"), path: "/", expiresIn: "90 days" });
+  const [draft, setDraft] = useState({ name: "", role: /** @type {Api["AccessRole"]} */ ("viewer"), path: "/", exec: false, expiresIn: "90 days" });
   const [problem, setProblem] = useState(/** @type {any} */ (null));
-  const { name, role, path, expiresIn } = draft;
+  const { name, role, path, exec, expiresIn } = draft;
   const isDeployer = role === "deployer", faults = problem?.faults ?? [];
   const type = (/** @type {string} */ field) => (/** @type {any} */ event) => setDraft({ ...draft, [field]: event.target.value });
   const make = async () => {
     try {
       setProblem(null);
-      take(await request("POST", "/drover/v1/access", { body: { name: name.trim(), role, path: isDeployer ? path.trim() : undefined, expiresIn: expiresIn.trim() || undefined } }));
+      take(await request("POST", "/drover/v1/access", { body: { name: name.trim(), role, path: isDeployer ? path.trim() : undefined, exec: (isDeployer && exec) || undefined, expiresIn: expiresIn.trim() || undefined } }));
       setDraft({ ...draft, name: "" });
     } catch (error) {
       setProblem(error);
     }
   };
-  const command = ["drover access create", name.trim() ? shell(name.trim()) : "NAME", `--role ${role}`, isDeployer && `--path ${shell(path.trim())}`, expiresIn.trim() && `--expires ${shell(expiresIn.trim())}`].filter(Boolean).join(" ");
+  const command = ["drover access create", name.trim() ? shell(name.trim()) : "NAME", `--role ${role}`, isDeployer && `--path ${shell(path.trim())}`, isDeployer && exec && "--exec", expiresIn.trim() && `--expires ${shell(expiresIn.trim())}`].filter(Boolean).join(" ");
   return html`<form class="new" onSubmit=${(/** @type {Event} */ event) => event.preventDefault()}>
     <h3>New token</h3>
     <div class="fields">
       <${Field} id="t-name" label="Name" path="/name" faults=${faults}><input type="text" id="t-name" autocomplete="off" value=${name} onInput=${type("name")} /><//>
       <${Field} id="t-role" label="Role" path="/role" faults=${faults}><select id="t-role" value=${role} onChange=${type("role")}>${ROLES.map(([one]) => html`<option>${one}</option>`)}</select><//>
       ${isDeployer && html`<${Field} id="t-path" label="Path" path="/path" faults=${faults}><input type="text" id="t-path" autocomplete="off" value=${path} onInput=${type("path")} /><//>`}
+      ${isDeployer && html`<${Field} id="t-exec" label="Shell in tasks" path="/exec" faults=${faults}><select id="t-exec" value=${exec ? "allowed" : "no"} onChange=${(/** @type {any} */ event) => setDraft({ ...draft, exec: event.target.value === "allowed" })}><option>no</option><option>allowed</option></select><//>`}
       <${Field} id="t-span" label="Valid for" path="/expiresIn" faults=${faults}><input type="text" id="t-span" autocomplete="off" value=${expiresIn} onInput=${type("expiresIn")} /><//>
     </div>
     ${problem && !faults.length && html`<${ErrorMessage} problem=${problem} failed="No token was created" />`}
