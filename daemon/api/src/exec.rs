@@ -266,3 +266,45 @@ impl Decoder {
         }))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_are_read_from_pieces_of_any_size() {
+        let frames = [
+            Frame::Open(Open::Forward { port: 80 }),
+            Frame::Stdin(vec![0; PAYLOAD_BYTES_MAX].into()),
+            Frame::StdinEnd,
+            Frame::Resize(Size { rows: 1, columns: 2 }),
+            Frame::Signal(15),
+            Frame::Started,
+            Frame::Stdout(Bytes::new()),
+            Frame::Stderr(Bytes::from_static(b"\xff")),
+            Frame::Consumed(70_000),
+            Frame::StdoutEnd,
+            Frame::Exit(3),
+            Frame::Error("no".to_owned()),
+        ];
+        assert!(frames.iter().map(|frame| frame.to_message()[0]).eq(0..12), "the kinds are public");
+        let body = frames.each_ref().map(Frame::encode).concat();
+        for size in [1, 7, body.len()] {
+            let (mut decoder, mut read) = (Decoder::default(), Vec::new());
+            for piece in body.chunks(size) {
+                decoder.push(piece);
+                read.extend(std::iter::from_fn(|| decoder.next_frame().unwrap()));
+            }
+            assert!(read == frames, "{size}");
+        }
+    }
+
+    #[test]
+    fn invalid_frames_are_rejected_before_their_payload_is_kept() {
+        for body in [&b"\0\0\0\0"[..], b"\0\x02\0\x02", b"\0\0\0\x02\x04\0", b"\0\0\0\x01\x0a", b"\0\0\0\x03\0{}"] {
+            let mut decoder = Decoder::default();
+            decoder.push(body);
+            assert!(decoder.next_frame().is_err(), "{body:?}");
+        }
+    }
+}

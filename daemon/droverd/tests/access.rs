@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
+#[path = "access/exec.rs"]
+mod exec;
 #[path = "access/secrets.rs"]
 mod secrets;
 mod support;
