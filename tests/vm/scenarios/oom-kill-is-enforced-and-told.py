@@ -8,15 +8,15 @@ with subtest("the node reports that the kernel enforces memory limits"):
     assert "memory" in ask("GET", "/drover/v1/nodes")["nodes"][0]["enforces"]
 
 with subtest("an app stays within its limit"):
-    deploy(sleeper("/modest", 1, mem=64))
+    deploy(sleeper("/modest", 1, mem=56))
     modest = wait_running("/modest", 1)[0]
-    assert n1.get_unit_property(modest["unit"], "MemoryMax") == str(64 << 20)
+    assert n1.get_unit_property(modest["unit"], "MemoryMax") == str(56 << 20)
 
 with subtest("it gets more memory without a restart"):
     process = n1.get_unit_property(modest["unit"], "MainPID")
-    change("/modest", {"mem": 72})
+    change("/modest", {"mem": 64})
     group = "/sys/fs/cgroup" + n1.get_unit_property(modest["unit"], "ControlGroup")
-    n1.wait_until_succeeds(f"grep -x {72 << 20} '{group}/memory.max'", timeout=SOON)
+    n1.wait_until_succeeds(f"grep -x {64 << 20} '{group}/memory.max'", timeout=SOON)
     n1.succeed(f"grep -x {process} '{group}/cgroup.procs'")
 
 with subtest("another one exceeds its limit and is killed, and the reason is reported"):
