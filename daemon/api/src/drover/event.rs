@@ -107,7 +107,7 @@ pub enum EventType {
 
 impl EventType {
     /// All types that this release sends.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 28] = [
         Self::AppChanged,
         Self::AppRemoved,
         Self::DeploymentStarted,
