@@ -136,8 +136,8 @@ pub struct Scheduler {
     held_on: Table<AppId, Vec<AgentId>>,
     /// The instances with volumes that are killed as soon as their replacements will fit.
     outdated: Table<AppId, Vec<TaskId>>,
-    /// The agents that lack the resources to resize an instance of each app.
-    unresized: BTreeMap<AppId, Vec<AgentId>>,
+    /// For each app whose instances could not all be resized: whether there were quotas then, and the agents of these instances.
+    unresized: BTreeMap<AppId, (bool, Vec<AgentId>)>,
     /// The nodes on which apps with `everyNode` launch instances now.
     due_nodes: Table<AppId, BTreeSet<AgentId>>,
     borrowers: Borrowers,

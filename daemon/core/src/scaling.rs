@@ -357,7 +357,7 @@ impl<'a> Instances<'a> {
                 }
             }
             // If its node restarts it, only systemd's timeout applies.
-            if matches!(instance.state(), TaskState::Staging | TaskState::Starting) && !instance.has_started() {
+            if matches!(instance.state(), TaskState::Staging | TaskState::Starting) && instance.task().restarts.is_none() {
                 // A task that notifies systemd when it is ready has its own start timeout.
                 let own = Some(&instance.task().spec.properties).filter(|properties| sandbox::notifies_ready(properties));
                 let own = own.and_then(sandbox::start_timeout).unwrap_or_default();

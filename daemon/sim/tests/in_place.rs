@@ -21,6 +21,7 @@ fn put_app(cpus_milli: u64) -> Request {
         writes: true,
         mounts: Vec::new(),
         on_network: true,
+        every_node: false,
     }
 }
 

@@ -29,7 +29,7 @@ pub fn preview(state: &ClusterState, app: &App) -> Vec<TaskId> {
 
 impl Scheduler {
     /// Returns the commands, and adds their apps to `changes`. Returns also the other changed apps: only these may be scaled in this decision.
-    /// An instance that did not fit is examined again when its agent is one of `agents_to_retry`.
+    /// An instance that did not fit is examined again when its agent is one of `agents_to_retry`, and always if a quota may be the reason.
     pub(super) fn resize_instances(
         &mut self,
         state: &ClusterState,
@@ -38,8 +38,8 @@ impl Scheduler {
         now: Timestamp,
     ) -> (Vec<Command>, BTreeSet<AppId>) {
         let has_quotas = !self.quotas.is_empty();
-        let may_fit = |agent: &AgentId| has_quotas || agents_to_retry.contains(agent) || changes.agents.contains(agent);
-        let retried = self.unresized.iter().filter(|(_, agents)| agents.iter().any(may_fit));
+        let may_fit = |agent: &AgentId| agents_to_retry.contains(agent) || changes.agents.contains(agent);
+        let retried = self.unresized.iter().filter(|(_, (had_quotas, agents))| *had_quotas || agents.iter().any(may_fit));
         let retried: Vec<AppId> = retried.map(|(id, _)| id.clone()).filter(|id| !changes.apps.contains(id)).collect();
         let (mut commands, mut scaled) = (Vec::new(), changes.apps.clone());
         let mut due: Vec<AppId> = changes.apps.iter().cloned().chain(retried).collect();
@@ -60,7 +60,7 @@ impl Scheduler {
                 }
             }
             if !agents.is_empty() {
-                self.unresized.insert(id.clone(), agents);
+                self.unresized.insert(id.clone(), (has_quotas, agents));
             }
             if commands.len() > before {
                 scaled.remove(&id);

@@ -68,7 +68,7 @@ fn no_waiting_app_takes_the_room_of_a_writer_that_has_crashed() {
 #[test]
 fn the_next_writer_starts_on_the_same_node_after_the_last_has_terminated() {
     let ends: [fn(&mut Sim); 6] = [
-        |sim| sim.put(|app| app.resources.mem_bytes *= 2),
+        |sim| sim.put(|app| app.resources.mem_bytes /= 2),
         |sim| sim.edit(Edit::Restart),
         |sim| sim.stop_on("b1"),
         |sim| {

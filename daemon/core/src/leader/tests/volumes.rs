@@ -251,7 +251,7 @@ fn an_instance_is_not_stopped_for_a_replacement_that_does_not_fit_on_its_node() 
     sim.settle();
     sim.connect("a1");
     let first = sim.state.tasks_of_app(&AppId::parse("/web").unwrap()).next().unwrap().id.clone();
-    sim.put(|app| app.resources.cpus_milli = 1500);
+    sim.put(|app| (app.resources.cpus_milli, app.program) = (1500, Program::Shell("exec next".into())));
     sim.pass_with_decisions(3);
     let (task, reasons) = sim.queue.kept_instance(&sim.state, &AppId::parse("/web").unwrap()).unwrap();
     assert!(task.id == first && task.is_running());
