@@ -190,7 +190,7 @@ impl Frame {
             Self::Consumed(bytes) => with(8, &bytes.to_be_bytes()),
             Self::StdoutEnd => with(9, &[]),
             Self::Exit(code) => with(10, &[*code]),
-            Self::Error(text) => with(11, text[..text.floor_char_boundary(PAYLOAD_BYTES_MAX)].as_bytes()),
+            Self::Error(text) => with(11, &text.as_bytes()[..text.floor_char_boundary(PAYLOAD_BYTES_MAX)]),
             Self::Unknown => with(255, &[]),
         }
     }

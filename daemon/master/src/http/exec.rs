@@ -25,7 +25,7 @@ use drover_core::task::TaskState;
 use drover_pki::client::{Body, BodyError};
 use futures_util::stream::SplitSink;
 use futures_util::{SinkExt, StreamExt, stream};
-use http_body_util::{BodyExt, BodyStream, Limited, StreamBody};
+use http_body_util::{BodyExt, BodyStream, StreamBody};
 use hyper::body::{Frame as Piece, Incoming};
 use hyper::header::{CONNECTION, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE};
 use hyper::http::request::Parts;
@@ -118,7 +118,8 @@ pub(super) async fn serve(
 async fn relay(api: &Api, caller: &Caller, task: TaskId, head: &Parts, socket: Socket) {
     let (mut to_client, mut from_client) = socket.split();
     let (to_task, input) = mpsc::channel(2);
-    let input = StreamBody::new(ReceiverStream::new(input).map(|bytes: Bytes| Ok::<_, BodyError>(Piece::data(bytes))));
+    let input =
+        StreamBody::new(ReceiverStream::new(input).map(|bytes: Bytes| Ok::<_, BodyError>(Piece::data(bytes)))).boxed_unsync();
     let receive = async {
         while let Some(Ok(message)) = from_client.next().await {
             let frame = match message {
@@ -132,7 +133,7 @@ async fn relay(api: &Api, caller: &Caller, task: TaskId, head: &Parts, socket: S
         Ok::<(), String>(())
     };
     let send = async {
-        let output = connect(api, caller, task, head, input.boxed_unsync()).await?;
+        let output = connect(api, caller, task, head, input).await?;
         pass_output(output, &mut to_client).await
     };
     let result = tokio::select! {
@@ -189,7 +190,7 @@ async fn connect(api: &Api, caller: &Caller, task: TaskId, head: &Parts, input: 
         },
         ControlFlow::Break(response) if response.status() == StatusCode::OK => return Ok(response.into_body()),
         ControlFlow::Break(response) => {
-            let body = Limited::new(response.into_body(), PAYLOAD_BYTES_MAX).collect().await.map_err(|_| LOST.to_owned())?;
+            let body = response.into_body().collect().await.map_err(|_| LOST.to_owned())?;
             serde_json::from_slice::<Problem>(&body.to_bytes()).map_err(|_| LOST.to_owned())?
         }
     };
