@@ -169,7 +169,7 @@ impl Plan {
     }
 
     /// Adds these actions, for apps that the plan does not change.
-    pub(crate) fn continue_actions<'a>(&mut self, state: &ClusterState, actions: &mut dyn Iterator<Item = &'a Action>) {
+    pub(crate) fn continue_actions(&mut self, state: &ClusterState, actions: &mut dyn Iterator<Item = &Action>) {
         let after: BTreeMap<AppId, Option<App>> =
             self.changes.iter().map(|change| (change.id.clone(), change.to.clone())).collect_map();
         let unchanged = actions.filter(|action| !after.contains_key(&action.app));
