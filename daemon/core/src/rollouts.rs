@@ -141,15 +141,15 @@ pub fn due_at(record: &AppRecord) -> Option<Timestamp> {
 /// The time of the policy that runs now.
 fn running_time(record: &AppRecord, rollout: &Rollout) -> Option<Millis> {
     match rollout.phase {
-        _ if is_idle(record, rollout) => None,
+        _ if is_idle(rollout) => None,
         RolloutPhase::Canary | RolloutPhase::Replacing => record.app.rollout.deadline,
         RolloutPhase::CanaryUp => record.app.rollout.promote,
         RolloutPhase::Failed => None,
     }
 }
 
-fn is_idle(record: &AppRecord, rollout: &Rollout) -> bool {
-    rollout.paused.is_some() || rollout.waits || record.is_preparing()
+fn is_idle(rollout: &Rollout) -> bool {
+    rollout.paused.is_some() || rollout.waits
 }
 
 fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Clock) -> Next {
@@ -157,7 +157,7 @@ fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Cloc
     if state.deployments_of(&app.id).next().is_none() && has_come_up(state, &app.id, now) {
         return Next::Step(RolloutStep::Finish);
     }
-    if crate::is_default(&policy) || rollout.phase == RolloutPhase::Failed || is_idle(record, rollout) {
+    if crate::is_default(&policy) || rollout.phase == RolloutPhase::Failed || is_idle(rollout) {
         return Next::Wait(None);
     }
     let has_canaries = rollout.phase.has_canaries();
@@ -201,7 +201,7 @@ fn count_new(state: &ClusterState, record: &AppRecord, counts: &dyn Fn(Settling,
 /// The instances that stay after a failure: the old ones that are left, and new ones for those that have been replaced.
 fn kept(state: &ClusterState, record: &AppRecord, now: Timestamp) -> Held {
     match record.rollout.as_deref() {
-        Some(rollout) if rollout.phase.has_canaries() || rollout.waits || record.is_preparing() => rollout.kept,
+        Some(rollout) if rollout.phase.has_canaries() || rollout.waits => rollout.kept,
         // There is no better version to keep, so it continues.
         Some(rollout) if rollout.is_rollback => Held { new: record.app.instances, old: 0 },
         _ => {

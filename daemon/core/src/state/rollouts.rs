@@ -19,7 +19,7 @@ impl AppRecord {
         let (kept, instances) = (rollout.kept, self.app.instances);
         let held = match rollout.paused {
             Some(paused) => paused,
-            None if rollout.waits || self.is_preparing() => kept,
+            None if rollout.waits => kept,
             None => match rollout.phase {
                 RolloutPhase::Canary | RolloutPhase::CanaryUp => Held { new: kept.new.max(self.canaries()), ..kept },
                 // There is nothing else to run, so the app continues to try.
@@ -29,11 +29,6 @@ impl AppRecord {
             },
         };
         Some(Held { new: held.new.min(instances), old: held.old.min(instances) })
-    }
-
-    /// Whether something has to succeed before an instance of the current configuration may start.
-    pub fn is_preparing(&self) -> bool {
-        false
     }
 
     /// Number of canaries of a new version.

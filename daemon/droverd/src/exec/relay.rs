@@ -231,6 +231,7 @@ impl Relay {
     }
 }
 
+#[expect(deprecated, reason = "an OwnedFd keeps its descriptor, which is all that the unsafe replacement requires")]
 fn watch(stream: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
     fcntl(&stream, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
     AsyncFd::new(stream)
