@@ -28,6 +28,7 @@ impl Sim {
                 WaitsFor::Checks => ":checks".to_owned(),
                 WaitsFor::Settling { until } => format!(":{}ms", until.since(self.now).0),
                 WaitsFor::Reconnection => ":answer".to_owned(),
+                WaitsFor::Held => ":held".to_owned(),
             });
             format!("{}>{}{waits_for}", state(old.map(Instance::task)), state(new.map(Instance::task)))
         };
