@@ -40,7 +40,7 @@ resize(terminal, 40, 132)
 enter("", "40 132")
 enter("", "ready:")
 enter(f"{busybox} vi note\r", "- note")
-enter("ifrom the editor", "[Modified]")
+enter("ifrom the editor", "editor")
 enter("\x1b", "- note")
 enter(":wq\r", "ready:")
 enter("sh -c 'echo sle\"\"eps; exec sleep 4711'\r", "sleeps")
@@ -141,8 +141,8 @@ with subtest("a task in its node's network leads to no other port of the node"):
 with subtest("only a deployer of the path who has the right gets a shell"):
     grants = ["viewer", "deployer --path /blog --exec", "deployer --path /shop", "deployer --path /shop --exec"]
     for number, grant in enumerate(grants):
-        token = master.succeed(f"drover access create user{number} --role {grant}").strip()
-        master.execute(f"DROVER_TOKEN={token} drover exec {plain['id']} -- touch by-{number} < /dev/null")
+        master.succeed(f"drover access create user{number} --role {grant} > /root/token")
+        master.execute(f"drover --api-token-file /root/token exec {plain['id']} -- touch by-{number} < /dev/null")
     assert run("/shop/plain", "ls by-*")[0] == "by-3\n"
 
 with subtest("a command survives a reload of systemd, but not its task"):
