@@ -108,7 +108,10 @@ pub(super) fn resize(master: &dyn AsFd, Size { rows, columns }: Size) -> io::Res
 /// Sends a signal to the process group of a command, as a terminal does. Real-time signals are ignored.
 pub(super) fn signal(command: Pid, number: i32) {
     if let Some(signal) = rustix::process::Signal::from_named_raw(number) {
-        // It fails if the command has exited.
-        rustix::process::kill_process_group(command, signal).ok();
+        // A command that crun has started without a terminal does not lead its group. The calls fail if the command has exited.
+        match rustix::process::getpgid(Some(command)) {
+            Ok(group) if group != rustix::process::getpgrp() => rustix::process::kill_process_group(group, signal).ok(),
+            _ => rustix::process::kill_process(command, signal).ok(),
+        };
     }
 }
