@@ -22,6 +22,7 @@ for machine in masters:
     settings = f"[agent]\nmasters = {seeds}\n[agent.resources]\ncpus = 4.0\nmem = '4G'\n[agent.upgrade]\ncommand = '''\n{COMMAND}'''\n"
     write_file(machine, "/etc/drover/drover.toml", config_of(machine) + settings)
     join(machine, "agent")
+agents.extend(masters)
 names = " ".join(machine.name for machine in masters)
 
 
@@ -39,9 +40,12 @@ def wait_for_upgrade(state):
         response = json.loads(edge.succeed(f"timeout 5 drover --addr {ADDRESSES} nodes upgrade --status -o json"))
         active = [node for node in response["upgrade"]["nodes"] if node["step"] not in ("pending", "done", "failed")]
         largest_wave.append(len(active))
+        if active != shown:
+            shown[:] = active
+            log.info(", ".join(f"{node['name']} {node['step']} {node.get('waitsFor', '')}" for node in active))
         return response["upgrade"]["state"] not in ("running", "stopping") and response["upgrade"]
 
-    largest_wave = [0]
+    largest_wave, shown = [0], []
     upgrade = eventually("the upgrade has finished", has_finished, timeout=600)
     assert upgrade["state"] == state and max(largest_wave) <= 1, (upgrade, max(largest_wave))
     return upgrade
