@@ -84,7 +84,8 @@ struct Machine {
 #[derive(Debug, Serialize, Deserialize)]
 struct Intent {
     id: String,
-    boot_id: String,
+    /// From [`Machine::boot`].
+    boot: String,
 }
 
 impl Upgrader {
@@ -127,7 +128,7 @@ impl Machine {
             return Ok(UpgradeReport::Failed { why, log });
         }
         let boot = match () {
-            () if intent.boot_id != self.boot_id => BootState::Rebooted,
+            () if intent.boot != self.boot(systemd).await? => BootState::Rebooted,
             () if order.reboot => return reboot(systemd).await,
             () if Path::new(REBOOT_REQUIRED).exists() => return Ok(UpgradeReport::Succeeded(BootState::Outdated)),
             () => BootState::Current,
@@ -146,7 +147,7 @@ impl Machine {
             Ok(argv) => argv,
             Err(why) => return Ok(failed(why)),
         };
-        let intent = Intent { id: order.id.clone(), boot_id: self.boot_id.clone() };
+        let intent = Intent { id: order.id.clone(), boot: self.boot(systemd).await? };
         if let Err(error) = background::block_in_place(|| self.persist(&intent)) {
             return Ok(failed(format!("it cannot write {}: {error}", self.intent.display())));
         }
@@ -171,6 +172,11 @@ impl Machine {
             // The next order finds out whether the unit was started.
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Changes with each reboot. The boot id alone does not: in a container, the agent's sandbox has that of the host.
+    async fn boot(&self, systemd: &Systemd) -> anyhow::Result<String> {
+        Ok(format!("{} {}", self.boot_id, systemd.manager_started_at().await?))
     }
 
     fn persist(&self, intent: &Intent) -> io::Result<()> {
