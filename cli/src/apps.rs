@@ -91,7 +91,8 @@ Examples:
     /// Accept the canaries of an app, and replace its other instances
     #[command(after_help = "\
 Examples:
-  drover apps promote /shop/web")]
+  drover apps promote /shop/web
+  drover apps promote /shop/web -o json")]
     Promote {
         /// The id of the app
         app: String,
@@ -101,7 +102,8 @@ Examples:
     /// Pause the rollout of an app: no further instance is added or replaced
     #[command(after_help = "\
 Examples:
-  drover apps pause /shop/web")]
+  drover apps pause /shop/web
+  drover apps pause /shop/web -o json")]
     Pause {
         /// The id of the app
         app: String,
@@ -109,7 +111,8 @@ Examples:
     /// Continue a paused rollout
     #[command(after_help = "\
 Examples:
-  drover apps resume /shop/web")]
+  drover apps resume /shop/web
+  drover apps resume /shop/web -o json")]
     Resume {
         /// The id of the app
         app: String,

@@ -3,14 +3,14 @@
 
 import { html } from "../lib/html.js";
 import { Button, mayWrite, Section } from "../lib/parts.js";
-import { request } from "../lib/api.js";
+import { pathTo, request } from "../lib/api.js";
 
 /** What can be done in each state. @type {Record<string, string[]>} */
 const ACTIONS = { "canary-up": ["Promote", "Pause"], paused: ["Resume"], failed: [], "rolled-back": [] };
 
 /** @param {{ id: string, status?: Api["RolloutStatus"] | null }} props */
 export function RolloutControl({ id, status }) {
-  const send = (/** @type {string} */ action) => request("POST", `/drover/v1/rollouts${id}`, { body: { action: action.toLowerCase() } });
+  const send = (/** @type {string} */ action) => request("POST", pathTo("/drover/v1/rollouts/{id}", { id }), { body: { action: action.toLowerCase() } });
   const buttons = (ACTIONS[status?.state ?? ""] ?? ["Pause"]).map((action) =>
     html`<${Button} key=${action} allowed=${mayWrite(id)} onClick=${() => send(action)}>${action}<span class="vh"> the rollout</span><//>`);
   return html`<${Section} id="rollout-state" title="Rollout" command=${status?.continueWith ?? `drover why ${id}`} end=${buttons}>
