@@ -10,7 +10,8 @@ const ACTIONS = { "canary-up": ["Promote", "Pause"], paused: ["Resume"], failed:
 
 /** @param {{ id: string, status?: Api["RolloutStatus"] | null }} props */
 export function RolloutControl({ id, status }) {
-  const send = (/** @type {string} */ action) => request("POST", pathTo("/drover/v1/rollouts/{id}", { id }), { body: { action: action.toLowerCase() } });
+  const send = (/** @type {string} */ label) =>
+    request("POST", pathTo("/drover/v1/rollouts/{id}", { id }), { body: { action: /** @type {Api["RolloutRequest"]["action"]} */ (label.toLowerCase()) } });
   const buttons = (ACTIONS[status?.state ?? ""] ?? ["Pause"]).map((action) =>
     html`<${Button} key=${action} allowed=${mayWrite(id)} onClick=${() => send(action)}>${action}<span class="vh"> the rollout</span><//>`);
   return html`<${Section} id="rollout-state" title="Rollout" command=${status?.continueWith ?? `drover why ${id}`} end=${buttons}>
