@@ -337,7 +337,6 @@ impl Scheduler {
         };
         commands.extend(self.unhealthy.iter().flat_map(|(app, unhealthy)| unhealthy.kills(unplaced(app), now.time)));
         commands.extend(self.drains.kill_immovable_instances(state, &commands, now.time));
-        commands.extend(rollouts.commands);
         commands.extend(alarms.commands);
         commands.extend(runs.commands);
         let fits_nowhere = |key: &LaunchKey| self.queue_state.entries.get(key).is_some_and(|entry| entry.fits_nowhere);
@@ -346,8 +345,10 @@ impl Scheduler {
         commands.extend(repairs::decide(state, now.time));
         let (notifying_runs, notifying_run_at) = outbox::start_runs(state, now.time);
         commands.extend(notifying_runs);
-        let bytes_max = commands.iter().map(bytes_in_proposal).sum::<u64>() + launched.bytes_max;
+        let bytes_max = commands.iter().chain(&rollouts.commands).map(bytes_in_proposal).sum::<u64>() + launched.bytes_max;
         commands.extend(launched.commands);
+        // After the launches, which would be rejected once their rollout has failed.
+        commands.extend(rollouts.commands);
         commands.retain(|command| state.supports(command));
         commands.iter().for_each(|command| self.recheck.add_command(state, command));
         // The rest is decided again, because of `recheck`.

@@ -176,12 +176,16 @@ fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Cloc
         _ => {}
     }
     let Some(time) = running_time(record, rollout) else { return Next::Wait(None) };
+    // Its deployment completes the step, which ends the rollout.
+    if has_come_up(state, &app.id, now) {
+        return Next::Wait(None);
+    }
     let is_canary_up = rollout.phase == RolloutPhase::CanaryUp;
     if (up > rollout.up && !is_canary_up) || clock_was_set_back(rollout.since, now) {
         return Next::Step(RolloutStep::Progress(up.max(rollout.up)));
     }
     // Only old instances are left to terminate, and their kill has its own timeout.
-    if !has_canaries && (up >= wanted || has_come_up(state, &app.id, now)) {
+    if !has_canaries && up >= wanted {
         return Next::Wait(None);
     }
     let due = (rollout.since.max(clock.set_at.unwrap_or_default()) + time).max(clock.informed_at);
