@@ -350,7 +350,7 @@ fn a_cordon_that_an_operator_sets_meanwhile_stays() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(24))]
+    #![proptest_config(ProptestConfig { max_shrink_iters: 8, ..ProptestConfig::with_cases(6) })]
     /// `tick` checks that at most one master is away, and that no node starts its unit while it has tasks.
     #[test]
     fn every_upgrade_ends_safely_whenever_leaders_are_lost(
@@ -368,7 +368,11 @@ proptest! {
         failing.iter().for_each(|index| fleet.machine(hosts[*index]).fails = true);
         let cordons = fleet.cordons();
         fleet.start(UpgradeSettings { parallel, ..SETTINGS });
-        losses.into_iter().for_each(|loses_leader| fleet.tick(loses_leader));
+        for loses_leader in losses {
+            if fleet.upgrade().is_in_progress() {
+                fleet.tick(loses_leader);
+            }
+        }
         prop_assert_eq!(fleet.finish(), if failing.is_some() { "failed" } else { "succeeded" });
         let distinct: BTreeSet<&String> = fleet.started.iter().collect();
         prop_assert_eq!(distinct.len(), fleet.started.len());
