@@ -109,8 +109,10 @@ pub fn is_deployed(state: &ClusterState, app: &App, is_good: &dyn Fn(Settling, I
         return false;
     }
     let settling = Settling::of(state, app);
+    // Also while its agent restarts: the agent's return changes no task, so nothing would be decided then.
+    let runs_tasks = |agent: &Agent| agent.tasks_count_as_running() && agent.drain().is_none();
     let counts =
-        |instance: &Instance<'_>| is_current(app, *instance) && state.agents.get(instance.agent()).is_some_and(is_awaited);
+        |instance: &Instance<'_>| is_current(app, *instance) && state.agents.get(instance.agent()).is_some_and(runs_tasks);
     let mut current = state.instances_of_app(&app.id).filter(counts).peekable();
     (app.instances == 0 || current.peek().is_some()) && current.all(|instance| is_good(settling, instance))
 }

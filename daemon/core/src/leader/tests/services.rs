@@ -240,8 +240,7 @@ fn an_agent_is_told_to_end_an_instance_once_no_edge_has_visitors_there() {
     assert!(said(session.applied(&sim.state)).is_empty(), "the edge has not answered");
     edges.received(&edge, 1, done);
     session.set_edges(Arc::new(edges), 7, sim.clock());
-    // The other instance on the node is assigned again, without the back-off of its app.
-    assert_eq!(said(session.applied(&sim.state)), [(ends, true), (TaskId::new("web.id3"), false)].into());
+    assert_eq!(said(session.applied(&sim.state)), [(ends, true)].into());
     assert!(!session.is_draining() && session.applied(&sim.state).is_none());
 }
 
@@ -293,7 +292,8 @@ fn an_instance_of_a_deleted_app_waits_for_its_requests() {
 
     edges.received(&edge, 1, EdgeReport { revision, drained: [ends.clone()].into(), ..EdgeReport::default() });
     session.set_edges(Arc::new(edges), 7, sim.clock());
-    assert_eq!(said(session.applied(&sim.state)), [(ends, true)].into());
+    // The other instance on the node is assigned again, without the back-off of its app.
+    assert_eq!(said(session.applied(&sim.state)), [(ends, true), (TaskId::new("web.id3"), false)].into());
     sim.events.clear();
     sim.settle();
     let mut changed = ChangedObjects::default();
