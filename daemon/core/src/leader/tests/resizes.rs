@@ -75,7 +75,8 @@ fn only_more_memory_and_other_cpus_keep_the_instances() {
 
 #[test]
 fn an_instance_is_replaced_if_its_node_or_its_cluster_cannot_resize_it() {
-    let cases: [(&str, fn(&mut Sim), usize); 4] = [
+    type Prepare = fn(&mut Sim);
+    let cases: [(&str, Prepare, usize); 4] = [
         (
             "one node is full",
             |sim| sim.put_app("/big", |app| (app.instances, app.resources.mem_bytes) = (1, 8000 * MIB), false),
