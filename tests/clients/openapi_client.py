@@ -75,6 +75,9 @@ def check_reads(document: Any, task: Any) -> None:
         if "get" not in methods or "{" in path or path.endswith("/images"):
             continue
         operation = methods["get"]
+        # A WebSocket has no body to compare.
+        if "101" in operation["responses"]:
+            continue
         subject = f"app={APP}&" if path == "/drover/v1/files" else ""
         try:
             body = get(f"{path}?{subject}{query}&embed=apps.tasks&embed=apps.taskStats&embed=apps.readiness&embed=apps.settling")
