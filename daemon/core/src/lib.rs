@@ -95,7 +95,7 @@ pub mod released_ports;
 pub mod repair_plan;
 pub mod repairs;
 pub mod role_change;
-pub mod rollouts;
+pub mod rollout_steps;
 pub mod run_spec;
 pub mod runs;
 pub mod scaling;

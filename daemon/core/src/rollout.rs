@@ -1,5 +1,5 @@
 //! Rollouts: how the instances of one app get to its newest definition. A [deployment](crate::deployment) orders the rollouts of
-//! several apps. [`crate::rollouts`] decides about their steps.
+//! several apps. [`crate::rollout_steps`] decides about their steps.
 //!
 //! ```text
 //! a change ─▶ Canary ── promote ─▶ Replacing ── all instances are up ─▶ no rollout

@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
 mod every_node;
 mod held;
-pub mod rollout;
+pub mod progress;
 
 /// A launched task that does not run within this time is killed and replaced (Marathon's `task_launch_timeout`).
 pub const LAUNCH_TIMEOUT: Millis = Millis::from_secs(300);

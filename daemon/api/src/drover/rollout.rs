@@ -2,7 +2,7 @@
 
 use super::{ApiVersion, Time};
 use drover_core::rollout::RolloutPhase;
-use drover_core::rollouts::due_at;
+use drover_core::rollout_steps::due_at;
 use drover_core::state::AppRecord;
 use serde::{Deserialize, Serialize};
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::rollout::{RolloutPolicy, RolloutStep};
-use crate::rollouts;
+use crate::rollout_steps;
 use crate::task::Task;
 
 const DEADLINE: RolloutPolicy = RolloutPolicy { deadline: Some(Millis(30_000)), canary: 0, promote: None, rollback: false };
@@ -30,7 +30,7 @@ fn wait(sim: &mut Sim, seconds: u64) {
 }
 
 fn request(sim: &mut Sim, step: RolloutStep) {
-    let command = rollouts::command(&sim.state.apps["/web"], step, sim.now);
+    let command = rollout_steps::command(&sim.state.apps["/web"], step, sim.now);
     assert_eq!(sim.apply(command).result, Ok(()));
     sim.settle();
 }

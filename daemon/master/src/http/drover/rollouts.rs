@@ -9,7 +9,7 @@ use drover_consensus::ProposeError;
 use drover_core::feature::Feature;
 use drover_core::ids::AppId;
 use drover_core::rollout::{RolloutPhase, RolloutStep};
-use drover_core::rollouts;
+use drover_core::rollout_steps;
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
 
@@ -50,5 +50,5 @@ pub(super) fn plan(
     };
     let deployment = state.deployments_of(id).next().map(|deployment| deployment.id.to_string());
     let response = RolloutChanged { api_version: ApiVersion, version: record.app.version.into(), deployment };
-    Ok((step.map(|step| rollouts::command(record, step, now)), response))
+    Ok((step.map(|step| rollout_steps::command(record, step, now)), response))
 }

@@ -2,7 +2,7 @@
 
 use super::app_states::{AppRow, AppStates};
 use super::routing_errors::routing_errors;
-use super::{rollout, tasks, warnings};
+use super::{progress, tasks, warnings};
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::listing::ListQuery;
@@ -55,7 +55,7 @@ pub(crate) fn app(api: &Api, path: &str) -> Result<AppDetail, ProblemResponse> {
                 .chain(warnings::routing_warning(&id, &routing_errors))
                 .collect(),
             rollout_status: drover_api::drover::RolloutStatus::of(row.record),
-            rollout: rollout::rollout(&states, &row, api.config.limits.restart_pause),
+            rollout: progress::rollout(&states, &row, api.config.limits.restart_pause),
             tasks: tasks::tasks_with_usage(state, instances, states.now, &usage),
         })
     });

@@ -3,7 +3,7 @@
 use super::app_states::AppStates;
 use super::status::summary;
 use super::warnings::{self, Warnings};
-use super::{rollout, routing_errors, words};
+use super::{progress, routing_errors, words};
 use crate::http::drover::drains;
 use crate::http::drover::tests as jobs;
 use crate::http::listing::Listed;
@@ -182,7 +182,7 @@ impl Cluster {
         let all = states.all(&mut TaskIndex::default());
         let same = all.iter().find(|other| other.record.app.id == record.app.id).unwrap();
         assert_eq!(states.to_api(same), states.to_api(&row), "alone and among others an app is the same");
-        (states.to_api(&row), warnings::app_warning(&states, &row), rollout::rollout(&states, &row, Millis::from_secs(1)))
+        (states.to_api(&row), warnings::app_warning(&states, &row), progress::rollout(&states, &row, Millis::from_secs(1)))
     }
 
     fn warnings(&self) -> Vec<Warning> {

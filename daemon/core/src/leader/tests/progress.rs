@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::instance::Instance;
-use crate::scaling::rollout::{InstanceReplacement, WaitsFor, replacements};
+use crate::scaling::progress::{InstanceReplacement, WaitsFor, replacements};
 
 impl Sim {
     /// `old>new:what it waits for`, a word for each place.

@@ -9,7 +9,7 @@ use drover_core::deployment::{Action, ActionKind, Deployment};
 use drover_core::ids::AppId;
 use drover_core::instance;
 use drover_core::ordered::{Collect, Order};
-use drover_core::scaling::rollout::{InstanceReplacement, WaitsFor, replacements};
+use drover_core::scaling::progress::{InstanceReplacement, WaitsFor, replacements};
 use drover_core::time::Millis;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
