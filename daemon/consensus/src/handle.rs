@@ -42,6 +42,8 @@ pub struct RaftMetrics {
     pub purged_index: Option<u64>,
     /// Milliseconds since a majority last responded to this leader.
     pub quorum_seen_ago_ms: Option<u64>,
+    /// Whether the membership is between the two steps of a change, where a commit needs a majority of the old voters too.
+    pub is_joint: bool,
 }
 
 /// A running master's consensus. Clones share everything.
@@ -172,6 +174,7 @@ impl Consensus {
             snapshot_index: known.snapshot.map(|id| id.index),
             purged_index: known.purged.map(|id| id.index),
             quorum_seen_ago_ms: known.millis_since_quorum_ack,
+            is_joint: known.membership_config.membership().get_joint_config().len() > 1,
         }
     }
 

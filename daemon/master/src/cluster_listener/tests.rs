@@ -122,10 +122,12 @@ impl Machine {
         machine
     }
 
+    /// Waits until this master is a voter, and that change is complete. Before that, it still needs both of two earlier masters.
     pub(crate) async fn votes(&self) {
         let id = self.consensus().local_master().id;
         let is_voter = |members: &[Member]| members.iter().any(|m| m.id == id && m.role != MemberRole::Learner);
-        soon("a new master becomes a voter", self.members_are(is_voter)).await;
+        let is_complete = |members: &[Member]| is_voter(members) && !self.consensus().metrics().is_joint;
+        soon("a new master becomes a voter", self.members_are(is_complete)).await;
     }
 
     /// Waits until the members are as wanted.
