@@ -1,7 +1,6 @@
 //! Log messages about commands, with the ids of what they change. Master and agent use the same journal fields, so that
 //! `journalctl DROVER_TASK_ID=…` on all nodes shows everything that happened to a task.
 
-use drover_consensus::{Consensus, ProposeError};
 use drover_core::ids::AppId;
 use drover_core::job::{AttemptReport, Skipped};
 use drover_core::repair::RepairChange;
@@ -9,25 +8,7 @@ use drover_core::reservation::ReservationChange;
 use drover_core::rollout::RolloutStep;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::Workload;
-use std::time::Duration;
 use tracing::{debug, info};
-
-/// Proposes a command, again after each `pause` until it has a result, and logs that. Returns whether it was applied.
-pub(crate) async fn propose_until_decided(consensus: &Consensus, pause: Duration, command: impl Fn() -> Command) -> bool {
-    loop {
-        let command = command();
-        let log = consensus.read(|state| CommandLog::new(&command, state));
-        let result = consensus.propose(command).await;
-        match &result {
-            Ok(index) => log.log_applied(*index),
-            Err(error) => log.log_failed(error),
-        }
-        match result {
-            Err(ProposeError::Unavailable | ProposeError::TooBusy) => tokio::time::sleep(pause).await,
-            result => return result.is_ok(),
-        }
-    }
-}
 
 /// The message and the ids for a command.
 #[derive(Debug, Default, Clone)]

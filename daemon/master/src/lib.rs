@@ -33,6 +33,7 @@ mod frameworks;
 mod history;
 mod http;
 mod leader_loop;
+mod leading;
 mod membership_status;
 mod metrics;
 mod node_upgrades;

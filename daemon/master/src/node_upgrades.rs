@@ -5,6 +5,7 @@ use crate::agents::Agents;
 use crate::agents::query::NoReply;
 use crate::clock;
 use crate::command_log::CommandLog;
+use crate::leading::lead_once;
 use drover_api::agent::{NodeQuery, NodeReply};
 use drover_consensus::{Consensus, Member, MemberRole};
 use drover_core::ids::AgentId;
@@ -18,7 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Pause between two decisions.
+/// Pause between two decisions. No event says that a master has caught up, and an agent only replies to its order.
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// A master that lacks at most this many entries has caught up. In a busy cluster, some are always in flight.
@@ -60,13 +61,7 @@ impl NodeUpgrades {
 
     /// Works whenever this master is the leader.
     pub(crate) async fn run(self: Arc<Self>) {
-        let mut leadership = self.consensus.leadership();
-        while leadership.wait_for(|leadership| leadership.is_me).await.is_ok() {
-            tokio::select! {
-                _ = async { leadership.wait_for(|leadership| !leadership.is_me).await.is_ok() } => {}
-                () = self.lead() => {}
-            }
-        }
+        while lead_once(&self.consensus, Box::pin(self.lead())).await {}
     }
 
     async fn lead(&self) {

@@ -6,7 +6,7 @@
 use crate::agents::Agents;
 use crate::agents::transfers::{Place, TransferError};
 use crate::clock;
-use crate::command_log::propose_until_decided;
+use crate::leading::{lead_once, propose_until_decided};
 use drover_api::agent::TransferProgress;
 use drover_consensus::Consensus;
 use drover_consensus::tasks;
@@ -84,13 +84,7 @@ impl VolumeTransfers {
 
     /// Works whenever this master is the leader.
     pub(crate) async fn run(self: Arc<Self>) {
-        let mut leadership = self.consensus.leadership();
-        while leadership.wait_for(|leadership| leadership.is_me).await.is_ok() {
-            tokio::select! {
-                _ = async { leadership.wait_for(|leadership| !leadership.is_me).await.is_ok() } => {}
-                () = self.lead() => {}
-            }
-        }
+        while lead_once(&self.consensus, Box::pin(self.lead())).await {}
     }
 
     /// Waits until `find` returns something.

@@ -4,8 +4,8 @@
 use super::authority::Authority;
 use super::diagnosis::diagnose;
 use crate::agents::Agents;
-use crate::command_log::propose_until_decided;
 use crate::config::MasterConfig;
+use crate::leading::{lead_once, propose_until_decided};
 use crate::secret_keys::{self, RESTORE_KEY, SecretKeys};
 use crate::{clock, metrics};
 use drover_consensus::{Consensus, tasks};
@@ -69,13 +69,7 @@ impl Acme {
 
     /// Works whenever this master is the leader.
     pub(crate) async fn run(self: Arc<Self>) {
-        let mut leadership = self.consensus.leadership();
-        while leadership.wait_for(|leadership| leadership.is_me).await.is_ok() {
-            tokio::select! {
-                _ = async { leadership.wait_for(|leadership| !leadership.is_me).await.is_ok() } => {}
-                () = self.lead() => {}
-            }
-        }
+        while lead_once(&self.consensus, Box::pin(self.lead())).await {}
     }
 
     /// Never returns.

@@ -5,8 +5,8 @@ use super::compose::{self, Details};
 use super::outcome::{Failure, FailureKind, Outcome};
 use super::sender::Sender;
 use crate::clock;
-use crate::command_log::propose_until_decided;
 use crate::config::MasterConfig;
+use crate::leading::{lead_once, propose_until_decided};
 use crate::metrics;
 use crate::secret_keys::SecretKeys;
 use drover_api::drover::DeliveryAttempt;
@@ -93,12 +93,7 @@ impl Deliveries {
 
     /// Works whenever this master is the leader.
     pub(crate) async fn run(self: Arc<Self>, explain: Explain) {
-        let mut leadership = self.consensus.leadership();
-        while leadership.wait_for(|leadership| leadership.is_me).await.is_ok() {
-            tokio::select! {
-                _ = async { leadership.wait_for(|leadership| !leadership.is_me).await.is_ok() } => {}
-                () = self.lead(&explain) => {}
-            }
+        while lead_once(&self.consensus, Box::pin(self.lead(&explain))).await {
             self.records().clear();
         }
     }
