@@ -26,6 +26,7 @@ mod events;
 mod exec;
 mod exit;
 mod files;
+mod follow;
 mod frameworks;
 mod generate;
 mod graph;

@@ -2,8 +2,9 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::follow::{detachable, poll};
 use crate::names::{self, short_task};
-use crate::screen::{Color, Style};
+use crate::screen::Style;
 use crate::text;
 use crate::wait::WaitArgs;
 use drover_api::drover::{RebalancePlan, RebalanceRequest, RebalancedApp};
@@ -48,14 +49,17 @@ pub(super) async fn run(context: &CommandContext, args: RebalanceArgs) -> Result
         return Ok(Exit::Ok);
     }
     let started = Instant::now();
-    let mut pending = changed;
-    let waited = tokio::select! {
-        waited = tokio::time::timeout(args.wait.timeout, wait_until_moved(context, &mut pending)) => waited,
-        _ = tokio::signal::ctrl_c() => {
-            screen.notice(&screen.err.paint(Color::Bold, "detached; the moves continue in the cluster"));
-            return Err(Failure::new(Exit::Detached, ""));
+    let mut pending = changed.as_slice();
+    let moving = poll(screen, POLL_INTERVAL, async || {
+        while let [first, rest @ ..] = pending {
+            if !has_moved(context, first).await? {
+                return Ok(None);
+            }
+            pending = rest;
         }
-    };
+        Ok(Some(()))
+    });
+    let waited = tokio::time::timeout(args.wait.timeout, detachable(screen, "the moves continue in the cluster", moving)).await;
     let elapsed = text::span(text::millis(started.elapsed()));
     let Ok(moved) = waited else {
         let first = pending.first().cloned().unwrap_or_default();
@@ -72,19 +76,7 @@ async fn send(context: &CommandContext, request: &RebalanceRequest) -> Result<Re
     context.client.send(routes::Rebalance::at(), request).await?.decode()
 }
 
-/// Removes each app from `pending` that has no move left and all its instances up.
-async fn wait_until_moved(context: &CommandContext, pending: &mut Vec<String>) -> Result<(), Failure> {
-    while let Some(app) = pending.first() {
-        match has_moved(context, app).await {
-            Ok(true) => _ = pending.remove(0),
-            // Another master will lead soon.
-            Err(failure) if !failure.is_transient() => return Err(failure),
-            Ok(false) | Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
-        }
-    }
-    Ok(())
-}
-
+/// Whether an app has no move left, and all its instances up.
 async fn has_moved(context: &CommandContext, id: &str) -> Result<bool, Failure> {
     // This counts the moves that are left, and plans nothing.
     let plan = send(context, &RebalanceRequest { apps: vec![id.to_owned()], dry_run: true, cancel: true }).await?;

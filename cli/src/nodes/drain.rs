@@ -2,6 +2,7 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
+use crate::follow::{detachable, poll};
 use crate::names::exact_node;
 use crate::screen::{Color, Style};
 use crate::text;
@@ -154,8 +155,6 @@ pub(super) fn describe(preview: &DrainPreview, style: Style) -> String {
 
 /// Prints the progress until no node has a task.
 async fn wait_until_empty(context: &CommandContext, nodes: &[&Node], started: Instant) -> Result<(), Failure> {
-    let interrupt = tokio::signal::ctrl_c();
-    tokio::pin!(interrupt);
     let mut wait = Wait {
         context,
         left: nodes.iter().map(|node| (*node, None)).collect(),
@@ -163,29 +162,8 @@ async fn wait_until_empty(context: &CommandContext, nodes: &[&Node], started: In
         progress_at: started,
         reason_at: None,
     };
-    loop {
-        let has_finished = async {
-            let is_empty = wait.update().await;
-            if !matches!(is_empty, Ok(true)) {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-            is_empty
-        };
-        let is_empty = tokio::select! {
-            is_empty = has_finished => is_empty,
-            _ = &mut interrupt => {
-                context.screen.notice(&context.screen.err.paint(Color::Bold, "detached; the drain continues in the cluster"));
-                return Err(Failure::new(Exit::Detached, ""));
-            }
-        };
-        match is_empty {
-            Ok(true) => return Ok(()),
-            Ok(false) => {}
-            // Another master will lead soon.
-            Err(failure) if failure.is_transient() => {}
-            Err(failure) => return Err(failure),
-        }
-    }
+    let draining = poll(&context.screen, POLL_INTERVAL, async || Ok(wait.update().await?.then_some(())));
+    detachable(&context.screen, "the drain continues in the cluster", draining).await
 }
 
 /// The nodes that are not empty yet.

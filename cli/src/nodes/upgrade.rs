@@ -2,7 +2,8 @@
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
-use crate::screen::{Color, StatusDot, Table};
+use crate::follow::{detachable, poll};
+use crate::screen::{StatusDot, Table};
 use crate::{text, warning};
 use drover_api::drover::{Upgrade, UpgradeCancellation, UpgradeRequest, UpgradeStatus, UpgradedNode};
 use drover_api::routes;
@@ -117,20 +118,18 @@ fn parse_closure(text: &str) -> Result<(String, String), String> {
 }
 
 /// Prints the steps of the nodes until the upgrade has finished.
-async fn follow(context: &CommandContext, mut status: UpgradeStatus) -> Result<Exit, Failure> {
-    let (screen, interrupt) = (&context.screen, tokio::signal::ctrl_c());
-    tokio::pin!(interrupt);
-    let none = || Failure::new(Exit::Failed, "there has been no upgrade");
-    let id = status.upgrade.as_ref().ok_or_else(none)?.id.clone();
+async fn follow(context: &CommandContext, status: UpgradeStatus) -> Result<Exit, Failure> {
+    let screen = &context.screen;
+    let id = status.upgrade.ok_or_else(|| Failure::new(Exit::Failed, "there has been no upgrade"))?.id;
     // For each node: the step and the reason that were printed last, and when.
     let mut printed: BTreeMap<String, (String, Option<String>, Instant)> = BTreeMap::new();
-    let mut has_leader = true;
-    loop {
+    let upgrading = poll(screen, POLL_INTERVAL, async || {
+        let status = context.client.read(routes::ShowUpgrade::at()).await?;
         let replaced = || Failure::new(Exit::Failed, "another upgrade has started").remedy("drover nodes upgrade --status");
         let upgrade = status.upgrade.as_ref().filter(|upgrade| upgrade.id == id).ok_or_else(replaced)?;
         if !upgrade.is_in_progress() {
             print(context, &status)?;
-            return failure(upgrade).map_or(Ok(Exit::Ok), Err);
+            return failure(upgrade).map_or(Ok(Some(Exit::Ok)), Err);
         }
         for node in &upgrade.nodes {
             let (step, reason, at) =
@@ -143,28 +142,9 @@ async fn follow(context: &CommandContext, mut status: UpgradeStatus) -> Result<E
                 (*reason, *at) = (node.waits_for.clone(), Instant::now());
             }
         }
-        let read = async {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            context.client.read(routes::ShowUpgrade::at()).await
-        };
-        let read = tokio::select! {
-            read = read => read,
-            _ = &mut interrupt => {
-                screen.notice(&screen.err.paint(Color::Bold, "detached; the upgrade continues in the cluster"));
-                return Err(Failure::new(Exit::Detached, ""));
-            }
-        };
-        match read {
-            Ok(newer) => (status, has_leader) = (newer, true),
-            // Masters restart during an upgrade.
-            Err(failure) if failure.is_transient() => {
-                if std::mem::take(&mut has_leader) {
-                    screen.notice("no leader responds; waiting for one");
-                }
-            }
-            Err(failure) => return Err(failure),
-        }
-    }
+        Ok(None)
+    });
+    detachable(screen, "the upgrade continues in the cluster", upgrading).await
 }
 
 fn print(context: &CommandContext, status: &UpgradeStatus) -> Result<Exit, Failure> {

@@ -4,7 +4,7 @@ use super::progress::Progress;
 use super::view;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
-use crate::screen::Color;
+use crate::follow::detachable;
 use drover_api::drover::{MoveRequest, Volume};
 use drover_api::routes;
 use futures_util::future::join_all;
@@ -71,14 +71,7 @@ pub(crate) async fn wait(context: &CommandContext, volumes: &[Volume]) -> Result
         }
         results.into_iter().collect()
     };
-    tokio::select! {
-        result = all => result,
-        _ = tokio::signal::ctrl_c() => {
-            let line = "detached; the move continues in the cluster, until `drover volumes move VOLUME --cancel`";
-            context.screen.notice(&context.screen.err.paint(Color::Bold, line));
-            Err(Failure::new(Exit::Detached, ""))
-        }
-    }
+    detachable(&context.screen, "the move continues in the cluster, until `drover volumes move VOLUME --cancel`", all).await
 }
 
 async fn wait_for_one(context: &CommandContext, before: &Volume) -> Result<Volume, Failure> {
