@@ -38,7 +38,9 @@ pub(super) struct Input(pub(super) mpsc::Sender<Bytes>);
 pub(super) async fn running_task(client: &Client, name: &str) -> Result<String, Failure> {
     let app = format!("/{}", name.trim_matches('/'));
     let target = routes::ListTasks::at();
-    let all = client.read(if name.starts_with('/') { target.with("app", &app) } else { target }).await?;
+    // `forward` asks for each connection, so the master filters. The id of a run is `JOB@SLOT`.
+    let search = name.split(['@', '/']).next().unwrap_or_default();
+    let all = client.read(if name.starts_with('/') { target.with("app", &app) } else { target.with("search", search) }).await?;
     let named = all.tasks.iter().filter(|task| {
         task.app.as_ref() == Some(&app) || [&task.job, &task.run].iter().any(|other| other.as_deref() == Some(name))
     });
