@@ -5,7 +5,7 @@ mod volumes;
 
 use crate::Mutant;
 use crate::agent::agent_id;
-use crate::plan::{Checker, Program, QUOTA_ROLES, Request};
+use crate::plan::{Checker, Program, QUOTA_ROLES, Request, RolloutAction};
 use drover_core::agent::{Cordon, Drain};
 use drover_core::app::{App, Constraint, Operator, PortDefinition, UnreachableStrategy, UpgradeStrategy};
 use drover_core::change::{self, Edit};
@@ -22,6 +22,8 @@ use drover_core::quota::{Limit, Quota};
 use drover_core::repair::{RepairChange, RepairKind};
 use drover_core::repair_plan;
 use drover_core::resources::Scalars;
+use drover_core::rollout::{RolloutPolicy, RolloutStep};
+use drover_core::rollout_steps;
 use drover_core::runs;
 use drover_core::schedule;
 use drover_core::state::{ClusterState, Command, Rejection};
@@ -100,6 +102,20 @@ fn plan(state: &ClusterState, request: &Request, now: Timestamp, id: u64, mutant
             Some(deployment) => change_all(change::edits_to_revert(state, deployment), true),
             None => Vec::new(),
         },
+        Request::Rollout { app, action } => {
+            let Some(record) = state.apps.get(&app_id(*app)) else { return Vec::new() };
+            let step = match action {
+                RolloutAction::Promote => RolloutStep::Promote,
+                RolloutAction::Pause => RolloutStep::Pause,
+                RolloutAction::Resume => RolloutStep::Resume,
+                RolloutAction::Insist => {
+                    let plain = App { rollout: RolloutPolicy::default(), ..record.app.clone() };
+                    return change(*app, Edit::Put(Box::new(plain)), true);
+                }
+            };
+            // `apply` rejects a step that the rollout cannot make.
+            vec![rollout_steps::command(record, step, now)]
+        }
         Request::Rebalance => {
             let apps: Vec<&App> = state.apps.values().map(|record| &record.app).collect();
             rebalance::plan(state, &apps, now).commands(now)
@@ -187,6 +203,7 @@ fn define_app(request: &Request) -> App {
         mounts,
         on_network,
         every_node,
+        release,
     } = request
     else {
         unreachable!("called only for apps")
@@ -195,6 +212,7 @@ fn define_app(request: &Request) -> App {
     let mappings = vec![PortMapping { host_port: 0, container_port: 80, protocol: "tcp".into() }];
     let network = on_network.then(|| ClusterNetwork { mappings, ..ClusterNetwork::default() });
     let backoff = drover_core::app::Backoff { initial: Millis(1000), factor_milli: 2000, max: BACKOFF_MAX };
+    let number = release.as_ref().map(|release| ("RELEASE".to_owned(), release.number.to_string()));
     App {
         instances: *instances,
         every_node: *every_node,
@@ -208,7 +226,8 @@ fn define_app(request: &Request) -> App {
             Some((inactive, expunge)) => UnreachableStrategy::After { inactive: Millis(*inactive), expunge: Millis(*expunge) },
             None => UnreachableStrategy::After { inactive: Millis(0), expunge: Millis(0) },
         },
-        env: store_path_of(*app),
+        env: store_path_of(*app).into_iter().chain(number).collect(),
+        rollout: release.as_ref().map(|release| release.rollout).unwrap_or_default(),
         properties: writes.then(|| ("ReadWritePaths".to_owned(), format!("/srv/app{app}"))).into_iter().collect(),
         checks: Checks { health: checker.map(health_check).into_iter().collect(), readiness: None },
         options: TaskOptions { network, ..volumes::options(mounts) },

@@ -25,11 +25,15 @@ mod shrink;
 mod systemd;
 mod world;
 
-pub use plan::{Crash, Fault, FrameworkAction, FrameworkBehaviour, Mount, Ms, Place, Plan, Program, Request, VolumeAction};
+pub use plan::{
+    Crash, Fault, FrameworkAction, FrameworkBehaviour, Mount, Ms, Place, Plan, Program, Release, Request, RolloutAction,
+    VolumeAction,
+};
 pub use shrink::shrink;
 pub use world::EPOCH;
 
 use drover_core::event::Event;
+use drover_core::ids::TaskId;
 use drover_core::state::STATE_VERSION;
 use std::collections::BTreeMap;
 use world::World;
@@ -75,11 +79,13 @@ pub enum Mutant {
     FreesLostAddresses,
     /// `apply` makes the backlog of a job an hour longer.
     ExtendsBacklogs,
+    /// `apply` lets a rollout continue as soon as its canaries are up.
+    SkipsPromotion,
 }
 
 impl Mutant {
     /// All mutants with their names on the command line.
-    pub const ALL: [(&'static str, Mutant); 19] = [
+    pub const ALL: [(&'static str, Mutant); 20] = [
         ("acts-first", Mutant::ActsFirst),
         ("never-syncs", Mutant::NeverSyncs),
         ("takes-old-assignments", Mutant::TakesOldAssignments),
@@ -99,6 +105,7 @@ impl Mutant {
         ("shares-volumes", Mutant::SharesVolumes),
         ("frees-lost-addresses", Mutant::FreesLostAddresses),
         ("extends-backlogs", Mutant::ExtendsBacklogs),
+        ("skips-promotion", Mutant::SkipsPromotion),
     ];
 }
 
@@ -162,6 +169,13 @@ pub struct Coverage {
     pub launches_on_every_node: u64,
     pub moved_instances: u64,
     pub resizes: u64,
+    pub canaries: u64,
+    pub promotions: u64,
+    pub paused_rollouts: u64,
+    pub failed_rollouts: u64,
+    pub rollbacks: u64,
+    /// Entries after which the leader was killed.
+    pub fatal_entries: u64,
     /// Instances that their node has started again.
     pub restarts: u64,
     /// Tasks with an address of the cluster network.
@@ -194,7 +208,7 @@ impl Coverage {
         sum!(unsupported_versions version_raises rejected_raises fired_slots agent_starts goodbyes crashes_during_writes);
         sum!(disk_failures stale_assignments starts executed left_processes stops journal_queries fetches lost_messages);
         sum!(recovered_node_losses kept_instances addresses probes notices unhealthy drained_tasks);
-        sum!(resizes restarts);
+        sum!(resizes restarts canaries promotions paused_rollouts failed_rollouts rollbacks fatal_entries);
         sum!(launches_on_every_node moved_instances);
         sum!(returns_to_volumes moved_volumes deleted_volumes skipped_slots stopped_runs repaired_runs);
         sum!(offers rescinds framework_tasks not_launched group_kills updates removed_frameworks);
@@ -218,6 +232,10 @@ pub struct Report {
     pub trace: Vec<String>,
     /// The events of all committed commands, if [`Options::is_scripted`] is set.
     pub events: Vec<Event>,
+    /// The tasks whose units were started, in this order, if [`Options::is_scripted`] is set.
+    pub starts: Vec<TaskId>,
+    /// The tasks whose units run at the end.
+    pub running: Vec<TaskId>,
 }
 
 /// Runs a plan until it is complete or an invariant is violated.
@@ -237,11 +255,15 @@ pub fn run(plan: &Plan, options: Options) -> Report {
     (coverage.fired_slots, coverage.kept_instances) = (world.reference.slots_fired, world.reference.kept_instances);
     (coverage.skipped_slots, coverage.stopped_runs, coverage.repaired_runs) = world.reference.policy_counts;
     (coverage.resizes, coverage.restarts) = (world.reference.resizes, world.reference.restarts);
+    let counts = world.reference.rollouts.counts;
+    (coverage.canaries, coverage.promotions, coverage.paused_rollouts) = (counts.canaries, counts.promotions, counts.pauses);
+    (coverage.failed_rollouts, coverage.rollbacks) = (counts.failures, counts.rollbacks);
     coverage.group_kills = world.reference.group_kills;
     coverage.version_raises = u64::from(world.reference.state.version.0 > STATE_VERSION);
     coverage.removed_frameworks = world.reference.state.removed_frameworks.len() as u64;
     let text = serde_json::to_string(&world.reference.state).expect("the state is plain data");
     let hash = text.bytes().fold(world.hash, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3));
-    let events = world.reference.events.unwrap_or_default();
-    Report { failure: world.failure, coverage, hash, trace: world.trace.unwrap_or_default(), events }
+    let (events, starts) = (world.reference.events.unwrap_or_default(), world.reference.starts);
+    let running = world.agents.iter().flat_map(|machine| machine.systemd.up()).cloned().collect();
+    Report { failure: world.failure, coverage, hash, trace: world.trace.unwrap_or_default(), events, starts, running }
 }

@@ -2,6 +2,7 @@
 
 use crate::Mutant;
 use drover_core::network::Addresses;
+use drover_core::rollout::RolloutPhase;
 use drover_core::state::{Applied, ClusterState, Command};
 use drover_core::time::Millis;
 use drover_core::volume::{Volume, VolumeOwner};
@@ -26,6 +27,14 @@ pub(crate) fn apply(state: &mut ClusterState, command: &Command, mutant: Option<
                 && let Some(entry) = state.jobs.get_mut(&run.job)
             {
                 entry.record.backlog_until = entry.record.backlog_until.map(|end| end + Millis::from_secs(3600));
+            }
+        }
+        Some(Mutant::SkipsPromotion) => {
+            if let Command::ChangeRollout { app, .. } = command
+                && let Some(rollout) = state.apps.get_mut(app).and_then(|record| record.rollout.as_mut())
+                && rollout.phase == RolloutPhase::CanaryUp
+            {
+                rollout.phase = RolloutPhase::Replacing;
             }
         }
         _ if state.volumes.is_empty() => return applied,

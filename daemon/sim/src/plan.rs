@@ -5,6 +5,7 @@ mod frameworks;
 mod operators;
 mod policies;
 mod random;
+mod rollouts;
 mod spread;
 mod volumes;
 
@@ -14,6 +15,7 @@ use crate::rng::Rng;
 use drover_core::ids::JobName;
 use drover_core::job::Job;
 use drover_core::job_policies::Policies;
+use drover_core::rollout::RolloutPolicy;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -160,7 +162,11 @@ pub enum Request {
         /// Whether it has one instance on each node.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         every_node: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        release: Option<Box<Release>>,
     },
+    /// Does something with the rollout of an app.
+    Rollout { app: u8, action: RolloutAction },
     /// Changes the number of instances.
     Scale { app: u8, instances: u32 },
     /// Replaces the instances of an app.
@@ -220,6 +226,28 @@ pub enum Request {
     Resume { agent: usize },
     /// Does something with one of the volumes.
     Volume { nth: usize, action: VolumeAction },
+}
+
+/// A version of an app, and how it is rolled out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Release {
+    /// Its tasks have this in the variable `RELEASE`, so another number is another program.
+    pub number: u8,
+    /// Its `rollout`.
+    pub rollout: RolloutPolicy,
+}
+
+/// What a client does with a rollout.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RolloutAction {
+    /// Promotes its canaries.
+    Promote,
+    /// Pauses it.
+    Pause,
+    /// Ends its pause.
+    Resume,
+    /// Applies the definition again, without what can hold or fail a rollout.
+    Insist,
 }
 
 /// A volume in the definition of an app or a job.
@@ -300,6 +328,8 @@ pub enum Fault {
     Kill { place: Place, crash: Crash, down: Ms },
     /// The master that leads is killed, and started again after `down`.
     KillLeader { down: Ms },
+    /// The same, `delay` after this many further entries are committed. Without a delay, nobody learns of the last one from it.
+    KillLeaderAfter { entries: u64, delay: Ms, down: Ms },
     /// An agent is stopped, alone or with its machine. It reports that to the leader before it exits.
     StopAgent { agent: usize, is_shutdown: bool, down: Ms },
     /// A machine loses power, and with it all unsynced data.

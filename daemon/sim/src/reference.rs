@@ -7,6 +7,7 @@ pub(crate) mod every_node;
 mod frameworks;
 mod notices;
 mod policies;
+mod rollouts;
 mod violation;
 mod volumes;
 mod writers;
@@ -40,6 +41,7 @@ use crate::systemd::Systemd;
 use addresses::Addresses;
 use frameworks::tasks_of_a_removed_framework_are_killed;
 use notices::Notices;
+use rollouts::{Rollouts, groups, is_in_group};
 use volumes::Volumes;
 use writers::Writers;
 
@@ -87,11 +89,14 @@ pub(crate) struct Reference {
     pub(crate) writers: Writers,
     pub(crate) notices: Notices,
     pub(crate) volumes: Volumes,
+    pub(crate) rollouts: Rollouts,
     pub(crate) slots_fired: u64,
     /// Numbers of skipped slots, stopped runs, and runs of repairs.
     pub(crate) policy_counts: (u64, u64, u64),
     /// All events, in a scripted run.
     pub(crate) events: Option<Vec<Event>>,
+    /// The tasks whose units were started, in this order, in a scripted run.
+    pub(crate) starts: Vec<TaskId>,
     mutant: Option<Mutant>,
 }
 
@@ -167,6 +172,7 @@ impl Reference {
             return Ok(applied);
         }
         command.members().iter().try_for_each(|command| self.writers.committed(command, &self.state))?;
+        command.members().iter().for_each(|command| self.rollouts.committed(command, &state_before, &self.state));
         self.events.iter_mut().for_each(|events| events.extend_from_slice(&applied.events));
         policies::backlogs_end_as_stated(command, &state_before, &self.state)?;
         self.notices.committed(command, &state_before);
@@ -183,8 +189,8 @@ impl Reference {
                 let key = (job.clone(), self.state.jobs[job].record.created_at, self.state.runs[run].node.clone());
                 self.leased.extend(launch.spec.lease.map(|_| (launch.task.clone(), key)));
             }
-            if let Workload::App { app, .. } = &launch.spec.workload {
-                self.definitions.insert(launch.task.clone(), self.state.apps[app].app.clone());
+            if let Workload::App { app, version } = &launch.spec.workload {
+                self.definitions.insert(launch.task.clone(), self.state.apps[app].versions[version].clone());
             }
             if let Workload::Framework { framework, task, .. } = &launch.spec.workload {
                 self.frameworks.launched(framework, task)?;
@@ -321,6 +327,7 @@ impl Reference {
         if self.launched.get(task) != Some(agent) {
             return Err(("an agent starts only tasks that were launched on it", format!("{task} on {agent}")));
         }
+        self.starts.extend(self.events.is_some().then(|| task.clone()));
         let starts = self.started.entry(task.clone()).or_default();
         *starts += 1;
         if *starts == 1 {
@@ -351,6 +358,12 @@ impl Reference {
             }
             None => Ok(()),
         }
+    }
+
+    /// A unit was started for `task`. `all`: the tasks whose units run, on all machines.
+    pub(crate) fn rollout_allows_start(&self, task: &TaskId, all: &[&TaskId]) -> Result<(), Violation> {
+        let running: Vec<&TaskId> = all.iter().copied().filter(|id| !self.killed.contains(*id)).collect();
+        self.rollouts.no_more_than_the_canaries_run(task, &running)
     }
 
     /// An agent stops a running unit. `is_allowed`: an operator has changed the unit, or its lease has expired.
@@ -477,9 +490,14 @@ pub(crate) fn every_queued_launch_has_reasons(
     });
     let launched: BTreeSet<&str> = launches.collect();
     for (id, record) in &state.apps {
-        let is_lacking = match record.app.every_node {
-            true => every_node::vacant_nodes(state, &record.app).next().is_some(),
-            false => (state.tasks_of_app(id).count() as u64) < u64::from(record.app.instances),
+        let is_lacking = match (record.held(), record.app.every_node) {
+            (None, true) => every_node::vacant_nodes(state, &record.app).next().is_some(),
+            (None, false) => (state.tasks_of_app(id).count() as u64) < u64::from(record.app.instances),
+            (Some(_), true) => false,
+            // Old instances are only launched from a healthy version.
+            (Some(held), false) => {
+                state.tasks_of_app(id).count() < record.healthy_version().map_or(held.new, |_| held.new + held.old) as usize
+            }
         };
         let is_resized =
             |command: &Command| matches!(command, Command::ResizeTask { task, .. } if is_instance(id, task.as_str()));
@@ -533,12 +551,15 @@ pub(crate) fn no_app_falls_below_its_minimum(
         // Instances with volumes are scaled down by their numbers, whichever are up.
         let is_wanted =
             |instance: Instance<'_>| !app.has_own_volumes() || instance.number().is_none_or(|number| number < app.instances);
-        let running = || state.instances_of_app(id).filter(|&instance| settling.is_up(instance, now) && is_wanted(instance));
-        let remaining = running().filter(|instance| !killed.contains(&instance.task().id)).count() as u64;
-        let minimum = (u64::from(app.instances) * u64::from(app.upgrade.min_health_milli)).div_ceil(1000);
-        let minimum = if app.stops_first() { minimum.min(u64::from(app.instances.saturating_sub(1))) } else { minimum };
-        if remaining < minimum && remaining < running().count() as u64 {
-            return Err(("no app falls below its minimum", format!("{id}: {remaining} remain, the minimum is {minimum}")));
+        for (group, count) in groups(state, app) {
+            let members = || state.instances_of_app(id).filter(|instance| is_in_group(app, group, instance.task()));
+            let running = || members().filter(|&instance| settling.is_up(instance, now) && is_wanted(instance));
+            let remaining = running().filter(|instance| !killed.contains(&instance.task().id)).count() as u64;
+            let minimum = (u64::from(count) * u64::from(app.upgrade.min_health_milli)).div_ceil(1000);
+            let minimum = if app.stops_first() { minimum.min(u64::from(count.saturating_sub(1))) } else { minimum };
+            if remaining < minimum && remaining < running().count() as u64 {
+                return Err(("no app falls below its minimum", format!("{id}: {remaining} remain, the minimum is {minimum}")));
+            }
         }
     }
     Ok(())
@@ -574,10 +595,12 @@ pub(crate) fn health_checks_kill_no_more_than_allowed(state: &ClusterState, deci
     for task in unhealthy {
         let Workload::App { app: id, .. } = &task.spec.workload else { continue };
         let Some(record) = state.apps.get(id).filter(|record| !record.app.every_node) else { continue };
-        let (wanted, share) = (u64::from(record.app.instances), u64::from(record.app.upgrade.min_health_milli));
+        let own = groups(state, &record.app).into_iter().find(|(group, _)| is_in_group(&record.app, *group, task));
+        let (group, count) = own.expect("each instance has a group");
+        let (wanted, share) = (u64::from(count), u64::from(record.app.upgrade.min_health_milli));
         let minimum = (wanted * share).div_ceil(1000).min(wanted.saturating_sub(1));
         let is_unreachable = |task: &Task| task.state == TaskState::Unreachable && task.kill.is_none();
-        let tasks = state.tasks_of_app(id).filter(|task| !killed.contains(&task.id));
+        let tasks = state.tasks_of_app(id).filter(|task| !killed.contains(&task.id) && is_in_group(&record.app, group, task));
         let remaining = tasks.filter(|task| task.is_running() || is_unreachable(task)).count() as u64;
         let unplaced = decision.queue.get(&LaunchKey::App(id.clone())).filter(|entry| entry.fits_nowhere);
         if remaining + unplaced.map_or(0, |entry| u64::from(entry.count)) < minimum {

@@ -68,7 +68,8 @@ fn faults_have_their_machines(plan: &Plan) -> bool {
         | Fault::Partition { .. }
         | Fault::Blackout { .. }
         | Fault::Deposed { .. }
-        | Fault::KillLeader { .. } => true,
+        | Fault::KillLeader { .. }
+        | Fault::KillLeaderAfter { .. } => true,
         Fault::Cut { from, to, .. } => exists(from) && exists(to),
         Fault::Isolate { place, .. }
         | Fault::Kill { place, .. }

@@ -4,6 +4,7 @@
 mod faults;
 mod network;
 mod recovery;
+mod rollouts;
 
 pub(crate) use recovery::{fits_on_any_agent, runs_forever};
 
@@ -101,6 +102,10 @@ pub(crate) enum Event {
     Framework(Step),
     /// The fault with this index in the plan starts.
     Fault(usize),
+    /// The leader is killed, and started again after `down`.
+    KillLeader {
+        down: Ms,
+    },
     /// The connections of all agents break.
     DisconnectAll,
     /// A network failure is over.
@@ -241,6 +246,8 @@ pub(crate) struct World {
     /// Hash of all events so far.
     pub(crate) hash: u64,
     pub(crate) recovery: Recovery,
+    /// The leader dies after the entry with this index: delay, and time until its restart.
+    fatal_entry: Option<(u64, Ms, Ms)>,
     pub(crate) is_over: bool,
 }
 
@@ -278,6 +285,7 @@ impl World {
             trace: options.trace.then(Vec::new),
             hash: 0xcbf2_9ce4_8422_2325,
             recovery: Recovery::default(),
+            fatal_entry: None,
             is_over: false,
             plan,
         };
@@ -381,6 +389,7 @@ impl World {
             | Event::Unit { .. }
             | Event::Client(_)
             | Event::Fault(_)
+            | Event::KillLeader { .. }
             | Event::DisconnectAll
             | Event::Reconnected
             | Event::CheckRecovery => None,
@@ -416,6 +425,7 @@ impl World {
             Event::Client(client) => self.send_request(client),
             Event::Framework(step) => self.run_framework(step),
             Event::Fault(number) => self.inject_fault(number),
+            Event::KillLeader { down } => self.kill_leader(down),
             Event::DisconnectAll => (0..self.agents.len()).for_each(|agent| self.break_connections(agent)),
             Event::Reconnected => self.send_stalled(),
             Event::CheckRecovery => self.check_recovery(),

@@ -22,6 +22,7 @@ fn put_app(cpus_milli: u64) -> Request {
         mounts: Vec::new(),
         on_network: true,
         every_node: false,
+        release: None,
     }
 }
 

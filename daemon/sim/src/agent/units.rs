@@ -123,9 +123,10 @@ impl World {
             let all =
                 machines.flat_map(|machine| machine.systemd.up().filter(|other| !machine.changed_by_operator.contains(*other)));
             let all: Vec<_> = all.collect();
+            let of_rollout = self.reference.rollout_allows_start(task, &all);
             let of_address = self.reference.addresses.no_other_has_it(task, &mut all.iter().copied());
             let verdict = self.reference.volumes.a_volume_has_one_writer(&id, task, all.into_iter());
-            self.check(verdict.and(of_address));
+            self.check(verdict.and(of_address).and(of_rollout));
         }
         if let Some(task) = &output.stopped {
             self.coverage.stops += 1;

@@ -96,7 +96,8 @@ impl World {
             .and_then(|()| runs_follow_their_policies(&proc.state, &decision, now.time))
             .and_then(|()| health_checks_kill_no_more_than_allowed(&proc.state, &decision))
             .and_then(|()| match proc.applied == self.reference.index() {
-                true => self.reference.no_instance_is_replaced_by_the_same(&decision),
+                true => (self.reference.no_instance_is_replaced_by_the_same(&decision))
+                    .and_then(|()| self.reference.rollouts.a_trial_replaces_nothing(&proc.state, &decision)),
                 false => Ok(()),
             });
         let is_unhealthy = |command: &&Command| matches!(command, Command::KillUnhealthy { .. });
@@ -213,6 +214,7 @@ fn describe(command: &Command) -> String {
         Command::MarkAgentAbsent { agent, absence, .. } => format!("{agent} is absent for {absence:?}"),
         Command::AdmitAgent { info, .. } => format!("admit {}", info.id),
         Command::AdvanceDeployment { id, from_step, .. } => format!("advance {id} from {from_step}"),
+        Command::ChangeRollout { app, step, .. } => format!("rollout of {app}: {step:?}"),
         Command::StartRun { run, .. } => format!("start run {}", run.id),
         Command::SkipSlots { skipped, .. } => format!("skip {} slots of {}: {:?}", skipped.count, skipped.job, skipped.reason),
         Command::StopRun { run, reason, .. } => format!("stop run {run}: {reason:?}"),

@@ -143,9 +143,12 @@ impl World {
                 entry.commands.iter().map(|command| mutated_apply::apply(&mut proc.state, command, self.mutant)).collect();
             proc.applied = index;
             let outcome: Vec<Result<(), Rejection>> = results.iter().map(|applied| applied.result.clone()).collect();
-            let proposer = proc.proposals.remove(&entry.proposal);
             let verdict = self.reference.applied(index, &entry, results, &proc.state);
             self.check(verdict);
+            if self.dies_after_entry(number, index) {
+                return any;
+            }
+            let proposer = self.masters[number].proc.as_mut().and_then(|proc| proc.proposals.remove(&entry.proposal));
             if let Some((_, proposer)) = proposer {
                 self.finish_proposal(number, entry.proposal, proposer, Outcome::Applied(index, outcome));
             }

@@ -1,6 +1,8 @@
 //! Generates the plan of a seed.
 
-use super::{Checker, Crash, Fault, Ms, Place, Plan, Program, Request, frameworks, operators, policies, spread, volumes};
+use super::{
+    Checker, Crash, Fault, Ms, Place, Plan, Program, Request, frameworks, operators, policies, rollouts, spread, volumes,
+};
 use crate::rng::Rng;
 
 impl Plan {
@@ -58,6 +60,7 @@ impl Plan {
         if Rng::new(seed ^ 0x0004_e512_ed00).chance(200) {
             change_cpus(&mut requests, faults_end_at, &mut Rng::new(seed ^ 0x0004_e512_ed01));
         }
+        rollouts::add_requests(faults_end_at, &mut requests, &mut faults, &mut Rng::new(seed ^ 0x00ca_4a41_e538));
         if Rng::new(seed ^ 0x0007_1f1e_45ed).chance(300) {
             requests.push((2_900, Request::PutNotifier));
         }
@@ -220,6 +223,7 @@ fn put_app(app: u8, rng: &mut Rng) -> Request {
         mounts: Vec::new(),
         on_network: false,
         every_node: false,
+        release: None,
     }
 }
 

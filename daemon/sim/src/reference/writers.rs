@@ -30,8 +30,8 @@ impl Writers {
                 }
             }
             Command::LaunchTask { launch, .. } => {
-                let Workload::App { app: id, .. } = &launch.spec.workload else { return Ok(()) };
-                let app = &state.apps[id].app;
+                let Workload::App { app: id, version } = &launch.spec.workload else { return Ok(()) };
+                let app = &state.apps[id].versions[version];
                 if writes(app) {
                     // The only constraint in simulated apps is one instance per node.
                     let is_alone = app.instances <= 1 || app.every_node || !app.constraints.is_empty();

@@ -11,7 +11,6 @@ impl World {
         note!(self, "FAULT {fault:?}");
         *self.coverage.faults.entry(fault_name(&fault)).or_default() += 1;
         let until = |span: Ms| self.now + span;
-        let leads = |master: &Master| master.proc.as_ref().is_some_and(|proc| proc.leads);
         match fault {
             Fault::BadNetwork { loss, duplication, delay, span } => {
                 (self.network.loss, self.network.duplication, self.network.delay) = (loss, duplication, delay);
@@ -44,10 +43,9 @@ impl World {
                 }
             }
             Fault::Kill { place: Place::Master(master), down, .. } => self.terminate_master(master, false, down),
-            Fault::KillLeader { down } => {
-                if let Some(leader) = self.masters.iter().position(leads) {
-                    self.terminate_master(leader, false, down);
-                }
+            Fault::KillLeader { down } => self.kill_leader(down),
+            Fault::KillLeaderAfter { entries, delay, down } => {
+                self.fatal_entry = Some((self.reference.index() + entries, delay, down));
             }
             Fault::StopAgent { agent, is_shutdown, down } => self.stop_agent(agent, is_shutdown, down),
             Fault::PowerCut { place: Place::Master(master), down, .. } => self.terminate_master(master, true, down),
@@ -96,6 +94,24 @@ impl World {
         }
     }
 
+    pub(super) fn kill_leader(&mut self, down: Ms) {
+        if let Some(leader) = self.masters.iter().position(leads) {
+            self.terminate_master(leader, false, down);
+        }
+    }
+
+    /// A master has applied the entry at `index`, which the leader does first. Returns whether that has killed it.
+    pub(crate) fn dies_after_entry(&mut self, master: usize, index: u64) -> bool {
+        let Some((_, delay, down)) = self.fatal_entry.take_if(|(fatal, ..)| *fatal == index) else { return false };
+        note!(self, "the leader dies {delay} ms after entry {index}");
+        self.coverage.fatal_entries += 1;
+        match delay {
+            0 => self.terminate_master(master, false, down),
+            _ => self.after(delay, Event::KillLeader { down }),
+        }
+        delay == 0
+    }
+
     fn pause_master(&mut self, master: usize, span: Ms) {
         // The master checks its leadership a little after it continues.
         let check_delay = self.rng.range(0, 300);
@@ -107,7 +123,7 @@ impl World {
 
     /// Ends all faults. Terminated processes have their restart in the event queue already.
     pub(crate) fn end_faults(&mut self) {
-        self.network = Network::default();
+        (self.network, self.fatal_entry) = (Network::default(), None);
         for master in &mut self.masters {
             (master.clock_offset, master.paused_until, master.disk_fails_until, master.slow_disk) = (0, 0, 0, (0, 0));
         }
@@ -136,6 +152,10 @@ impl World {
     }
 }
 
+fn leads(master: &Master) -> bool {
+    master.proc.as_ref().is_some_and(|proc| proc.leads)
+}
+
 fn fault_name(fault: &Fault) -> &'static str {
     match fault {
         Fault::BadNetwork { .. } => "bad network",
@@ -143,7 +163,9 @@ fn fault_name(fault: &Fault) -> &'static str {
         Fault::Isolate { .. } => "isolation",
         Fault::Partition { .. } => "partition",
         Fault::Disconnect { .. } => "broken connection",
-        Fault::Kill { place: Place::Master(_), .. } | Fault::KillLeader { .. } => "master killed",
+        Fault::Kill { place: Place::Master(_), .. } | Fault::KillLeader { .. } | Fault::KillLeaderAfter { .. } => {
+            "master killed"
+        }
         Fault::Kill { .. } => "agent killed",
         Fault::StopAgent { is_shutdown: false, .. } => "agent stopped",
         Fault::StopAgent { is_shutdown: true, .. } => "agent's machine shut down",

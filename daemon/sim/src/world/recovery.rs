@@ -72,6 +72,9 @@ impl World {
         if stage != Stage::Faults {
             self.check_kept_waiting();
             self.check_drained_agents();
+            if !self.has_waiting_clients() {
+                self.send_persistently(self.awaited_requests());
+            }
         }
         match stage {
             Stage::Faults if self.reference.events.is_some() => {
@@ -281,6 +284,9 @@ impl World {
         }
         let Some(leader) = self.leader() else { return Some("no leader".into()) };
         let state = &leader.state;
+        if let Some(problem) = self.rollout_problem() {
+            return Some(problem);
+        }
         if let Some(deployment) =
             state.deployments.values().find(|deployment| deployment.apps().iter().all(|app| self.can_be_complete(app)))
         {
@@ -476,7 +482,7 @@ fn tasks_on_reachable_agents<'a>(state: &'a ClusterState, app: &AppId) -> impl I
 }
 
 /// Whether there are resources for another instance of an app.
-fn fits_one_more(state: &ClusterState, app: &App) -> bool {
+pub(super) fn fits_one_more(state: &ClusterState, app: &App) -> bool {
     // The only constraint in simulated apps is one instance per node.
     let is_alone = |agent: &Agent| {
         app.constraints.is_empty() || tasks_on_reachable_agents(state, &app.id).all(|task| task.agent != agent.info.id)

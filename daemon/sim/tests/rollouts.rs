@@ -1,0 +1,185 @@
+//! Rollouts of one app, one after the other. The leader is lost after each entry that they write.
+
+#![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
+
+use drover_core::event::EventKind;
+use drover_core::ids::TaskId;
+use drover_core::rollout::RolloutPolicy;
+use drover_core::time::Millis;
+use drover_sim::{Crash, Fault, Ms, Mutant, Options, Place, Plan, Program, Release, Report, Request, RolloutAction, run};
+use std::collections::BTreeMap;
+
+/// When the first act starts. Release 0 is up by then.
+const START: Ms = 15_000;
+
+const POLICY: RolloutPolicy =
+    RolloutPolicy { deadline: Some(Millis(20_000)), canary: 1, promote: Some(Millis(3_000)), rollback: true };
+
+/// A rollout, and what must be seen of it.
+struct Act {
+    /// The requests, by the time since the start of the act.
+    requests: Vec<(Ms, Request)>,
+    length: Ms,
+    /// The release of each unit that is started.
+    starts: &'static str,
+    /// The steps that users are told.
+    steps: &'static str,
+    /// The release of each unit that runs afterwards.
+    running: &'static str,
+}
+
+/// Two instances.
+fn put_app(number: u8, program: Program, cpus_milli: u64, rollout: RolloutPolicy) -> (Ms, Request) {
+    let request = Request::PutApp {
+        app: 0,
+        instances: 2,
+        program,
+        cpus_milli,
+        min_health: 1000,
+        max_over: 1000,
+        unreachable: None,
+        unique: false,
+        force: false,
+        checker: None,
+        writes: false,
+        mounts: Vec::new(),
+        on_network: false,
+        every_node: false,
+        release: Some(Box::new(Release { number, rollout })),
+    };
+    (0, request)
+}
+
+fn good_version() -> Act {
+    let requests = vec![put_app(1, Program::Forever, 100, POLICY)];
+    Act { requests, length: 40_000, starts: "1 1", steps: "canary promoted", running: "1 1" }
+}
+
+fn bad_canary() -> Act {
+    let requests = vec![put_app(3, Program::Exits { after: 100, status: 1 }, 100, POLICY)];
+    Act { requests, length: 25_000, starts: "3 3 3", steps: "rolled-back", running: "1 1" }
+}
+
+fn no_room() -> Act {
+    let requests = vec![put_app(4, Program::Forever, 100_000, POLICY)];
+    Act { requests, length: 35_000, starts: "", steps: "rolled-back", running: "1 1" }
+}
+
+/// The canary waits for longer than the deadline. A promotion during the pause is rejected.
+fn promotion_on_request() -> Act {
+    let mut requests = vec![put_app(5, Program::Forever, 100, RolloutPolicy { promote: None, ..POLICY })];
+    let actions = [RolloutAction::Pause, RolloutAction::Promote, RolloutAction::Resume, RolloutAction::Promote];
+    requests
+        .extend([20_000, 21_000, 32_000, 44_000].into_iter().zip(actions.map(|action| Request::Rollout { app: 0, action })));
+    Act { requests, length: 65_000, starts: "5 5", steps: "canary paused resumed promoted", running: "5 5" }
+}
+
+fn story() -> Vec<Act> {
+    vec![good_version(), bad_canary(), no_room(), promotion_on_request()]
+}
+
+fn plan(seed: u64, acts: &[Act], faults: Vec<(Ms, Fault)>) -> Plan {
+    let (mut requests, mut at) = (vec![(8_000, put_app(0, Program::Forever, 100, POLICY).1)], START);
+    for act in acts {
+        requests.extend(act.requests.iter().map(|(after, request)| (at + after, request.clone())));
+        at += act.length;
+    }
+    Plan { seed, masters: 3, agents: 2, faults_end_at: at, requests, faults, frameworks: Vec::new() }
+}
+
+/// What a scripted run has shown, as in [`Act`]: starts, steps, and running units.
+fn seen(report: &Report) -> [String; 3] {
+    let (mut releases, mut steps) = (BTreeMap::new(), Vec::new());
+    for event in &report.events {
+        match &event.kind {
+            EventKind::TaskChanged(task) => _ = releases.insert(&task.id, task.spec.env.get("RELEASE").unwrap().to_owned()),
+            EventKind::RolloutChanged { state, .. } => steps.push(state.as_str()),
+            _ => {}
+        }
+    }
+    let names = |tasks: &[TaskId]| tasks.iter().map(|task| releases[task].as_str()).collect::<Vec<_>>().join(" ");
+    [names(&report.starts), steps.join(" "), names(&report.running)]
+}
+
+fn expected(acts: &[Act]) -> [String; 3] {
+    let join = |first: &'static str, part: fn(&Act) -> &'static str| {
+        [first].into_iter().chain(acts.iter().map(part)).filter(|text| !text.is_empty()).collect::<Vec<_>>().join(" ")
+    };
+    [join("0 0", |act| act.starts), join("", |act| act.steps), acts.last().unwrap().running.to_owned()]
+}
+
+fn play(plan: &Plan) -> Report {
+    let report = run(plan, Options { is_scripted: true, ..Options::default() });
+    assert_eq!(report.failure, None, "{}", serde_json::to_string(plan).unwrap());
+    report
+}
+
+/// Plays the story up to the end of each act, and kills the leader `delay` after each entry of that act in turn.
+fn lose_the_leader_at_every_step(seed: u64, delay: Ms) {
+    let (story, mut start, mut wrong) = (story(), START, Vec::new());
+    for count in 1..=story.len() {
+        let acts = &story[..count];
+        for entries in 1.. {
+            let plan = plan(seed, acts, vec![(start - 1, Fault::KillLeaderAfter { entries, delay, down: 5_000 })]);
+            let report = play(&plan);
+            if seen(&report) != expected(acts) {
+                wrong.push(format!("{:?} in {}", seen(&report), serde_json::to_string(&plan).unwrap()));
+            }
+            // The act has no further entry, so this run had no fault.
+            if report.coverage.fatal_entries == 0 {
+                assert!(entries > 3, "act {count} has hardly any steps");
+                break;
+            }
+            assert!(report.coverage.leaders > 1, "act {count}, entry {entries}");
+        }
+        start += acts[count - 1].length;
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn rollouts_end_alike_wherever_the_leader_dies() {
+    lose_the_leader_at_every_step(0, 0);
+}
+
+#[test]
+#[ignore = "takes minutes unless it is optimised"]
+fn rollouts_end_alike_whenever_the_leader_dies() {
+    for seed in 1..=4 {
+        for delay in [0, 1, 5, 20, 500] {
+            lose_the_leader_at_every_step(seed, delay);
+        }
+    }
+}
+
+#[test]
+fn the_cluster_recovers_after_the_story() {
+    assert_eq!(run(&plan(0, &story(), Vec::new()), Options::default()).failure, None);
+}
+
+/// The masters lose power while a canary waits for its promotion, and each unit of a node crashes in turn.
+#[test]
+fn nodes_restart_canaries_and_old_instances_with_their_own_versions() {
+    let mut restarted = Vec::new();
+    for (agent, nth) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
+        let act = Act { requests: promotion_on_request().requests[..1].to_vec(), length: 80_000, ..good_version() };
+        let cut = |master| (START + 10_000, Fault::PowerCut { place: Place::Master(master), crash: Crash::Now, down: 40_000 });
+        let faults = (0..3).map(cut).chain([(START + 11_000, Fault::KillUnit { agent, nth })]).collect();
+        let report = play(&plan(0, &[act], faults));
+        let [starts, _, running] = seen(&report);
+        let mut running: Vec<&str> = running.split(' ').collect();
+        running.sort_unstable();
+        assert_eq!((report.coverage.restarts, running), (1, vec!["0", "0", "5"]), "unit {nth} of agent {agent}");
+        restarted.push(starts);
+    }
+    restarted.sort_unstable();
+    restarted.dedup();
+    assert_eq!(restarted, ["0 0 5 0", "0 0 5 5"]);
+}
+
+#[test]
+fn a_rollout_that_does_not_wait_is_detected() {
+    let options = Options { mutant: Some(Mutant::SkipsPromotion), ..Options::default() };
+    let failure = run(&plan(0, &story(), Vec::new()), options).failure.unwrap();
+    assert_eq!(failure.invariant, "a version on trial replaces nothing");
+}
