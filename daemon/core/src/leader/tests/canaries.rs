@@ -169,3 +169,45 @@ fn every_rollout_with_a_deadline_ends() {
         assert!(sim.state.deployments.is_empty(), "seed {seed}: {:?}", sim.state.apps["/web"].rollout);
     }
 }
+
+#[test]
+fn a_first_or_lower_limit_of_memory_has_canaries() {
+    for (mem, limit) in [([0, 64], [None, None]), ([64, 64], [Some(512), Some(128)])] {
+        let mut sim = running(RolloutPolicy::default());
+        for (turn, policy) in [RolloutPolicy::default(), CANARY].into_iter().enumerate() {
+            sim.pass(1000);
+            sim.put(|app| {
+                (app.resources.mem_bytes, app.options.limits.mem_bytes) =
+                    (mem[turn] << 20, limit[turn].map(|mib: u64| mib << 20));
+                app.rollout = policy;
+            });
+            sim.settle();
+        }
+        assert_eq!(programs(&sim, "/web"), "v1 v1 v1 v1", "{mem:?} {limit:?}");
+    }
+}
+
+#[test]
+fn an_instance_of_a_removed_version_is_not_resized() {
+    let mut sim = running(CANARY);
+    let bounds = crate::state::Bounds { app_versions: 2, ..sim.state.bounds };
+    assert_eq!(sim.apply(Command::SetBounds { bounds, at: sim.now }).result, Ok(()));
+    deploy(&mut sim, "v2");
+    sim.put_by_force(|app| (app.program, app.instances, app.resources.mem_bytes) = (Program::Shell("v1".into()), 4, 256 << 20));
+    sim.settle();
+    assert_eq!(programs(&sim, "/web"), "v1 v1 v1 v1");
+}
+
+#[test]
+fn a_full_state_loses_the_old_versions_that_no_rollout_needs() {
+    let mut sim = running(CANARY);
+    sim.put(|app| (app.env, app.rollout.canary) = ([("X".into(), "x".repeat(20_000))].into(), 0));
+    sim.settle();
+    sim.put(|app| (app.program, app.rollout) = (Program::Shell("v2".into()), CANARY));
+    for instances in [0, 1, 0] {
+        sim.put_app("/other", |app| app.instances = instances, true);
+    }
+    let bounds = crate::state::Bounds { state_bytes: Some(sim.state.size().needed), ..sim.state.bounds };
+    assert_eq!(sim.apply(Command::SetBounds { bounds, at: sim.now }).result, Ok(()));
+    assert_eq!(["/web", "/other"].map(|app| sim.state.apps[app].versions.len()), [2, 1]);
+}

@@ -301,6 +301,31 @@ fn an_app_can_get_and_lose_every_node() {
     assert_eq!((sim.hosts().len(), sim.state.deployments.len()), (1, 0));
 }
 
+#[test]
+fn a_node_that_joins_after_a_failed_rollout_gets_an_instance() {
+    let mut sim = Sim::new(&["a1", "b1"]);
+    sim.broken.insert(AgentId::new("b1"));
+    sim.put_exporter(|app| app.rollout.deadline = Some(Millis::from_secs(20)));
+    sim.pass_with_decisions(30);
+    assert!(sim.state.apps[&exporter()].has_failed_rollout());
+    sim.connect("c1");
+    sim.settle();
+    assert_eq!(sim.exporters(None), "a1 c1");
+}
+
+#[test]
+fn a_failed_rollout_keeps_the_version_that_was_defined_before_the_nodes_joined() {
+    let mut sim = Sim::with_exporter(&[], |app| app.rollout.deadline = Some(Millis::from_secs(20)));
+    ["a1", "b1", "c1"].iter().for_each(|host| sim.connect(host));
+    sim.settle();
+    sim.crashing = true;
+    sim.put_exporter(|app| app.program = Program::Shell("v2".into()));
+    sim.pass_with_decisions(30);
+    sim.crashing = false;
+    sim.pass_with_decisions(40);
+    assert_eq!(sim.exporters(Some("exec web")), "a1 b1 c1");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
     /// [`Sim`] also compares the indexes with rebuilt ones, and each decision with that of a new leader.

@@ -349,6 +349,17 @@ fn a_cordon_that_an_operator_sets_meanwhile_stays() {
     assert_eq!((fleet.finish(), fleet.cordons()), ("succeeded", cordons));
 }
 
+#[test]
+fn a_restored_backup_upgrades_no_machine() {
+    for step in [UpgradeStep::Draining, UpgradeStep::Upgrading] {
+        let mut fleet = Fleet::new(&["w1", "w2"]);
+        fleet.start(SETTINGS);
+        fleet.reach(step);
+        fleet.sim.apply(Command::RecoverCluster { lost: Vec::new(), at: fleet.sim.now }).result.unwrap();
+        assert_eq!((fleet.finish(), fleet.started.len()), ("cancelled", 0), "{step:?}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 8, ..ProptestConfig::with_cases(6) })]
     /// `tick` checks that at most one master is away, and that no node starts its unit while it has tasks.
