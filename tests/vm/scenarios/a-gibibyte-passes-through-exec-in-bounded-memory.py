@@ -21,8 +21,9 @@ def write():
     client.stdin.close()
 
 threading.Thread(target=write, daemon=True).start()
+# The buffers are full when the window of 2 MiB has been sent, and nothing follows for some time.
 before = 0
-while written == 0 or written != before:
+while client.poll() is None and (written < 2 or written != before):
     before = written
     time.sleep(2)
 while piece := client.stdout.read(1 << 20):
