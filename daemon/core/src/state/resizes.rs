@@ -1,46 +1,55 @@
 //! Gives a running instance the memory and the CPUs of its app's new version. The leader plans that with [`ClusterState::instances_to_resize`],
 //! and `apply` checks it with the same rules, so a change of them needs a new cluster version.
 
-use super::{AppRecord, ClusterState, EventSink, Rejection};
+use super::{ClusterState, EventSink, Rejection};
 use crate::ability::Ability;
 use crate::app::App;
 use crate::event::EventKind;
 use crate::feature::Feature;
 use crate::ids::TaskId;
 use crate::quota::unreserved_part;
+use crate::resource_limits::ResourceLimits;
 use crate::resources::{Allocation, Scalars};
 use crate::task::{Task, TaskSpec, Workload};
 use crate::time::Timestamp;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 impl ClusterState {
     /// The instances of older configurations that can continue as instances of `app`, if their nodes have the resources. The definition
     /// need not be the current one.
     pub fn instances_to_resize(&self, app: &App) -> Vec<&Task> {
-        let Some(since) = self.resizable_since(app) else { return Vec::new() };
+        let versions = self.resizable_versions(app);
+        if versions.is_empty() {
+            return Vec::new();
+        }
         let tasks = self.instances_of_app(&app.id).map(|instance| instance.task());
-        tasks.filter(|task| self.is_resizable(task, app, since)).collect()
+        tasks.filter(|task| self.is_resizable(task, app, &versions)).collect()
     }
 
-    /// The oldest version since which only the resources of the app have changed. `None`: that is the configuration of `app` itself.
-    fn resizable_since(&self, app: &App) -> Option<Timestamp> {
-        let record: &AppRecord = self.apps.get(&app.id).filter(|_| self.has(Feature::Resizes))?;
-        let mut later = app;
+    /// The versions of earlier configurations since which only the resources of the app have changed. A removed version between them
+    /// may have had another program.
+    fn resizable_versions(&self, app: &App) -> Vec<RangeInclusive<Timestamp>> {
+        let Some(record) = self.apps.get(&app.id).filter(|_| self.has(Feature::Resizes)) else { return Vec::new() };
+        let (mut later, mut versions) = (app, Vec::new());
         for version in record.versions.values().rev().filter(|version| version.version < app.version) {
             let is_restart = version.last_config_change_at != later.last_config_change_at && version.same_config(later);
             if is_restart || !app.runs_same_program(version) {
                 break;
             }
             later = version;
+            versions.extend(
+                (version.version < app.last_config_change_at).then_some(version.last_config_change_at..=version.version),
+            );
         }
-        Some(later.last_config_change_at).filter(|since| *since < app.last_config_change_at)
+        versions
     }
 
-    fn is_resizable(&self, task: &Task, app: &App, since: Timestamp) -> bool {
-        task.app_version().is_some_and(|version| (since..app.last_config_change_at).contains(&version))
+    fn is_resizable(&self, task: &Task, app: &App, versions: &[RangeInclusive<Timestamp>]) -> bool {
+        task.app_version().is_some_and(|version| versions.iter().any(|range| range.contains(&version)))
             && task.is_active()
             && task.spec.instance_number().is_none_or(|number| number < app.instances)
-            && can_grow(&task.spec, app)
+            && can_grow(&task.spec.resources, task.spec.options.limits, app)
             && !self.is_draining(&task.agent)
             && self.agents.get(&task.agent).is_some_and(|agent| agent.is_up() && agent.info.can(Ability::Resizes))
     }
@@ -57,7 +66,7 @@ impl ClusterState {
         let Workload::App { app, .. } = &task.spec.workload else { return Err(stale()) };
         let app = self.apps.get(app).map(|record| &record.app).filter(|app| app.version == version).ok_or_else(stale)?;
         let Scalars { cpus_milli, mem_bytes, .. } = app.resources;
-        let is_valid = self.resizable_since(app).is_some_and(|since| self.is_resizable(task, app, since))
+        let is_valid = self.is_resizable(task, app, &self.resizable_versions(app))
             && allocation.total() == Scalars { cpus_milli, mem_bytes, ..task.allocation.total() }
             && allocation.ports == task.allocation.ports;
         if !is_valid {
@@ -85,9 +94,9 @@ impl ClusterState {
 
 /// Whether a running unit can get the limits of `app`. The kernel would kill a program that uses more than a lower limit of memory, and a
 /// process keeps the OOM score that a limit above the reservation has given it. Without `mem` there is no limit.
-fn can_grow(spec: &TaskSpec, app: &App) -> bool {
-    let (before, after) = (spec.resources.mem_bytes, app.resources.mem_bytes);
+pub(super) fn can_grow(resources: &Scalars, limits: ResourceLimits, app: &App) -> bool {
+    let (before, after) = (resources.mem_bytes, app.resources.mem_bytes);
     let has_enough = before == after || (0 < before && before < after);
-    let limits = (spec.options.limits.mem_above(&spec.resources), app.options.limits.mem_above(&app.resources));
+    let limits = (limits.mem_above(resources), app.options.limits.mem_above(&app.resources));
     has_enough && limits.0.is_some() == limits.1.is_some() && limits.0 <= limits.1
 }

@@ -1,5 +1,6 @@
 //! Records the [rollouts](crate::rollout) of apps, and answers what they hold back.
 
+use super::resizes::can_grow;
 use super::{AppChange, AppRecord, ClusterState, EventSink, Rejection};
 use crate::app::{App, Failures};
 use crate::deployment::{Action, ActionKind, Deployment};
@@ -22,8 +23,9 @@ impl AppRecord {
             None if rollout.waits => kept,
             None => match rollout.phase {
                 RolloutPhase::Canary | RolloutPhase::CanaryUp => Held { new: kept.new.max(self.canaries()), ..kept },
-                // There is nothing else to run, so the app continues to try.
+                // There is nothing else to run, so the app continues to try, also on nodes that have joined since.
                 RolloutPhase::Failed if kept.old == 0 && kept.new >= instances => return None,
+                RolloutPhase::Failed if kept.old == 0 && kept.new > 0 && self.app.every_node => return None,
                 RolloutPhase::Failed => kept,
                 RolloutPhase::Replacing => return None,
             },
@@ -158,7 +160,7 @@ impl ClusterState {
         };
         // More resources are no risk, and instances get them without a restart.
         let is_tried = |healthy: &App| {
-            let only_grows = healthy.runs_same_program(app) && healthy.resources.mem_bytes <= app.resources.mem_bytes;
+            let only_grows = healthy.runs_same_program(app) && can_grow(&healthy.resources, healthy.options.limits, app);
             let returns = healthy.can_keep_instances(app) && before.is_some_and(|before| !before.app.can_keep_instances(app));
             keeps_instances(healthy) || returns || (only_grows && !healthy.same_config(app))
         };
