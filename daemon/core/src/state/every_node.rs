@@ -141,7 +141,10 @@ impl ClusterState {
             && let Some(record) = self.apps.get_mut(id)
         {
             record.app.instances = count;
-            self.index.byte_counts.define_app(id, AppBytes::of(&record.app));
+            // A failed rollout keeps as many old instances as the healthy version has.
+            let replaced = record.versions.insert(record.app.version, record.app.clone());
+            self.index.byte_counts.define_version(id, &record.app, AppBytes::of(&record.app));
+            replaced.iter().for_each(|replaced| self.index.byte_counts.remove_version(id, replaced));
         }
     }
 }
