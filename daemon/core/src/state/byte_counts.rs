@@ -70,9 +70,9 @@ impl ByteCounts {
         self.old_versions
     }
 
-    /// The app whose old versions take most.
-    pub(super) fn most_old_versions(&self) -> Option<&AppId> {
-        self.by_old_versions.get_max().map(|(_, app)| app)
+    /// The apps with old versions, starting with the one whose old versions take most.
+    pub(super) fn by_old_versions(&self) -> impl Iterator<Item = &AppId> {
+        self.by_old_versions.iter().rev().map(|(_, app)| app)
     }
 
     /// The needed bytes of each app.

@@ -15,6 +15,7 @@ use super::byte_counts::{
     AppBytes, ByteCounts, JobBytes, bytes_of_framework, bytes_of_reservations, bytes_of_secret, bytes_of_updates,
 };
 use super::{ClusterState, Command, Rejection};
+use crate::ids::AppId;
 use crate::ordered::Order;
 use std::fmt;
 
@@ -153,11 +154,16 @@ impl ClusterState {
         ))
     }
 
-    /// Removes old versions of apps until the state is within its limit or there are none left.
+    /// Removes old versions of apps until the state is within its limit or only those are left that rollouts need.
     pub(super) fn remove_excess_versions(&mut self) {
         let Some(max) = self.bounds.state_bytes else { return };
         while self.index.byte_counts.total() > max {
-            let Some(app) = self.index.byte_counts.most_old_versions().cloned() else { return };
+            let has_unneeded = |app: &&AppId| {
+                self.apps
+                    .get(*app)
+                    .is_some_and(|record| record.versions.len() > 1 + usize::from(record.pinned_version().is_some()))
+            };
+            let Some(app) = self.index.byte_counts.by_old_versions().find(has_unneeded).cloned() else { return };
             if !self.remove_least_useful_version(&app) {
                 return;
             }
