@@ -376,6 +376,7 @@ impl ClusterState {
             }
             Command::RecoverCluster { lost, at } => {
                 self.recover_cluster(lost, *at);
+                self.abandon_upgrade(events);
                 Ok(())
             }
             Command::SetRoleWeight { role, weight_milli, at: _ } => {

@@ -48,6 +48,14 @@ impl ClusterState {
         Ok(())
     }
 
+    /// A recovered state may be months old, and so may the closures of its upgrade.
+    pub(super) fn abandon_upgrade(&mut self, events: &mut EventSink) {
+        if let Some(id) = self.upgrade.as_ref().map(|upgrade| upgrade.id.clone()) {
+            // It is rejected if the upgrade has ended.
+            self.change_upgrade(&UpgradeChange::CancelUpgrade { id, force: true }, events).ok();
+        }
+    }
+
     fn advance_node(&mut self, upgrade: &mut Upgrade, Advance { agent, to, boot, failure }: Advance, events: &mut EventSink) {
         let (settings, started_at, at) = (upgrade.settings, upgrade.started_at, events.at);
         let Some(node) = upgrade.nodes.iter_mut().find(|node| node.agent == agent) else { return };
