@@ -19,6 +19,7 @@ use crate::settling::Settling;
 use crate::state::{ClusterState, Command};
 use crate::task::{Task, Workload};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// No step times out this soon after a change of leader, because agents and masters have to connect first.
@@ -124,7 +125,7 @@ pub fn queue<'a>(upgrade: &'a Upgrade, voters: &[Voter]) -> Vec<&'a UpgradedNode
 pub fn decide(state: &ClusterState, observed: &Observations, now: Timestamp) -> UpgradeDecision {
     let mut decision = UpgradeDecision::default();
     let Some(upgrade) = state.upgrade.as_deref().filter(|upgrade| upgrade.is_in_progress()) else { return decision };
-    let decider = Decider { state, upgrade, observed, now };
+    let decider = Decider { state, upgrade, observed, now, unhealthy: OnceCell::new() };
     let next: Vec<(&UpgradedNode, Next)> = match upgrade.wave().next() {
         Some(_) => upgrade.wave().map(|node| (node, decider.next_of(node))).collect(),
         None => decider.next_wave(),
@@ -166,6 +167,8 @@ struct Decider<'a> {
     upgrade: &'a Upgrade,
     observed: &'a Observations,
     now: Timestamp,
+    /// Each node of a wave asks for it, and it examines all instances.
+    unhealthy: OnceCell<Option<String>>,
 }
 
 impl<'a> Decider<'a> {
@@ -304,6 +307,10 @@ impl<'a> Decider<'a> {
 
     /// An app that is less healthy than at the start.
     fn unhealthy_app(&self) -> Option<String> {
+        self.unhealthy.get_or_init(|| self.find_unhealthy_app()).clone()
+    }
+
+    fn find_unhealthy_app(&self) -> Option<String> {
         self.state.apps.values().map(|record| &record.app).find_map(|app| {
             let missing = missing_count(self.state, app, self.now);
             let is_worse = missing > self.upgrade.unhealthy.get(&app.id).copied().unwrap_or(0);
