@@ -42,8 +42,7 @@ pub enum Ability {
     ClusterNetwork,
 }
 
-/// Lists the abilities that agents announce by name, in [`AgentInfo::abilities`]. Every agent of this release has them, unless its
-/// configuration turns off `exec`.
+/// Lists the abilities that agents announce by name, in [`AgentInfo::abilities`]. Every agent of this release has them.
 macro_rules! named {
     ($($ability:ident $name:literal),*) => {
         impl Ability {
@@ -105,12 +104,7 @@ impl fmt::Display for Ability {
             Self::Volumes => ("volumes", "them"),
             Self::Downloads => ("downloads", "them"),
             Self::Secrets => ("secrets", "them"),
-            Self::Exec => {
-                return f.write_str(
-                    "exec: it has `exec = false` in [agent], or its drover is too old for exec, cp and forward; change that, and restart \
-                     droverd-agent",
-                );
-            }
+            Self::Exec => ("exec, cp and forward", "them"),
             Self::Files => ("files", "them"),
             Self::ContainerOptions => ("container", "networks, volumes and parameters"),
             Self::Init => ("container", "the parameter init"),

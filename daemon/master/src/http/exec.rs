@@ -240,7 +240,7 @@ fn node_of(state: &ClusterState, id: &TaskId) -> Result<(AgentId, String), Probl
         return Err(ProblemResponse::conflict(format!("task {id} is not running")).remedy(format!("drover why {id}")));
     }
     if !state.agents.get(&task.agent).is_some_and(|agent| agent.info.can(Ability::Exec)) {
-        return Err(ProblemResponse::conflict(format!("node {} does not allow {}", task.host, Ability::Exec)));
+        return Err(ProblemResponse::conflict(format!("node {} does not support {}", task.host, Ability::Exec)));
     }
     Ok((task.agent.clone(), task.host.clone()))
 }
