@@ -147,6 +147,12 @@ fn create(
     let kind = tree::status(parent, name).ok().as_ref().map(tree::kind);
     let is_replaced = kind == Some(FileType::Symlink) || (kind.is_some() && matches!(content, Content::SymbolicLink(_)));
     if is_replaced && links == OFlags::NOFOLLOW {
+        // It may lead to a volume, or to a larger disk.
+        let is_directory =
+            fs::statat(parent, name, AtFlags::empty()).is_ok_and(|it| FileType::from_raw_mode(it.st_mode).is_dir());
+        if is_directory && !matches!(content, Content::SymbolicLink(_)) {
+            return Err(Error::Failed(format!("{} is a link to a directory: name it as the destination", shown(path))));
+        }
         fs::unlinkat(parent, name, AtFlags::empty()).cannot("replace", path)?;
     }
     let open = |flags| fs::openat(parent, name, flags | links | OFlags::CLOEXEC, mode);
@@ -213,6 +219,8 @@ mod tests {
             assert!(std::fs::read(at(copied)).unwrap() == content);
         }
         assert!(copy(&file, &at("missing/")).is_err() && copy(&at("tree"), &at("renamed")).is_err());
+        symlink("../there", at("new/tree")).unwrap();
+        assert!(copy(&at("tree"), &at("new")).is_err() && at("new/tree").is_symlink());
     }
 
     #[test]
@@ -225,7 +233,7 @@ mod tests {
             (&[(Directory, "a"), (Regular, "other")], false),
             (&[(Directory, "a"), (Directory, "a/.."), (Regular, "a/../other")], false),
             (&[(Directory, "a"), (Symlink, "a/b"), (Regular, "a/b/outside")], false),
-            (&[(Directory, "a"), (Symlink, "a/b"), (Directory, "a/b"), (Regular, "a/b/outside")], true),
+            (&[(Directory, "a"), (Symlink, "a/b"), (Directory, "a/b"), (Regular, "a/b/outside")], false),
             (&[(Directory, "a"), (Link, "a/b")], false),
         ];
         for (members, is_accepted) in cases {
