@@ -14,7 +14,7 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 /// The exit code if drover fails, and not the command. ssh has the same.
 const OWN_FAILURE: Exit = Exit::Process(255);
@@ -74,7 +74,15 @@ pub(crate) async fn attach(client: &Client, task: &str, command: Vec<String>, te
     let raw_mode = has_terminal.then(RawMode::enter).flatten();
     let (Session { input, control, mut output }, running) = session::start(socket, open);
     // A read cannot be cancelled, so the thread stays until the process exits.
-    std::thread::spawn(move || Input(input).copy_from(&mut stdin));
+    let (report, unreadable) = oneshot::channel();
+    std::thread::spawn(move || {
+        let mut input = Input(input);
+        // Dropping it would tell the command that it has all its input.
+        if let Err(error) = input.copy_from(&mut stdin) {
+            std::mem::forget(input);
+            report.send(error).ok();
+        }
+    });
     let written = tokio::task::spawn_blocking(move || -> io::Result<()> {
         while let Some(frame) = output.blocking_recv() {
             match frame {
@@ -118,6 +126,7 @@ pub(crate) async fn attach(client: &Client, task: &str, command: Vec<String>, te
     let code: Result<u8, Failure> = tokio::select! {
         code = finished => code,
         number = signals => Ok(128 + number),
+        Ok(error) = unreadable => Err(unusable(error)),
     };
     code.map(Exit::Process)
 }

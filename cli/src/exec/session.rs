@@ -11,6 +11,7 @@ use futures_util::{SinkExt, StreamExt};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use std::io::{self, Read, Write};
+use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
@@ -18,6 +19,9 @@ use tokio_tungstenite::tungstenite::protocol::Role;
 
 /// Pieces that wait in each direction.
 const QUEUED_MAX: usize = 8;
+
+/// Pause before the next read of an empty input that does not block.
+const INPUT_PAUSE: Duration = Duration::from_millis(5);
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
@@ -125,14 +129,18 @@ pub(super) fn start(socket: Socket, open: Open) -> (Session, impl Future<Output 
 }
 
 impl Input {
-    /// Sends each piece when it has been read. An error ends the input.
-    pub(super) fn copy_from(mut self, source: &mut dyn Read) {
+    /// Sends each piece when it has been read, until the source or the stream ends.
+    pub(super) fn copy_from(&mut self, source: &mut dyn Read) -> io::Result<()> {
         let mut buffer = vec![0; PAYLOAD_BYTES_MAX];
         loop {
             match source.read(&mut buffer) {
                 Ok(length @ 1..) if self.write_all(&buffer[..length]).is_ok() => {}
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                _ => return,
+                // Another process that shares the stream has made it non-blocking.
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => std::thread::sleep(INPUT_PAUSE),
+                // nohup leaves an input that is only open for writing.
+                Err(error) if error.raw_os_error() != Some(rustix::io::Errno::BADF.raw_os_error()) => return Err(error),
+                _ => return Ok(()),
             }
         }
     }

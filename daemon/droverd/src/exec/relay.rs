@@ -57,6 +57,8 @@ struct Relay {
     to_agent: Mutex<OwnedWriteHalf>,
     /// The command, until it is reaped. After that its number may be that of another process.
     command: Cell<Option<Pid>>,
+    /// Keeps the input open until the client has ended it. After a disconnect the command must not take a part of it for all.
+    open_input: Cell<Option<OwnedFd>>,
     has_terminal: bool,
     is_connection: bool,
     /// Bytes of input that have not been reported as consumed.
@@ -78,6 +80,7 @@ pub(super) fn run(socket: BlockingStream, ends: Ends, hang_up: &dyn Fn(Pid, bool
     let relay = Relay {
         to_agent: Mutex::new(to_agent),
         command: Cell::new(command),
+        open_input: Cell::new(Some(ends.input.try_clone()?)),
         has_terminal,
         is_connection: matches!(ends.work, Work::Connection),
         queued: Cell::new(0),
@@ -92,6 +95,10 @@ pub(super) fn run(socket: BlockingStream, ends: Ends, hang_up: &dyn Fn(Pid, bool
         hang_up(command, std::mem::take(&mut is_first));
         std::thread::sleep(HANG_UP_INTERVAL);
         relay.reap()?;
+    }
+    // systemd would only do that when this process has exited, and so has closed the input.
+    if let Some(command) = relay.command.get() {
+        process::signal(command, nix::sys::signal::Signal::SIGKILL as i32);
     }
     result
 }
@@ -183,6 +190,7 @@ impl Relay {
             self.queued.set(self.queued.get() - bytes.len());
             self.send(Frame::Consumed(bytes.len() as u32)).await?;
         }
+        self.open_input.set(None);
         if self.has_terminal {
             write_all(&input, &[END_OF_INPUT]).await.ok();
         } else if self.is_connection {
