@@ -56,6 +56,7 @@ test("a field can parse its own text and keeps everything else", () => {
     resourceLimits: { cpus: "unlimited", mem: 1024 }, notify: ["ops", "mail"], fetch: [{ uri: "https://a.example/x?a=b", extract: false, executable: true, cache: true, destPath: "bin/x=1", sha256: "ab" }],
     networks: [{ mode: "container", name: "cluster" }], reachableFrom: ["/reports", "role:ml"],
     routes: [{ host: "a.example", path: "/", port: 8000, https: true, redirect: true }, { host: "b.example", path: "/x", portIndex: 0, https: false, redirect: false, shared: true }],
+    rollout: { deadline: "5min", canary: 1, promote: "2min", rollback: true }, beforeDeploy: { cmd: "shop migrate", timeout: "10min" },
     user: "shop", container: { docker: { image: "shop:1", forcePullImage: true }, volumes: [{ containerPath: "/data", hostPath: "/srv/a", mode: "RO" }] },
   };
   const other = {
@@ -72,6 +73,14 @@ test("a field can parse its own text and keeps everything else", () => {
     assert.equal(one.show(changed), one.show(other), one.id);
     assert.deepEqual(sorted({ ...changed, [one.member]: [] }), sorted({ ...app, [one.member]: [] }), `${one.id} changes nothing else`);
   }
+});
+
+test("rollout and beforeDeploy disappear with their last part", () => {
+  const app = { rollout: { deadline: "PT5M", canary: 0, rollback: false }, beforeDeploy: { args: ["shop", "migrate"] } };
+  assert.deepEqual(["rollout-deadline", "rollout-canary", "rollout-rollback", "beforeDeploy-args"].map((id) => field(id, app)?.show(app)), ["5min", "", "false", "shop\nmigrate"]);
+  assert.deepEqual(field("beforeDeploy-args", app)?.read("", field("rollout-deadline")?.read("", app)), {});
+  assert.deepEqual(field("rollout-rollback")?.read("true", field("beforeDeploy-cmd")?.read("x", {})), { beforeDeploy: { cmd: "x" }, rollout: { rollback: true } });
+  assert.throws(() => field("rollout-canary")?.read("one", app), /must be a number/);
 });
 
 test("variables and secrets are edited apart, and no text replaces a secret", () => {

@@ -371,6 +371,56 @@ const AFTER = {
   hint: (app) => (app.dependencies?.length ? "" : "apps that must be up first"),
 };
 
+/** A field for one of several words. @param {string} member @param {string} label @param {Record<string, string>} choices @returns {Field} */
+const choice = (member, label, choices) => ({
+  id: member, member, label, choices,
+  show: (job) => String(job[member] ?? Object.keys(choices)[0]),
+  read: (text, job) => set(job, member, text === Object.keys(choices)[0] ? undefined : text === "true" || text),
+});
+
+/** A field for a time with a unit, which the master checks. @param {string} member @param {string} label @param {string} hint @returns {Field} */
+const time = (member, label, hint) => ({
+  id: member, member, label,
+  show: (job) => period(String(job[member] ?? "")),
+  read: (text, job) => set(job, member, text.trim() || undefined),
+  hint: () => hint,
+});
+
+/**
+ * A field for a part of an object, which is removed with its last part.
+ * @param {string} member @param {Field} field  for the object itself @returns {Field}
+ */
+const within = (member, field) => ({
+  ...field, id: `${member}-${field.id}`, member,
+  show: (app) => field.show(app[member] ?? {}),
+  read: (text, app) => {
+    const object = field.read(text, app[member] ?? {});
+    return set(app, member, Object.values(object).some(Boolean) ? object : undefined);
+  },
+  fits: (app) => field.fits?.(app[member] ?? {}) ?? true,
+  hint: (app, use) => field.hint?.(app[member] ?? {}, use) ?? "",
+});
+
+const ROLLOUT = [
+  time("deadline", "Deadline", "such as 5min: it fails after this time without progress"),
+  { ...numeric("canary", "Canaries", "1", { hint: () => "new instances that start first, next to the old ones" }), show: (/** @type {Definition} */ { canary }) => String(canary || "") },
+  time("promote", "Promote after", "such as 2min; if empty, canaries wait for you"),
+  choice("rollback", "If it fails", { false: "stop", true: "roll back" }),
+].map((field) => within("rollout", field));
+
+const BEFORE_COMMAND = within("beforeDeploy", {
+  ...COMMAND, label: "Command before deployment",
+  read: (text, step) => set(step, "cmd", text || undefined),
+  hint: () => "such as shop migrate; if it fails, no instance is replaced",
+});
+
+const BEFORE_ARGUMENTS = within("beforeDeploy", {
+  ...ARGUMENTS, label: "Program before deployment",
+  read: (text, step) => (text ? ARGUMENTS.read(text, step) : set(step, "args", undefined)),
+});
+
+const BEFORE_TIMEOUT = within("beforeDeploy", time("timeout", "Timeout", "1h if empty"));
+
 /** The name of a new app. @type {Field} */
 export const NAME = {
   id: "id", member: "id", label: "Name", isCode: true,
@@ -396,23 +446,10 @@ export const PARTS = [
     share("maximumOverCapacity", "Additional", (instances, of) => (instances * of < 1 ? "none: old instances stop first" : `up to ${count(Math.floor(instances * of), "more instance")}`)),
     numeric("taskKillGracePeriodSeconds", "Time to stop", "10", { unit: "s", hint: (app) => `${app.taskKillGracePeriodSeconds === undefined ? "10 s, " : ""}then it is killed` }),
   ]],
+  ["Before deployment", "once for each new version", (app) => [app.beforeDeploy?.args?.length && !app.beforeDeploy.cmd ? BEFORE_ARGUMENTS : BEFORE_COMMAND, BEFORE_TIMEOUT]],
+  ["Rollout", "canaries and failure", () => ROLLOUT],
   ["Failures", "", () => [NOTIFY]],
 ];
-
-/** A field for one of several words. @param {string} member @param {string} label @param {Record<string, string>} choices @returns {Field} */
-const choice = (member, label, choices) => ({
-  id: member, member, label, choices,
-  show: (job) => String(job[member] ?? Object.keys(choices)[0]),
-  read: (text, job) => set(job, member, text === Object.keys(choices)[0] ? undefined : text === "true" || text),
-});
-
-/** A field for a time with a unit, which the master checks. @param {string} member @param {string} label @param {string} hint @returns {Field} */
-const time = (member, label, hint) => ({
-  id: member, member, label,
-  show: (job) => period(String(job[member] ?? "")),
-  read: (text, job) => set(job, member, text.trim() || undefined),
-  hint: () => hint,
-});
 
 const OVERLAPS = choice("overlap", "While a run is active", { wait: "wait for it", skip: "skip the slot", replace: "replace it", allow: "run too" });
 

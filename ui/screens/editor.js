@@ -54,10 +54,14 @@ function useOf(tasks) {
 
 /** @typedef {{ member: string, path: string, message: string }} Fault */
 
-/** `/apps/0/constraints(0)` is an error in `constraints`. @param {import("../lib/api.js").Fault} fault @returns {Fault} */
-function faultOf({ path, message }) {
+/**
+ * `/apps/0/constraints(0)` is an error in `constraints`, and `/apps/0/rollout/canary` one in the field `rollout-canary`.
+ * @param {import("../lib/api.js").Fault} fault @param {{ id: string }[]} fields @returns {Fault}
+ */
+function faultOf({ path, message }, fields) {
   const inApp = path.replace(/^\/apps\/0/, "").replace(/^\//, "");
-  return { path: inApp || "definition", member: inApp.split(/[/(.]/)[0], message };
+  const [member, part] = inApp.split(/[/(.]/);
+  return { path: inApp || "definition", member: fields.find(({ id }) => id === `${member}-${part}`)?.id ?? member, message };
 }
 
 /** @param {{ id: string | null, version: string, definition: Definition, isDeployed?: boolean, reload?: () => void }} props  id: null for a new app */
@@ -98,7 +102,7 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
   const answered = refused?.faults?.length ? refused : plan.problem;
   const [planned] = plan.answer?.changes ?? [];
   const isTaken = !id && (refused?.status === 412 || (planned && planned.change !== "create"));
-  const all = [...faults, ...(answered?.faults ?? []).map(faultOf), ...(isTaken ? [{ path: NAME.label, member: NAME.id, message: "is the name of an existing app" }] : [])];
+  const all = [...faults, ...(answered?.faults ?? []).map((/** @type {any} */ fault) => faultOf(fault, fields)), ...(isTaken ? [{ path: NAME.label, member: NAME.id, message: "is the name of an existing app" }] : [])];
 
   const type = (/** @type {import("./editor-fields.js").Field} */ field, /** @type {string} */ value) => {
     setRefused(null);
