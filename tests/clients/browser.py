@@ -80,6 +80,8 @@ def main() -> None:
                 page.notify("by-hand")
             with step("an app moves to the cluster network and gets a route, and the network is tested"):
                 page.route("/shop/front")
+            with step("a terminal runs a shell in a task, and explains why it cannot"):
+                page.use_terminal("/shop/web")
             with step("HTML in logs and definitions is displayed as text"):
                 page.read_hostile()
             with step("every screen is accessible"), cluster.subscribe("render") as framework:
@@ -436,6 +438,61 @@ class Page:
         self.cluster.wait_for("all nodes have their peers", lambda: not self.cluster.ask("GET", "/drover/v1/network/test")["warnings"])
         page.get_by_role("button", name="Test from node to node").click()
         expect(page.locator("main")).to_contain_text("6 of 6 paths")
+
+    def use_terminal(self, app: str) -> None:
+        task = self.cluster.ask("GET", f"/drover/v1/tasks?app={app}")["tasks"][0]["id"]
+        page, keyboard = self.open(f"tasks/{task}"), self.page.keyboard
+        dialog = page.get_by_role("dialog")
+        rows, status = dialog.locator(".xterm-rows"), dialog.get_by_role("status")
+        assert not page.evaluate("performance.getEntriesByType('resource').some(({ name }) => name.includes('xterm'))")
+
+        def run(command: str) -> None:
+            keyboard.insert_text(command)
+            keyboard.press("Enter")
+
+        def check_size() -> int:
+            """The shell's terminal has as many rows as the page, and a line of its width fills one of them."""
+            height = rows.locator("> div").count()
+            run("""set -- $(stty size); printf "%$2s" '' | tr ' ' =; echo "rows:$1" """)
+            expect(rows.get_by_text(re.compile(f"^rows:{height}$"))).to_be_visible()
+            return height
+
+        page.get_by_role("button", name="Terminal").click()
+        expect(status).to_contain_text("Connected")
+        run(r"printf '\033[38;2;255;200;0m%s\033[0m\n' ä:$MESOS_TASK_ID")
+        expect(rows.get_by_text(f"ä:{task}")).to_have_css("color", "rgb(255, 200, 0)")
+        expect(rows).to_have_css("color", "rgb(233, 236, 233)")
+        before = check_size()
+        page.set_viewport_size({"width": 800, "height": 600})
+        expect(rows.locator("> div")).not_to_have_count(before)
+        check_size()
+        page.set_viewport_size({"width": 1440, "height": 1000})
+        run("echo $((6 * 7))nd; cat -v")
+        expect(rows).to_contain_text("42nd")
+        keyboard.press("Escape")
+        keyboard.press("Enter")
+        expect(rows.get_by_text("^[")).to_have_count(2)
+        keyboard.press("Control+C")
+        keyboard.press("Shift+Tab")
+        expect(dialog.get_by_role("button", name="Close")).to_be_focused()
+        dialog.get_by_label("Screen reader mode").check()
+        expect(dialog.get_by_role("listitem").filter(has_text="42nd")).to_have_count(1)
+        assert not (violations := Axe().run(page, context="dialog").response["violations"]), violations
+        dialog.get_by_label("Terminal input").focus()
+        keyboard.type("exit 7\n")
+        expect(status).to_contain_text("exited with code 7")
+        keyboard.press("Shift+Tab")
+        keyboard.press("Enter")
+        expect(page.get_by_role("button", name="Terminal")).to_be_focused()
+
+        # The browser reports the rejected WebSocket, so this page's errors are not noted.
+        other = Page(page.context.browser.new_page(), self.cluster)
+        token = self.cluster.ask("POST", "/drover/v1/access", {"name": "no-exec", "role": "deployer", "path": "/"})["token"]
+        other.open(f"apps{app}").get_by_label("Token").fill(token)
+        other.page.keyboard.press("Enter")
+        other.page.get_by_role("button", name="Terminal").first.click()
+        expect(other.page.get_by_role("dialog").get_by_role("status")).to_contain_text("created with --exec")
+        other.page.close()
 
     def delete_data(self, app: str) -> None:
         self.cluster.ask("DELETE", f"/v2/apps{app}")

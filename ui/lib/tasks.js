@@ -6,6 +6,9 @@ import { ConfirmDialog } from "./parts.js";
 import { shortTask, taskWord } from "./format.js";
 import { pathTo, request } from "./api.js";
 
+/** Whether a shell can start in a task. @param {Api["Task"]} task */
+export const canEnter = ({ state }) => state === "running" || state === "killing";
+
 /** The host ports of a task, each with a link. @param {{ task: Api["Task"], mark?: string }} props  mark: the text before each number */
 export function Ports({ task: { address, ports, startedAt }, mark = "" }) {
   // An IPv6 address contains colons.

@@ -15,7 +15,8 @@ import { Certificates } from "../lib/certificates.js";
 import { limitsOf } from "../lib/limits.js";
 import { Log } from "../lib/log.js";
 import { useStableRows, useHighlight } from "../lib/lists.js";
-import { StopTask, Ports } from "../lib/tasks.js";
+import { canEnter, StopTask, Ports } from "../lib/tasks.js";
+import { TaskTerminal } from "../lib/terminal.js";
 import { Why } from "../lib/why.js";
 import { crumbsOf, factsOf } from "../lib/apps.js";
 import { pathTo } from "../lib/api.js";
@@ -176,13 +177,13 @@ function Instances({ data: { app, tasks }, versions, open }) {
   return html`<${Section} title="Instances" note=${instances || tasks.length ? `${number(up)} of ${number(instances)} up${everyNode ? ", one on every node" : ""}` : "none"} end=${buttons}>
     ${sorted.length === 0 ? html`<p class="dim">${instances ? "No instance is running at the moment." : everyNode ? "No node fits its constraints." : "The app is stopped. Its definition is kept."}</p>` : html`<table ...${table}>
       <thead><tr><th scope="col">Task</th><th scope="col">Node</th><th scope="col">State</th><th scope="col" class="m">Version</th><th scope="col" class="n w">CPUs</th><th scope="col" class="n m">Memory</th><th scope="col" class="n w">Since</th>${allowed && html`<th scope="col" class="min"><span class="vh">Change</span></th>`}</tr></thead>
-      <tbody>${sorted.slice(0, INSTANCES_MAX).map((task) => html`<${Instance} key=${task.id} task=${task} end=${allowed && open(StopTask, { task })} />`)}</tbody></table>`}
+      <tbody>${sorted.slice(0, INSTANCES_MAX).map((task) => html`<${Instance} key=${task.id} task=${task} end=${allowed && open(StopTask, { task })} enter=${open(TaskTerminal, { task })} />`)}</tbody></table>`}
     <${More} shown=${INSTANCES_MAX} total=${Math.max(sorted.length, app.running)} noun="instances" to=${href("tasks", "", { app: id })} />
   <//>`;
 }
 
-/** @param {{ task: Api["Task"], end: false | (() => void) }} props */
-function Instance({ task, end }) {
+/** @param {{ task: Api["Task"], end: false | (() => void), enter: () => void }} props */
+function Instance({ task, end, enter }) {
   const { mark, word } = taskState(task);
   const { use } = task, { cpuLimit, memBytes } = limitsOf(task.limits, task.resourceLimits);
   const [prefix, unique] = shortTask(task.id).split(/\.(?=[^.]*$)/);
@@ -194,7 +195,7 @@ function Instance({ task, end }) {
     <td class="n w">${use ? `${cpus(use.cpus)}${cpuLimit ? ` of ${cpus(cpuLimit)}` : ""}` : html`<span class="dim">–</span>`}</td>
     <td class="n m"><${Memory} used=${use?.memBytes} limit=${memBytes} /></td>
     <td class="n w dim"><${Ago} at=${task.startedAt ?? task.stagedAt} plain /></td>
-    ${end && html`<td class="min"><${Button} kind="quiet" onClick=${end}>Replace<span class="vh"> ${task.id}</span><//></td>`}
+    ${end && html`<td class="min"><span class="m"><${Button} kind="quiet" disabled=${!canEnter(task) && "It is not running"} onClick=${enter}>Terminal<span class="vh"> in ${task.id}</span><//> </span><${Button} kind="quiet" onClick=${end}>Replace<span class="vh"> ${task.id}</span><//></td>`}
   </tr>`;
 }
 

@@ -5,12 +5,13 @@ import { html, useEffect, useRef, useState } from "../lib/html.js";
 import { Ago, Button, Command, Head, Loaded, Loading, mayWrite, Reasons, Section, State } from "../lib/parts.js";
 import { bytes, millis, moment, percent, shell, span, shortTask, taskWord } from "../lib/format.js";
 import { FULL, SLOW, Usage } from "../lib/chart.js";
-import { events, status, useLive } from "../lib/live.js";
+import { events, myRole, status, useLive } from "../lib/live.js";
 import { markOf, taskState, worst } from "../lib/marks.js";
 import { href } from "../lib/router.js";
 import { limitsOf, limitsText } from "../lib/limits.js";
 import { Log } from "../lib/log.js";
-import { StopTask, Ports } from "../lib/tasks.js";
+import { canEnter, StopTask, Ports } from "../lib/tasks.js";
+import { TaskTerminal } from "../lib/terminal.js";
 import { pathTo } from "../lib/api.js";
 import { definitionPath } from "../lib/jobs.js";
 import { contentFacts, Facts } from "../lib/task-data.js";
@@ -18,6 +19,7 @@ import { contentFacts, Facts } from "../lib/task-data.js";
 /** @param {{ id: string }} props */
 export default function TaskScreen({ id }) {
   const [isOver, setOver] = useState(false);
+  const [hasTerminal, setTerminal] = useState(false);
   const detail = useLive(isOver ? null : pathTo("/drover/v1/tasks/{id}", { id }), {}, { every: 5000, concerns: (event) => event.task === id });
   // The master deletes a terminated task, but the page keeps its last data.
   const last = useRef(/** @type {any} */ (null));
@@ -25,8 +27,10 @@ export default function TaskScreen({ id }) {
   useEffect(() => {
     if (detail.problem?.status === 404) setOver(true);
   }, [detail.problem]);
-  if (isOver) return html`<${TerminatedTask} id=${id} last=${last.current} />`;
-  return html`<${Loaded} of=${detail}>${(/** @type {Data<typeof detail>} */ data) => html`<${ActiveTask} ...${data} />`}<//>`;
+  const screen = isOver ? html`<${TerminatedTask} id=${id} last=${last.current} />`
+    : html`<${Loaded} of=${detail}>${(/** @type {Data<typeof detail>} */ data) => html`<${ActiveTask} ...${data} openTerminal=${() => setTerminal(true)} />`}<//>`;
+  // The terminal outlives its task, so that its last output can be read.
+  return html`${screen}${hasTerminal && html`<${TaskTerminal} task=${last.current} close=${() => setTerminal(false)} />`}`;
 }
 
 /** The beginning of a sentence about a task. @param {{ app?: string, job?: string, frameworkName?: string }} task */
@@ -76,8 +80,8 @@ function reasonsOf(task, { memBytes = 0, memPressure = 0 } = {}) {
   return reasons;
 }
 
-/** @param {{ task: Api["Task"], unit?: Api["TaskUnit"], processes?: Api["TaskProcess"][], missing?: string }} props */
-function ActiveTask({ task, unit, processes, missing }) {
+/** @param {{ task: Api["Task"], unit?: Api["TaskUnit"], processes?: Api["TaskProcess"][], missing?: string, openTerminal: () => void }} props */
+function ActiveTask({ task, unit, processes, missing, openTerminal }) {
   const [isAsking, ask] = useState(false);
   const { id, app, job, node, startedAt, stagedAt, statusText, ending, version } = task;
   const { mark, word } = taskState(task);
@@ -93,7 +97,8 @@ function ActiveTask({ task, unit, processes, missing }) {
   const marks = startedAt ? [{ at: startedAt, text: "started" }, ...happened] : happened;
   return html`
     <${Head} mark=${worst([mark, ...reasons.map((reason) => reason.state ?? "warn")])} title=${`${what(task)} ${does}`} crumbs=${crumbs(id, task)} command=${`drover status ${taskWord(id)}`}
-      end=${html`<${Button} allowed=${mayWrite(app)} disabled=${ending && "It is stopping already"} onClick=${() => ask(true)}>${app ? "Replace" : "Stop"}<//>`}>
+      end=${html`<${Button} allowed=${myRole() !== "viewer"} disabled=${!canEnter(task) && "It is not running"} onClick=${openTerminal}>Terminal<//>
+        <${Button} allowed=${mayWrite(app)} disabled=${ending && "It is stopping already"} onClick=${() => ask(true)}>${app ? "Replace" : "Stop"}<//>`}>
       On <a href=${href("node", node)}>${node}</a> for <${Ago} at=${startedAt ?? stagedAt} plain />${version && `, from the version of ${moment(version)}`}.
       ${task.restarts && ` Its node restarted it ${task.restarts === 1 ? "once" : `${task.restarts} times`} while the masters were away.`}
       ${statusText && ` Its status: ${statusText}.`}${ending && ` Reason for stopping: ${ending}.`}
