@@ -105,6 +105,7 @@ let
     || (headerOf file).images or "false" == "true"
     || (headerOf file).cron or "false" == "true"
     || (headerOf file).mail or "false" == "true"
+    || (headerOf file).exporter or "false" == "true"
     || (headerOf file).systemd or "" == "nixos"
     || lib.hasInfix "run_version(" (builtins.readFile file)
     || lib.hasInfix "install_release(" (builtins.readFile file)

@@ -43,6 +43,9 @@ MAIL_PACKAGES = ("python3-aiosmtpd",)
 # For comparisons with cron.
 CRON_PACKAGES = ("cron",)
 
+# An app for every node.
+EXPORTER_PACKAGES = ("prometheus-node-exporter",)
+
 # Units that are useless on a node of a lab. Edges have their own unit for HAProxy.
 MASKED = [
     "apt-daily.timer", "apt-daily-upgrade.timer", "dpkg-db-backup.timer", "e2scrub_all.timer", "e2scrub_reap.service",

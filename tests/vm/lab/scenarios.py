@@ -16,13 +16,14 @@ images            (optional) `true`: the machines have crun, CNI plugins, a regi
 postgres          (optional) `true`, with `images`: they also have PostgreSQL and Redis, which are not started
 cron              (optional) `true`: the machines have Debian's cron
 mail              (optional) `true`: the machines have aiosmtpd, a mail server, and openssl, from Debian's packages
+exporter          (optional) `true`: the machines have Prometheus' node exporter, from Debian's package
 systemd           (optional) `252` or `257`: the scenario runs only on this version. `each`: it tests the behaviour of systemd
                   itself, and runs on each version. By default it runs once, on any version. `nixos`: it runs only on NixOS-shaped
                   nodes, which have no drover until their `switch_to()`
 nixos             (optional) `true`: where it would run once, that is on NixOS-shaped nodes. Without it they run no scenario with `images`
 long              (optional) `true`: it takes minutes of processor time, and runs only with `--each` (`./check full`) or `--only`
 
-Only the lab supports `bare`, `nix`, `images`, `cron`, `mail` and `systemd=nixos`. Such scenarios are not NixOS VM tests.
+Only the lab supports `bare`, `nix`, `images`, `cron`, `mail`, `exporter` and `systemd=nixos`. Such scenarios are not NixOS VM tests.
 """
 
 import ast
@@ -36,11 +37,11 @@ from pathlib import Path
 
 from .host import LabError
 from .machine import Machine
-from .roots import CRON_PACKAGES, MAIL_PACKAGES, NIXOS, RELEASES
+from .roots import CRON_PACKAGES, EXPORTER_PACKAGES, MAIL_PACKAGES, NIXOS, RELEASES
 
 DIRECTORY = Path(__file__).resolve().parents[1] / "scenarios"
 STORY = Path(__file__).resolve().parents[1] / "story.py"
-KEYS = {"masters": int, "agents": int, "timeout": int, "systemd": str} | dict.fromkeys(["vm", "alone", "bare", "nix", "images", "postgres", "cron", "mail", "nixos", "long"], bool)
+KEYS = {"masters": int, "agents": int, "timeout": int, "systemd": str} | dict.fromkeys(["vm", "alone", "bare", "nix", "images", "postgres", "cron", "mail", "exporter", "nixos", "long"], bool)
 EACH = "each"
 
 
@@ -57,6 +58,7 @@ class Scenario:
     postgres: bool = False
     cron: bool = False
     mail: bool = False
+    exporter: bool = False
     nixos: bool = False
     long: bool = False
     timeout: int = 300
@@ -72,7 +74,7 @@ class Scenario:
         """Whether the flake exports it. `default.nix` has the same rule."""
         text = self.path.read_text()
         needs_lab = any(f"{function}(" in text for function in ("run_version", "install_release", "make_edges")) or "lab-modules" in text
-        return not (self.bare or self.nix or self.images or self.cron or self.mail or self.systemd == NIXOS or needs_lab)
+        return not (self.bare or self.nix or self.images or self.cron or self.mail or self.exporter or self.systemd == NIXOS or needs_lab)
 
     @property
     def roles(self) -> tuple[list[str], list[str]]:
@@ -91,12 +93,12 @@ class Scenario:
     @property
     def shape(self) -> tuple:
         """Scenarios with the same shape can run one after the other on the same machines."""
-        return self.vm, self.masters, self.agents, self.bare, self.nix, self.images, self.postgres, self.cron, self.mail
+        return self.vm, self.masters, self.agents, self.bare, self.nix, self.images, self.postgres, self.cron, self.mail, self.exporter
 
     @property
     def extras(self) -> tuple[bool, bool, bool, tuple[str, ...]]:
         """What its machines have besides the usual packages, as arguments of `roots.node_root`."""
-        return self.nix, self.images, self.postgres, CRON_PACKAGES * self.cron + MAIL_PACKAGES * self.mail
+        return self.nix, self.images, self.postgres, CRON_PACKAGES * self.cron + MAIL_PACKAGES * self.mail + EXPORTER_PACKAGES * self.exporter
 
     @property
     def promise(self) -> str:
