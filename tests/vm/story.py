@@ -974,8 +974,8 @@ MAKE_POSTGRES_IMAGE = """
 cd /root && umoci new --image oci:postgres && umoci unpack --image oci:postgres postgres
 for link in /bin /sbin /lib*; do mkdir -p postgres/rootfs/usr$link && ln -s usr$link postgres/rootfs$link; done
 pg=$(echo /usr/lib/postgresql/*)
-tools=$(type -P sh id chown chmod setpriv sleep)
-programs="$pg/bin/postgres $pg/bin/initdb $pg/bin/pg_isready $pg/bin/psql $pg/lib/plpgsql.so $pg/lib/dict_snowball.so"
+tools=$(type -P sh id chown chmod setpriv sleep mkdir mv)
+programs="$pg/bin/postgres $pg/bin/initdb $pg/bin/pg_isready $pg/bin/psql $pg/bin/pg_dump $pg/bin/pg_restore $pg/lib/plpgsql.so $pg/lib/dict_snowball.so"
 libraries=$(bash "$(type -P ldd)" $tools $programs | grep -o ' /lib[^ ]*\\|\t/lib[^ ]*' | sort -u)
 cp --parents --dereference --recursive $programs $libraries /usr/share/postgresql/*/ postgres/rootfs
 zones=/usr/share/zoneinfo && test -d $zones || zones=/etc/zoneinfo

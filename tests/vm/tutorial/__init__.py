@@ -1,0 +1,1 @@
+"""What the scenario of docs/tutorial.md needs besides the cluster."""

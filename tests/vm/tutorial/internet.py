@@ -1,0 +1,97 @@
+"""One machine plays the internet for the others: Docker Hub, a chat, and the visitors of the shop. The others find it through /etc/hosts
+and trust its certificate, so that neither drover's configuration nor the example differs from a reader's."""
+
+import json
+import shlex
+from pathlib import Path
+from typing import Any
+
+from lab.lab import NETWORK
+from lab.machine import Machine
+
+HUB, CHAT, SHOP = "registry-1.docker.io", "chat.example.org", "shop.example.org"
+# The registry has port 443 of the machine's own address.
+CHAT_ADDRESS = f"{NETWORK}.100"
+
+MAKE_CERTIFICATES = f"""
+cd /root && new="openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc"
+$new -subj /CN=authority -keyout authority.key -out authority.pem
+$new -subj /CN=internet -keyout key.pem -out certificate.pem -CA authority.pem -CAkey authority.key \\
+    -addext basicConstraints=CA:FALSE -addext subjectAltName=DNS:{HUB},DNS:{CHAT}
+"""
+
+# As in the official image, it starts as root, creates a database with the name of the user, and asks only other machines for the password.
+START_POSTGRES = r"""#!/bin/sh -e
+if [ "$(id -u)" = 0 ]; then
+    mkdir -p /var/run/postgresql && chown postgres "$PGDATA" /var/run/postgresql && chmod 700 "$PGDATA"
+    exec setpriv --reuid postgres --regid 999 --clear-groups /start
+fi
+if [ ! -e "$PGDATA/PG_VERSION" ]; then
+    initdb --username="$POSTGRES_USER" --auth=trust --no-locale --wal-segsize=1 --no-sync
+    echo "host all all all scram-sha-256" >> "$PGDATA/pg_hba.conf"
+    printf '%s\n' "alter role $POSTGRES_USER password '$POSTGRES_PASSWORD'" "create database $POSTGRES_USER" | postgres --single postgres
+fi
+exec postgres -h '*' -c shared_buffers=8MB -c jit=off -c max_wal_size=16MB
+"""
+
+MAKE_PYTHON_IMAGE = r"""
+cd /root && umoci new --image oci:python && umoci unpack --image oci:python python
+for link in /bin /sbin /lib*; do mkdir -p python/rootfs/usr$link && ln -s usr$link python/rootfs$link; done
+programs="/usr/bin/python3 /usr/bin/sh /usr/bin/env /usr/bin/cat"
+libraries=$(ldd $programs /usr/lib/python3.*/lib-dynload/_hashlib* | grep -oP '\s\K/lib\S*' | sort -u)
+cp --parents --dereference --recursive --preserve=timestamps $programs $libraries /usr/lib/python3.*/ python/rootfs
+chmod 755 python/rootfs && mkdir python/rootfs/etc && echo root:x:0:0::/:/bin/sh > python/rootfs/etc/passwd
+umoci repack --image oci:python python
+umoci config --image oci:python --config.cmd python3 --config.env PATH=/usr/local/bin:/usr/bin
+"""
+
+
+class Internet:
+    def __init__(self, machine: Machine, nodes: list[Machine], make_postgres_image: str) -> None:
+        """`make_postgres_image`: the script of story.py."""
+        self._machine = machine
+        self._edges = " ".join(node.address for node in nodes)
+        machine.copy_from_host(str(Path(__file__).parent), "/root/programs")
+        machine.succeed(MAKE_CERTIFICATES, f"ip address add {CHAT_ADDRESS}/24 dev host0")
+        authority = machine.succeed("cat /root/authority.pem")
+        hosts = f"{machine.address} {HUB}\n{CHAT_ADDRESS} {CHAT}\n"
+        for each in [machine, *nodes]:
+            append(each, "/etc/ssl/certs/ca-certificates.crt", authority)
+            append(each, "/etc/hosts", hosts)
+            # Nobody plays Debian's mirrors.
+            each.succeed("rm -f /etc/apt/sources.list /etc/apt/sources.list.d/*")
+        machine.succeed(f"touch /root/messages && systemd-run --working-directory=/root python3 programs/chat.py {CHAT_ADDRESS}")
+        self._start_registry(make_postgres_image)
+
+    def _start_registry(self, make_postgres_image: str) -> None:
+        machine = self._machine
+        http = {"addr": f"{machine.address}:443", "tls": {"certificate": "/root/certificate.pem", "key": "/root/key.pem"}}
+        append(machine, "/root/hub.yml", json.dumps({"version": "0.1", "storage": {"filesystem": {"rootdirectory": "/srv"}}, "http": http}))
+        append(machine, "/root/start", START_POSTGRES)
+        machine.succeed("systemd-run docker-registry serve /root/hub.yml", "umoci init --layout /root/oci")
+        machine.succeed(make_postgres_image, MAKE_PYTHON_IMAGE)
+        machine.wait_for_open_port(443, machine.address, timeout=60)
+        for image, tag in [("postgres", "17"), ("python", "3-slim")]:
+            machine.succeed(f"skopeo copy --quiet oci:/root/oci:{image} docker://{HUB}/library/{image}:{tag}")
+
+    def messages(self) -> list[str]:
+        """The texts that the chat has received."""
+        return [message["text"] for message in self._records("messages")]
+
+    def start_visitors(self) -> None:
+        program = f"python3 programs/visitors.py {SHOP} {self._edges}"
+        self._machine.succeed(f"touch /root/visits && systemd-run --unit=visitors --working-directory=/root {program}")
+
+    def stop_visitors(self) -> None:
+        self._machine.succeed("systemctl stop visitors.service")
+
+    def visits(self) -> list[dict[str, Any]]:
+        """All finished requests, as visitors.py records them."""
+        return self._records("visits")
+
+    def _records(self, name: str) -> list[dict[str, Any]]:
+        return [json.loads(line) for line in self._machine.succeed(f"cat /root/{name}").splitlines() if line.endswith("}")]
+
+
+def append(machine: Machine, path: str, text: str) -> None:
+    machine.succeed(f"printf %s {shlex.quote(text)} >> {path}")

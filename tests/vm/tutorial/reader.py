@@ -1,0 +1,63 @@
+"""Reads a page of the manual, and runs its commands as a reader would.
+
+A block `sh` runs on n1, or on the machines that follow that word. A command must exit with 0, unless it ends with `# exits with N`. A block
+`text` is the output of the command before it, in which `…` stands for any text.
+"""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from lab.machine import Machine
+
+# A line, with its here-document if it has one.
+COMMAND = re.compile(r"^.*<<'END'\n(?s:.*?)^END$|^.+$", re.MULTILINE)
+BLOCK = re.compile(r"^```(.*)\n((?s:.*?))^```$", re.MULTILINE)
+TOKEN = re.compile(r"^drover1\.\S+$", re.MULTILINE)
+
+
+@dataclass
+class Step:
+    machines: list[str]
+    command: str
+    shown: str | None = None
+
+    @property
+    def status(self) -> int:
+        stated = re.search(r"# exits with (\d+)$", self.command)
+        return int(stated[1]) if stated else 0
+
+
+def sections(page: str) -> Iterator[tuple[str, list[Step]]]:
+    """Each heading with its steps."""
+    introduction, *rest = page.split("\n## ")
+    assert "```" not in introduction, "a block that nothing runs"
+    for section in rest:
+        steps: list[Step] = []
+        for words, text in BLOCK.findall(section):
+            kind, *machines = words.split()
+            if kind == "sh":
+                steps += [Step(machines or ["n1"], command) for command in COMMAND.findall(text)]
+            else:
+                assert kind == "text" and steps and steps[-1].shown is None, f"a block that nothing runs: {text}"
+                steps[-1].shown = text
+        yield section.partition("\n")[0], steps
+
+
+class Reader:
+    def __init__(self, machines: list[Machine]) -> None:
+        self._machines = {machine.name: machine for machine in machines}
+        # The last join token that a command has printed.
+        self._token = ""
+
+    def follow(self, step: Step) -> bool:
+        for name in step.machines:
+            command = step.command.replace("drover1.…", self._token)
+            status, output = self._machines[name].execute(f"cd; {{\n{command}\n}} 2>&1")
+            self._machines[name].log(output)
+            assert status == step.status, f"{command}\nexited with {status}:\n{output}"
+            if step.shown is not None:
+                pattern = ".*".join(re.escape(part.strip()) for part in step.shown.split("…"))
+                assert re.fullmatch(pattern, output.strip(), re.DOTALL), f"{command}\nprinted:\n{output}\nand not:\n{step.shown}"
+            self._token = (TOKEN.findall(output) or [self._token])[-1]
+        return True
