@@ -236,6 +236,7 @@ pub fn run(
             abilities: Ability::names_of_this_release(),
             network: network.report(),
         };
+        info.abilities.retain(|name| config.allows_exec || name != Ability::Exec.as_str());
         info.abilities.extend(config.upgrade.abilities());
         // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
         let span = info_span!("agent", agent_id = %info.id);

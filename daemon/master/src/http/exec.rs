@@ -239,8 +239,11 @@ fn node_of(state: &ClusterState, id: &TaskId) -> Result<(AgentId, String), Probl
     if task.visible_state() != TaskState::Running && task.visible_state() != TaskState::Killing {
         return Err(ProblemResponse::conflict(format!("task {id} is not running")).remedy(format!("drover why {id}")));
     }
-    if !state.agents.get(&task.agent).is_some_and(|agent| agent.info.can(Ability::Exec)) {
-        return Err(ProblemResponse::conflict(format!("node {} does not support {}", task.host, Ability::Exec)));
+    let can = |ability| state.agents.get(&task.agent).is_some_and(|agent| agent.info.can(ability));
+    if !can(Ability::Exec) {
+        // Both came with the same release, and no configuration turns off restarts.
+        let why = if can(Ability::Restarts) { "it has `exec = false` in [agent]" } else { "its drover is too old" };
+        return Err(ProblemResponse::conflict(format!("node {} does not allow exec, cp and forward: {why}", task.host)));
     }
     Ok((task.agent.clone(), task.host.clone()))
 }
