@@ -362,6 +362,23 @@ let
             '';
           };
 
+          beforeDeploy = {
+            cmd = mkMember types.nonEmptyStr {
+              example = "shop migrate";
+              description = ''
+                Shell command that runs once for each new version, before any instance is replaced. If it fails, so does the switch. It
+                has the app's {option}`environment` and {option}`path`.
+              '';
+            };
+            args = mkMember (types.nonEmptyListOf types.str) {
+              description = "In place of {option}`cmd`: a program with its arguments, or the arguments of the image's entry point.";
+            };
+            timeout = mkMember types.nonEmptyStr {
+              example = "10min";
+              description = "The command fails if it runs longer. If `null`, it has an hour.";
+            };
+          };
+
           rollout = {
             deadline = mkMember types.nonEmptyStr {
               example = "5min";

@@ -93,6 +93,7 @@ let
     // {
       instances = null;
       everyNode = null;
+      beforeDeploy = { };
       rollout = { };
       ports = null;
       routes = [ ];
@@ -271,6 +272,7 @@ let
       cmd = if isList app.command then null else app.command;
       args = if isList app.command then app.command else null;
       inherit (app) instances everyNode labels user;
+      beforeDeploy = withoutNull app.beforeDeploy;
       rollout = withoutNull app.rollout;
       env = environmentOf app;
       routes = map withoutNull app.routes;

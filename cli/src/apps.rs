@@ -2,6 +2,7 @@
 
 mod rebalance;
 mod rollout;
+mod run;
 mod view;
 
 use crate::apply::{ApplyOptions, Request, apply_documents};
@@ -88,6 +89,12 @@ Examples:
         #[command(flatten)]
         wait: WaitArgs,
     },
+    /// Run a command once, in a fresh task with the definition of an app; exits with its code
+    #[command(after_help = "\
+Examples:
+  drover apps run /shop/web -- shop reindex
+  drover apps run /shop/web --no-block -- sleep 1h")]
+    Run(run::RunArgs),
     /// Accept the canaries of an app, and replace its other instances
     #[command(after_help = "\
 Examples:
@@ -208,6 +215,7 @@ pub(crate) async fn run(context: &CommandContext, command: AppsCommand) -> Resul
             change(context, request, vec![id], false, &wait).await
         }
         AppsCommand::Promote { app, wait } => rollout::proceed(context, &app, RolloutAction::Promote, &wait).await,
+        AppsCommand::Run(args) => run::run(context, args).await,
         AppsCommand::Pause { app } => rollout::pause(context, &app).await,
         AppsCommand::Resume { app, wait } => rollout::proceed(context, &app, RolloutAction::Resume, &wait).await,
         AppsCommand::Rebalance(args) => rebalance::run(context, args).await,
@@ -462,6 +470,16 @@ async fn rollback(
     wait: &WaitArgs,
 ) -> Result<Exit, Failure> {
     let id = names::exact_app(&context.client, name).await?;
+    // The version before the current one is the one that has failed.
+    if wanted.is_none()
+        && let Some(app) = context.client.find(wait::app_target(&id)).await?
+        && let Some((status, _)) =
+            wait::AppProgress::from_app(&app.json["app"]).rollout.filter(|(it, _)| it.state == "rolled-back")
+    {
+        context.screen.notice(&format!("{id} has been rolled back already: {}", status.summary));
+        context.screen.hint(&format!("to go back further, name a version from: drover apps history {id}"));
+        return finish(context, Watch::open(context, wait).await, Change { apps: vec![id], ..Change::default() }, wait).await;
+    }
     let listed = versions(context, &id).await?;
     let Some(newest) = listed.first() else {
         return Err(Failure::new(Exit::NotFound, format!("there are no versions of {id}")));

@@ -57,7 +57,7 @@ pub(crate) const TABLE: &str =
 124  timeout, or a rollout waits for `apps promote` or `apps resume`; the change continues in the cluster
 130  interrupted by ^C; the change continues in the cluster
 
-`jobs run --wait` and `logs -f` of a task or a run exit with the code of its process (128 + N for signal N).
+`apps run`, `jobs run --wait`, and `logs -f` of a task or a run exit with the code of its process (128 + N for signal N).
 `exec` exits with the code of its command, and with 255 if drover fails.";
 
 impl Exit {

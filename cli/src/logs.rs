@@ -58,6 +58,9 @@ pub(crate) struct LogsArgs {
     /// Show complete task ids
     #[arg(long)]
     full: bool,
+    /// Whether the caller reports how the task has terminated.
+    #[arg(skip)]
+    is_output_only: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -141,6 +144,23 @@ pub(crate) async fn run(context: &CommandContext, args: LogsArgs) -> Result<Exit
         // Without a message: nothing continues in the background.
         _ = interrupt => Ok(Exit::Detached),
     }
+}
+
+/// Prints the whole output of a task, until it has terminated.
+pub(crate) async fn follow_output(context: &CommandContext, task: &str) -> Result<(), Failure> {
+    let targets = vec![task.to_owned()];
+    let args = LogsArgs {
+        targets,
+        follow: true,
+        lines: None,
+        since: None,
+        priority: None,
+        raw: true,
+        full: false,
+        is_output_only: true,
+    };
+    let tail = LogTail { context, args: &args, selection: vec![("task", task.to_owned())], is_finite: true, unknown: None };
+    tail.run(None, Lines::All).await.map(drop)
 }
 
 /// The newest log lines of an app, job, run, task or node, for the output of other commands. After a short timeout, it returns the lines
@@ -229,7 +249,8 @@ impl LogTail<'_> {
             }
             self.context.screen.notice(&self.note(&format!("-- {} does not exist any more --", self.args.targets[0])));
         }
-        let is_result_unknown = self.args.follow && self.is_finite && progress.terminated.len() < self.selection.len();
+        let is_result_unknown =
+            !self.args.is_output_only && self.args.follow && self.is_finite && progress.terminated.len() < self.selection.len();
         match progress.exit {
             Some(exit) if exit != Exit::Ok || !is_result_unknown => Ok(exit),
             _ if progress.missing.is_empty() && is_result_unknown => {
@@ -331,7 +352,9 @@ impl LogTail<'_> {
                     progress.out.push('\n');
                 }
                 self.flush(progress)?;
-                screen.notice(&self.note(&describe_task(&ended.task, ended.state, ended.exit, &ended.message)));
+                if !self.args.is_output_only {
+                    screen.notice(&self.note(&describe_task(&ended.task, ended.state, ended.exit, &ended.message)));
+                }
                 let code = exit_of(ended.state, ended.exit);
                 // The first failure counts. Without `-f` the exit code is not that of the process.
                 if self.args.follow && matches!(progress.exit, None | Some(Exit::Ok)) {

@@ -22,6 +22,8 @@ const EXTRA_FAILURES: u64 = 2;
 const FAILURES_LISTED: usize = 3;
 /// Log lines shown of an app that keeps failing.
 const LOG_LINES: u64 = 5;
+/// Log lines shown of the task that has failed a rollout.
+const FAILED_LOG_LINES: u64 = 40;
 /// Interval between two reads without events.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// After this time without progress, the reason is requested and printed.
@@ -368,6 +370,15 @@ impl<'a> WaitState<'a> {
     fn handle_event(&mut self, event: &Event) {
         match event.kind {
             EventType::DeploymentFailed if event.deployment == self.change.deployment => self.cancelled = true,
+            EventType::TaskChanged if event.one_off.is_some() => {
+                if let (Some("before-deploy"), Some(state @ ("running" | "finished"))) =
+                    (event.one_off.as_deref(), event.state.as_deref())
+                {
+                    let (app, node) = (event.app.as_deref().unwrap_or("?"), event.node.as_deref().unwrap_or("?"));
+                    self.context.screen.notice(&format!("beforeDeploy of {app}  {node}  {state}  {}", self.elapsed()));
+                    self.last_progress = Instant::now();
+                }
+            }
             // For an app an exit with status 0 is a failure, too. Tasks that drover stopped are "killed".
             EventType::TaskChanged if matches!(event.state.as_deref(), Some("failed" | "error" | "finished")) => {
                 if let (Some(app), Some(id)) = (event.app.clone(), event.task.clone()) {
@@ -413,8 +424,9 @@ impl<'a> WaitState<'a> {
         let removed: Vec<Option<AppProgress>> = self.change.removed.iter().filter_map(|app| apps.remove(app)).collect();
         let have_jobs_stopped = self.have_jobs_stopped().await?;
         self.has_printed_failure = false;
-        self.print_progress(&apps);
+        // After a rollback the old instances would be printed as progress.
         self.check_rollouts(&apps).await?;
+        self.print_progress(&apps);
         if !is_in_progress && removed.iter().any(Option::is_some) {
             return Err(self.superseded());
         }
@@ -450,7 +462,7 @@ impl<'a> WaitState<'a> {
         self.has_running_time = false;
         for (app, progress) in apps {
             let Some((status, version)) = progress.as_ref().and_then(|progress| progress.rollout.as_ref()) else { continue };
-            self.has_running_time |= status.due_at.is_some();
+            self.has_running_time |= status.due_at.is_some() || status.state == "before-deploy";
             if status.state == "failed" || self.change.version.as_ref().is_some_and(|own| version >= own) {
                 failed.push((app, status));
             } else if let Some(command) = &status.continue_with {
@@ -464,7 +476,7 @@ impl<'a> WaitState<'a> {
             return waiting.filter(|_| !self.has_running_time).map_or(Ok(()), Err);
         };
         if let Some(task) = &status.failed_task {
-            for line in logs::newest(self.context, "task", task, LOG_LINES, self.context.screen.err).await {
+            for line in logs::newest(self.context, "task", task, FAILED_LOG_LINES, self.context.screen.err).await {
                 self.context.screen.notice(&format!("  {}", line.trim_end()));
             }
         }

@@ -209,7 +209,11 @@ const CAUSES_MAX: usize = 3;
 pub(super) fn warnings_and_rollout(detail: &AppDetail, style: Style, now: Timestamp) -> String {
     let rollout = detail.rollout.as_ref().map(|rollout| rollout_page(rollout, style, now)).unwrap_or_default();
     let status = detail.rollout_status.as_ref().map(|status| format!("Rollout: {}\n", status.summary)).unwrap_or_default();
-    let shown = warning::render(&detail.warnings, style, now) + &status + &rollout;
+    let one_offs = detail.one_offs.iter().map(|one| {
+        let state = one.state.map_or("queued".to_owned(), |state| crate::termination::describe(state, one.exit));
+        format!("One-off: {}  {}  {state}\n", one.task, one.kind)
+    });
+    let shown = warning::render(&detail.warnings, style, now) + &one_offs.collect::<String>() + &status + &rollout;
     let causes = detail.tasks.iter().filter_map(|task| Some((task, task.health_cause.as_ref()?)));
     let lines = causes.filter(|(_, cause)| !shown.contains(*cause)).take(CAUSES_MAX).map(|(task, cause)| {
         format!("  {} on {} fails a check: {}\n", short_task(&task.id), task.node, text::hanging(cause, 4))

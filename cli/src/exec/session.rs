@@ -46,7 +46,8 @@ pub(super) async fn running_task(client: &Client, name: &str) -> Result<String, 
     let search = name.split(['@', '/']).next().unwrap_or_default();
     let all = client.read(if name.starts_with('/') { target.with("app", &app) } else { target.with("search", search) }).await?;
     let named = all.tasks.iter().filter(|task| {
-        task.app.as_ref() == Some(&app) || [&task.job, &task.run].iter().any(|other| other.as_deref() == Some(name))
+        (task.app.as_ref() == Some(&app) && task.one_off.is_none())
+            || [&task.job, &task.run].iter().any(|other| other.as_deref() == Some(name))
     });
     let named: Vec<_> = named.filter(|task| task.state == TaskState::Running).collect();
     if named.iter().any(|task| task.app.is_some()) && named.iter().any(|task| task.job.is_some()) {

@@ -37,6 +37,7 @@ mod log;
 mod network;
 mod notification;
 mod notifier;
+mod one_offs;
 mod plan;
 mod rebalance;
 mod repair;
@@ -82,6 +83,7 @@ pub use log::{Ended, LogEntry, LogItem, LogPosition, Missing};
 pub use network::{Network, NetworkNode, NetworkPath, NetworkTest};
 pub use notification::{Notification, NotificationItem};
 pub use notifier::{DeliveryAttempt, NotifierDetail, NotifierItem, NotifierTest, Notifiers, WaitingNotice};
+pub use one_offs::{OneOff, OneOffCommand, OneOffQueued, kind_name as one_off_kind};
 pub use plan::{ChangeKind, FieldChange, Plan, PlannedChange, changed_fields};
 pub use rebalance::{InstanceMove, RebalancePlan, RebalanceRequest, RebalancedApp};
 pub use repair::{

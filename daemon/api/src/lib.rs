@@ -27,6 +27,8 @@ mod read;
 mod template;
 mod validation;
 
+pub use template::one_off::read_request as read_one_off;
+
 pub use drover_core::{ordered, store_paths};
 pub use template::volumes::check_name as check_volume_name;
 

@@ -259,6 +259,8 @@ table! {
         ShowApp GET "/drover/v1/apps/{id+}" Read, (id) () => d::AppDetail;
         /// Promotes the canaries of an app, or pauses or resumes its rollout.
         ChangeRollout POST "/drover/v1/rollouts/{id+}" WriteApps, (id) d::RolloutRequest => d::RolloutChanged;
+        /// Queues a one-off task: a command that runs once, with the definition of an app.
+        QueueOneOff POST "/drover/v1/one-offs/{id+}" Exec, (id) d::OneOffCommand => d::OneOffQueued;
         /// Moves instances to other nodes, so that their apps are spread better.
         Rebalance POST "/drover/v1/rebalance" WriteApps, () d::RebalanceRequest => d::RebalancePlan { is_body_optional: true };
         /// The tasks that run or may still run.

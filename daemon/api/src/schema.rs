@@ -46,6 +46,11 @@ pub fn app() -> Value {
         ("promote", duration(), "Canaries are promoted when they have been up for this time. Default: by drover apps promote."),
         ("rollback", boolean(), "Whether a failed rollout restores the last healthy version."),
     ]);
+    let before_deploy = object([
+        ("cmd", text(), "A command line for /bin/sh -c."),
+        ("args", list(word()), "In place of cmd: a program with its arguments, or the arguments of the image's entry point."),
+        ("timeout", duration(), "It fails if it runs longer. Default: 1h."),
+    ]);
     let upgrade = object([
         ("minimumHealthCapacity", share(), "The share of instances that must stay up. Default: 1."),
         ("maximumOverCapacity", share(), "The share of additional instances. Default: 1."),
@@ -81,6 +86,7 @@ pub fn app() -> Value {
         ("backoffFactor", json!({ "type": "number", "minimum": 1 }), "How the delay grows with each failure. Default: 1.15."),
         ("maxLaunchDelaySeconds", duration(), "The longest delay after failures. Default: 5 min."),
         ("killSelection", words("YOUNGEST_FIRST OLDEST_FIRST"), "Which instances are stopped first. Default: YOUNGEST_FIRST."),
+        ("beforeDeploy", before_deploy, "A command that runs once for each new version, before any instance is replaced."),
         ("rollout", rollout, "Canaries, and when a change has failed."),
         ("upgradeStrategy", upgrade, "How many instances run during a change of version."),
         ("unreachableStrategy", json!({ "anyOf": [words("disabled"), unreachable] }), "What happens to instances on an unreachable node."),

@@ -7,6 +7,7 @@ mod constraints;
 pub(crate) mod downloads;
 pub(crate) mod files;
 pub(crate) mod network;
+pub(crate) mod one_off;
 pub(crate) mod options;
 mod program;
 pub(crate) mod resources;

@@ -29,7 +29,7 @@ bodies! {
     Status Apps AppDetail Nodes Tasks TaskDetail UsageHistory Stopped Jobs JobDetail RunRequest RunStarted ApplyRequest Applied Plan
     DefinedFiles ServiceList ServiceLine EdgeList TargetGroup Timeline JobGraph Upcoming Masters HeldState NodeRemoval RaiseRequest Why
     DrainRequest DrainPreview Images PullRequest ImageOperation Network NetworkTest Certificates
-    Volumes VolumeDetail MoveRequest RebalanceRequest RebalancePlan RolloutRequest RolloutChanged
+    Volumes VolumeDetail MoveRequest RebalanceRequest RebalancePlan RolloutRequest RolloutChanged OneOffCommand OneOffQueued
     UpgradeRequest UpgradeCancellation UpgradeStatus
     RerunRequest SkipRequest BackfillRequest RepairPlan SkipResult RepairCancelled
     JobHistory RecordedChanges

@@ -38,6 +38,8 @@ pub enum Ability {
     Files,
     /// It opens streams into tasks, or replies that its configuration forbids them.
     Exec,
+    /// It runs the `beforeDeploy` of apps.
+    OneOffs,
     /// It connects tasks to the [cluster network](crate::network).
     ClusterNetwork,
 }
@@ -65,7 +67,7 @@ macro_rules! named {
     };
 }
 
-named!(Init "init", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", Downloads "downloads", Secrets "secrets", Exec "exec", Files "files");
+named!(Init "init", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Files "files");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -105,6 +107,7 @@ impl fmt::Display for Ability {
             Self::Downloads => ("downloads", "them"),
             Self::Secrets => ("secrets", "them"),
             Self::Exec => ("exec, cp and forward", "them"),
+            Self::OneOffs => ("beforeDeploy", "it"),
             Self::Files => ("files", "them"),
             Self::ContainerOptions => ("container", "networks, volumes and parameters"),
             Self::Init => ("container", "the parameter init"),

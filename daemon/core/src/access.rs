@@ -290,7 +290,19 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
             }
             objects
         }
-        Command::ChangeRollout { app, .. } | Command::ResetFailures { app, .. } | Command::MoveInstances { app, .. } => {
+        // It can do whatever a shell in an instance can.
+        Command::QueueOneOff { app, .. } => {
+            let mut objects = vec![Object::App(app), Object::Exec];
+            if let Some(now) = state.apps.get(app).map(|record| &record.app) {
+                objects.extend(secrets(&now.options).chain([Object::Role(&now.role)]));
+                objects.extend(now.options.volumes.iter().any(|volume| !volume.is_own()).then_some(Object::Neighbours(app)));
+            }
+            objects
+        }
+        Command::CancelOneOff { app, .. }
+        | Command::ChangeRollout { app, .. }
+        | Command::ResetFailures { app, .. }
+        | Command::MoveInstances { app, .. } => {
             vec![Object::App(app)]
         }
         // The command has no effect if the task no longer exists, because task ids are never reused.

@@ -6,6 +6,7 @@ use crate::health::{AddressKind, Checks, Endpoint, PortRef};
 use crate::ids::{AppId, Role};
 use crate::image::Container;
 use crate::notifier::Notify;
+use crate::one_off::OneOffCommand;
 use crate::resources::Scalars;
 use crate::rollout::RolloutPolicy;
 use crate::route::Route;
@@ -199,6 +200,9 @@ pub struct App {
     /// Canaries, and when the rollout of a change has failed.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub rollout: RolloutPolicy,
+    /// What runs once for each new version, before its instances start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before_deploy: Option<Box<OneOffCommand>>,
     /// What happens to instances on an unreachable agent.
     pub unreachable: UnreachableStrategy,
     /// The roles whose resources it may use; empty: all that are offered to its role.
@@ -253,6 +257,7 @@ impl App {
             kill_selection: KillSelection::YoungestFirst,
             upgrade: UpgradeStrategy { min_health_milli: 1000, max_over_milli: 1000 },
             rollout: RolloutPolicy::default(),
+            before_deploy: None,
             unreachable: UnreachableStrategy::After { inactive: Millis(0), expunge: Millis(0) },
             accepted_roles: BTreeSet::new(),
             role: Role::any(),
@@ -271,6 +276,12 @@ impl App {
     /// The role to which the resources of its tasks are charged; `apps` if it has the role `*`.
     pub fn charged_role(&self) -> Role {
         if self.role.is_any() { Role::apps() } else { self.role.clone() }
+    }
+
+    /// Whether one of its dependencies is the app with this path, or a group of it.
+    pub fn depends_on(&self, path: &str) -> bool {
+        let mut rests = self.dependencies.iter().filter_map(|dependency| path.strip_prefix(dependency.trim_end_matches('/')));
+        rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
     /// The network of its container; the default if it has none, or is on the [cluster network](TaskOptions::network).
@@ -343,6 +354,7 @@ impl App {
         copy.kill_selection = self.kill_selection;
         copy.upgrade = self.upgrade;
         copy.rollout = self.rollout;
+        copy.before_deploy.clone_from(&self.before_deploy);
         copy.unreachable = self.unreachable;
         copy.dependencies.clone_from(&self.dependencies);
         copy.notify.clone_from(&self.notify);

@@ -206,8 +206,11 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
                         Some(current) => app.notify.clone_from(&current.notify),
                         None => app.notify.notifiers.retain(|name| state.notifiers.contains_key(name)),
                     }
-                    let has_canaries = current.into_iter().chain([&*app]).any(|app| !crate::is_default(&app.rollout));
-                    rolled_back.extend((has_canaries || !app.notify.notifiers.is_empty()).then(|| id.clone()));
+                    let is_staged = |app: &App| !crate::is_default(&app.rollout) || app.before_deploy.is_some();
+                    rolled_back.extend(
+                        (current.into_iter().chain([&*app]).any(is_staged) || !app.notify.notifiers.is_empty())
+                            .then(|| id.clone()),
+                    );
                 }
                 bad_secrets.extend(state.fill_in_secrets(&mut app.options).into_iter().map(|error| (id.clone(), error)));
                 if app.every_node {

@@ -5,7 +5,7 @@ use crate::app::App;
 use crate::deployment::Deployment;
 use crate::exec::ExecUse;
 use crate::health::Health;
-use crate::ids::{AgentId, AppId, FrameworkId, JobName, NotifierName, OwnerName, SecretName};
+use crate::ids::{AgentId, AppId, FrameworkId, JobName, NotifierName, OwnerName, SecretName, TaskId};
 use crate::job::{Run, Skipped};
 use crate::json::json_bytes;
 use crate::task::{Program, Task};
@@ -86,6 +86,15 @@ pub enum EventKind {
         state: String,
         /// Details as text.
         message: String,
+    },
+    /// A client has requested a one-off task.
+    OneOffQueued {
+        /// The app.
+        app: AppId,
+        /// The id that the task gets.
+        task: TaskId,
+        /// Its command.
+        program: crate::task::Program,
     },
     /// A task was launched, its kill was requested, or its state changed.
     TaskChanged(Box<Task>),

@@ -126,6 +126,8 @@ pub enum Feature {
     Restarts,
     /// Rollouts with canaries, deadlines and pauses.
     Rollouts,
+    /// One-off tasks of apps.
+    OneOffs,
     /// The routes of apps.
     Routes,
     /// Apps with one instance on each node.
@@ -155,7 +157,7 @@ impl Feature {
             ContainerOptions | FrameworkImages => 11,
             NodeUpgrades => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
-            Resizes | Restarts | Rollouts => 12,
+            Resizes | Restarts | Rollouts | OneOffs => 12,
             EveryNode | Rebalancing => 12,
             Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets

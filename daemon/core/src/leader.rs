@@ -17,6 +17,7 @@ use crate::job::StopReason;
 use crate::json::json_bytes;
 use crate::liveness::{self, Expunge, contact_deadline};
 use crate::network::NetworkSettings;
+use crate::one_off_steps;
 use crate::outbox;
 use crate::released_ports::{PortRelease, ReleasedPorts};
 use crate::repairs;
@@ -312,12 +313,14 @@ impl Scheduler {
         let informed_at = now.time - ago(leading_since) + self.agent_timeout;
         let clock = rollout_steps::Clock { now: now.time, informed_at, set_at: self.clock_set_at.map(|at| now.time - ago(at)) };
         let rollouts = rollout_steps::decide(state, &changes.apps, clock, new_id);
-        scaling.wakes.extend(rollouts.wakes);
+        let one_offs = one_off_steps::decide(state, &changes.apps, now.time);
+        scaling.commands.extend(one_offs.commands);
+        scaling.wakes.extend(rollouts.wakes.into_iter().chain(one_offs.wakes));
         scaling.wakes.extend(alarms.app_wakes);
         runs.wakes.extend(alarms.job_wakes);
         self.update_timers(&changes, &scaling, &runs);
         self.update_usage(state, &changes);
-        self.enqueue(state, &changes, &scaling, &runs, now.time);
+        self.enqueue(state, &changes, &scaling, &runs, one_offs.due, now.time);
         let launched = self.launch(state, &agents_to_retry, now.time, new_id);
         let replaced = self.kill_replaceable_instances(state, &changes, scaling.outdated, &agents_to_retry, now.time);
         self.drains.set_moves(&changes, scaling.moves);
@@ -568,10 +571,19 @@ impl Scheduler {
     }
 
     /// Puts into the queue what changed apps and jobs want to launch.
-    fn enqueue(&mut self, state: &ClusterState, changes: &Changes, scaling: &Scaling, runs: &RunDecision<'_>, now: Timestamp) {
+    fn enqueue(
+        &mut self,
+        state: &ClusterState,
+        changes: &Changes,
+        scaling: &Scaling,
+        runs: &RunDecision<'_>,
+        one_offs: Vec<(AppId, TaskId)>,
+        now: Timestamp,
+    ) {
         let mut outdated: BTreeSet<LaunchKey> = BTreeSet::new();
         if !self.queue_state.entries.is_empty() {
             outdated.extend(changes.apps.iter().cloned().map(LaunchKey::App));
+            changes.apps.iter().for_each(|app| outdated.extend(self.queue_state.one_offs_of(app).cloned()));
             changes.jobs.iter().for_each(|job| outdated.extend(self.queue_state.runs_of(job).cloned()));
         }
         if !self.due_nodes.is_empty() {
@@ -600,6 +612,12 @@ impl Scheduler {
         }
         for (id, (count, until)) in &scaling.delayed {
             put(LaunchKey::App(id.clone()), entry(*count, None, Some(*until)), None);
+        }
+        for (app, task) in one_offs {
+            let (role, key) = (role_of_app(&state.apps[&app].app), LaunchKey::OneOff(app, task));
+            let position =
+                QueuePosition { is_high_priority: Reverse(false), instances: 0, queued_at: Timestamp(0), key: key.clone() };
+            put(key, entry(1, None, None), Some((role, position)));
         }
         for request in &runs.requests {
             let (job, run) = (request.job, request.run);

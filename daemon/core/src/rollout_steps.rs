@@ -4,10 +4,13 @@
 //! The times of a rollout are replicated, so a new leader continues them. It only concludes that one has passed after the agents
 //! could report to it, and after a step of its clock it lets the whole time pass again.
 
+use crate::app::App;
 use crate::change::{self, Edit};
 use crate::deployment::Deployment;
+use crate::health::{Verdict, replace_output};
 use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
+use crate::one_off::{OneOff, OneOffKind, OneOffState};
 use crate::ordered::Collect;
 use crate::rollout::{Held, Rollout, RolloutFailure, RolloutPhase, RolloutStep};
 use crate::scaling::has_come_up;
@@ -43,6 +46,8 @@ pub(crate) struct Rollouts {
 enum Next {
     Step(RolloutStep),
     Fail(String),
+    /// Its `beforeDeploy` has failed.
+    Unprepared(String, TaskId),
     Wait(Option<Timestamp>),
 }
 
@@ -60,11 +65,17 @@ pub(crate) fn decide(
         match next(state, record, rollout, clock) {
             Next::Step(step) => decided.commands.push(command(record, step, clock.now)),
             Next::Wait(until) => decided.wakes.extend(until.map(|at| (at, app.id.clone()))),
+            // Always restored: no instance has the new definition, and each scaling would otherwise run the command again.
+            Next::Unprepared(reason, task) => {
+                decided.commands.push(fail(state, record, &reason, Some(task), true, DeploymentId::new(new_id()), clock.now));
+            }
             Next::Fail(mut reason) => {
                 let last = record.last_failure.as_ref().filter(|last| last.version >= app.last_config_change_at);
                 let mut starting = state.instances_of_app(&app.id).filter(|it| is_current(app, *it) && !it.has_started());
                 if let Some(last) = last {
                     reason = format!("{reason}; last failure on {}: {}", last.host, last.message);
+                } else if let Some((instance, cause)) = state.instances_of_app(&app.id).find_map(|it| failed_check(app, it)) {
+                    reason = format!("{reason}; the instance on {} fails a check: {cause}", instance.task().host);
                 } else if let Some(instance) = starting.next() {
                     reason = format!("{reason}; the instance on {} has not started", instance.task().host);
                 } else if state.present_instances(record).new < record.held().map_or(app.instances, |held| held.new) {
@@ -142,6 +153,10 @@ pub fn due_at(record: &AppRecord) -> Option<Timestamp> {
 fn running_time(record: &AppRecord, rollout: &Rollout) -> Option<Millis> {
     match rollout.phase {
         _ if is_idle(rollout) => None,
+        // A `beforeDeploy` has its own timeout.
+        _ if record.one_offs.iter().any(|one| one.kind == OneOffKind::BeforeDeploy && one.state == OneOffState::Running) => {
+            None
+        }
         RolloutPhase::Canary | RolloutPhase::Replacing => record.app.rollout.deadline,
         RolloutPhase::CanaryUp => record.app.rollout.promote,
         RolloutPhase::Failed => None,
@@ -156,6 +171,10 @@ fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Cloc
     let (app, policy, now) = (&record.app, record.app.rollout, clock.now);
     if state.deployments_of(&app.id).next().is_none() && has_come_up(state, &app.id, now) {
         return Next::Step(RolloutStep::Finish);
+    }
+    let preparation = record.preparation().filter(|_| rollout.phase != RolloutPhase::Failed);
+    if let Some(OneOff { task, state: OneOffState::Ended { message, .. }, .. }) = preparation {
+        return Next::Unprepared(format!("beforeDeploy has failed: {message}"), task.clone());
     }
     if crate::is_default(&policy) || rollout.phase == RolloutPhase::Failed || is_idle(rollout) {
         return Next::Wait(None);
@@ -185,15 +204,26 @@ fn next(state: &ClusterState, record: &AppRecord, rollout: &Rollout, clock: Cloc
         return Next::Step(RolloutStep::Progress(up.max(rollout.up)));
     }
     // Only old instances are left to terminate, and their kill has its own timeout.
-    if !has_canaries && up >= wanted {
+    if !has_canaries && up >= wanted && preparation.is_none() {
         return Next::Wait(None);
     }
     let due = (rollout.since.max(clock.set_at.unwrap_or_default()) + time).max(clock.informed_at);
     match is_canary_up {
         _ if now < due => Next::Wait(Some(due)),
         true => Next::Step(RolloutStep::Promote),
+        false if let Some(one) = preparation => {
+            Next::Unprepared(format!("beforeDeploy has not started within {} s", time.0.div_ceil(1000)), one.task.clone())
+        }
         false => Next::Fail(format!("no progress for {} s: {up} of {wanted} new instances are up", time.0.div_ceil(1000))),
     }
+}
+
+/// A new instance that fails a check, and the cause. Everybody may read it, so it has no output of the check.
+fn failed_check<'a>(app: &App, instance: Instance<'a>) -> Option<(Instance<'a>, String)> {
+    let health = &instance.task().health;
+    let mut failing = health.checks.iter().chain(health.readiness.as_deref()).filter(|check| check.verdict != Verdict::Healthy);
+    let cause = failing.find_map(|check| check.last_failure_cause.as_deref()).filter(|_| is_current(app, instance))?;
+    Some((instance, replace_output(cause, "").to_string()))
 }
 
 fn count_new(state: &ClusterState, record: &AppRecord, counts: &dyn Fn(Settling, Instance<'_>) -> bool) -> u32 {
@@ -205,7 +235,7 @@ fn count_new(state: &ClusterState, record: &AppRecord, counts: &dyn Fn(Settling,
 /// The instances that stay after a failure: the old ones that are left, and new ones for those that have been replaced.
 fn kept(state: &ClusterState, record: &AppRecord, now: Timestamp) -> Held {
     match record.rollout.as_deref() {
-        Some(rollout) if rollout.phase.has_canaries() || rollout.waits => rollout.kept,
+        Some(rollout) if rollout.phase.has_canaries() || rollout.waits || record.preparation().is_some() => rollout.kept,
         // There is no better version to keep, so it continues.
         Some(rollout) if rollout.is_rollback => Held { new: record.app.instances, old: 0 },
         _ => {
@@ -239,10 +269,7 @@ fn dependents<'a>(state: &'a ClusterState, deployment: &Deployment, app: &AppId)
     let mut found: BTreeSet<&str> = BTreeSet::new();
     let mut unvisited = vec![app.as_str()];
     while let Some(path) = unvisited.pop().filter(|_| !waiting.is_empty()) {
-        let names_it = |dependency: &String| {
-            path.strip_prefix(dependency.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-        };
-        let direct = state.apps.values().filter(|record| record.app.dependencies.iter().any(names_it));
+        let direct = state.apps.values().filter(|record| record.app.depends_on(path));
         unvisited.extend(direct.map(|record| record.app.id.as_str()).filter(|id| found.insert(id)));
     }
     let stopped = waiting.into_iter().filter(|id| *id != app && found.contains(id.as_str()));

@@ -113,7 +113,7 @@ pub fn check_with_user(properties: &BTreeMap<String, String>, user: Option<&str>
 }
 
 /// Properties that enable notifications of a task to systemd (sd_notify(3)).
-const NOTIFYING: &[&str] = &["NotifyAccess", "Type", "WatchdogSec"];
+pub(crate) const NOTIFYING: &[&str] = &["NotifyAccess", "Type", "WatchdogSec"];
 
 /// Like [`check_with_user`], for a job.
 pub fn check_of_job(properties: &BTreeMap<String, String>, user: Option<&str>) -> Vec<PropertyError> {

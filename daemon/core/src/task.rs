@@ -255,7 +255,7 @@ impl Usage {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Workload {
-    /// An instance of an app.
+    /// An instance of an app, or one of its [one-off tasks](crate::one_off).
     App {
         /// The app.
         app: AppId,
@@ -422,6 +422,14 @@ impl TaskSpec {
         }
     }
 
+    /// The app of which it is an instance. A [one-off task](crate::one_off) is none.
+    pub fn instance_of(&self) -> Option<&AppId> {
+        match &self.workload {
+            Workload::App { app, .. } if self.options.one_off.is_none() => Some(app),
+            _ => None,
+        }
+    }
+
     /// Its address on the cluster network, if it is on that.
     pub fn cluster_address(&self) -> Option<Ipv4Addr> {
         self.options.network.as_ref()?.address
@@ -565,7 +573,7 @@ impl Task {
     /// The version of its app that it is an instance of; `None` for other tasks.
     pub fn app_version(&self) -> Option<Timestamp> {
         match &self.spec.workload {
-            Workload::App { version, .. } => Some(self.moved_to_version.unwrap_or(*version)),
+            Workload::App { version, .. } => self.spec.instance_of().map(|_| self.moved_to_version.unwrap_or(*version)),
             Workload::Run { .. } | Workload::Framework { .. } => None,
         }
     }

@@ -3,7 +3,7 @@
 use crate::agent::Agent;
 use crate::container::Network;
 use crate::network::Holder;
-use crate::task::{TaskSpec, Workload};
+use crate::task::TaskSpec;
 
 /// The variable with the task's address, as in Mesos.
 const ADDRESS_VARIABLE: &str = "MESOS_CONTAINER_IP";
@@ -30,9 +30,6 @@ impl TaskSpec {
 
     /// The instance whose next task on the same node gets the same address.
     pub(crate) fn address_holder(&self) -> Option<Holder> {
-        match &self.workload {
-            Workload::App { app, .. } => Some((app.clone(), self.instance_number())),
-            Workload::Run { .. } | Workload::Framework { .. } => None,
-        }
+        self.instance_of().map(|app| (app.clone(), self.instance_number()))
     }
 }

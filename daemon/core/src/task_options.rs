@@ -7,6 +7,7 @@ use crate::feature::Feature;
 use crate::file::{FileContent, TaskFile};
 use crate::ids::{ContentHash, GroupId};
 use crate::network::ClusterNetwork;
+use crate::one_off::OneOffKind;
 use crate::resource_limits::ResourceLimits;
 use crate::secret::SecretRef;
 use crate::volume::VolumeRequest;
@@ -50,6 +51,9 @@ pub struct TaskOptions {
     /// Whether it is in its node's network and gets the cluster's resolver. The leader sets it at the launch; a definition never has it.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub has_cluster_names: bool,
+    /// Set if it is a [one-off task](crate::one_off) of its app. The leader sets it at the launch; a definition never has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub one_off: Option<OneOffKind>,
 }
 
 impl TaskOptions {
@@ -67,6 +71,7 @@ impl TaskOptions {
             downloads,
             network,
             has_cluster_names,
+            one_off,
         } = self;
         let fields = [
             (group.is_some(), Feature::JobGroups, Ability::JobGroups),
@@ -77,6 +82,8 @@ impl TaskOptions {
             (!files.is_empty(), Feature::Files, Ability::Files),
             (!downloads.is_empty(), Feature::Downloads, Ability::Downloads),
             (network.is_some() || *has_cluster_names, Feature::ClusterNetwork, Ability::ClusterNetwork),
+            (*one_off == Some(OneOffKind::BeforeDeploy), Feature::OneOffs, Ability::OneOffs),
+            (*one_off == Some(OneOffKind::Requested), Feature::OneOffs, Ability::Exec),
         ];
         fields.into_iter().filter(|(is_set, ..)| *is_set).map(|(_, feature, ability)| (feature, ability))
     }

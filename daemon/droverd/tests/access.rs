@@ -150,6 +150,7 @@ const MATRIX: &[(&str, &str)] = &[
     ("GET /drover/v1/apps/**", "vdra"),
     ("POST /drover/v1/rebalance", " dra"),
     ("POST /drover/v1/rollouts/**", " dra"),
+    ("POST /drover/v1/one-offs/**", "   a"),
     ("GET /drover/v1/nodes", "vdra"),
     ("GET /drover/v1/tasks", "vdra"),
     ("GET /drover/v1/tasks/*", "vdra"),

@@ -68,9 +68,11 @@ impl CommandLog {
             Command::AdvanceDeployment { id, .. } | Command::CancelDeployment { id, .. } => {
                 log.deployment_id = Some(id.to_string());
             }
-            Command::ChangeRollout { app, .. } | Command::ResetFailures { app, .. } | Command::MoveInstances { app, .. } => {
-                log.app_id = Some(app.to_string())
-            }
+            Command::QueueOneOff { app, .. }
+            | Command::CancelOneOff { app, .. }
+            | Command::ChangeRollout { app, .. }
+            | Command::ResetFailures { app, .. }
+            | Command::MoveInstances { app, .. } => log.app_id = Some(app.to_string()),
             Command::PutJob { job, .. } => log.job_id = Some(job.name.to_string()),
             Command::SetOwners { apps, jobs, .. } => {
                 if let (Some(app), 1, 0) = (apps.keys().next(), apps.len(), jobs.len()) {
@@ -260,6 +262,8 @@ fn describe(command: &Command) -> String {
         Command::PutPrincipal { name, principal, .. } => format!("{name} gets a token with the access {}", principal.grant),
         Command::RemovePrincipal { name, .. } => format!("the token of {name} is revoked"),
         Command::PutSecret { secret, .. } => format!("secret {} is set: version {}", secret.name, secret.version),
+        Command::QueueOneOff { task, .. } => format!("the one-off task {task} is queued"),
+        Command::CancelOneOff { task, why, .. } => format!("the one-off task {task} is cancelled: {why}"),
         Command::RecordExec { task, .. } => format!("a stream into task {task} is opened"),
         Command::RemoveSecret { name, .. } => format!("secret {name} is deleted"),
         Command::ChangeNotifier { name, to, .. } => {

@@ -180,6 +180,8 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::PutPrincipal { .. } => "put-principal",
         Command::RemovePrincipal { .. } => "remove-principal",
         Command::PutSecret { .. } => "put-secret",
+        Command::QueueOneOff { .. } => "queue-one-off",
+        Command::CancelOneOff { .. } => "cancel-one-off",
         Command::RecordExec { .. } => "record-exec",
         Command::RemoveSecret { .. } => "remove-secret",
         Command::ChangeNotifier { .. } => "change-notifier",

@@ -1,6 +1,6 @@
 //! Apps in lists, and the progress of their deployments. Their definitions have Marathon's format (`GET /v2/apps/{id}`).
 
-use super::{ApiVersion, ListCounts, ResourceLimits, RolloutStatus, Task, Time, Use, Warning, is_zero};
+use super::{ApiVersion, ListCounts, OneOff, ResourceLimits, RolloutStatus, Task, Time, Use, Warning, is_zero};
 use serde::{Deserialize, Serialize};
 
 /// Response of `GET /apps`.
@@ -131,6 +131,9 @@ pub struct AppDetail {
     /// The state of its rollout, if that has a policy, is paused or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout_status: Option<RolloutStatus>,
+    /// Its one-off tasks that have not ended and the last that have, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub one_offs: Vec<OneOff>,
     /// At most 100 instances, those with problems first. `GET /tasks?app=` has all of them.
     pub tasks: Vec<Task>,
 }

@@ -52,6 +52,9 @@ pub struct Event {
     /// Task id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub task: Option<String>,
+    /// `before-deploy` or `requested`, if that is a one-off task.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub one_off: Option<String>,
     /// Host name of the node, or name of the master.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
@@ -191,6 +194,7 @@ impl Event {
             notifier: None,
             framework: None,
             task: None,
+            one_off: None,
             node: None,
             state: None,
             message: String::new(),
@@ -317,6 +321,14 @@ impl Event {
                 };
                 (view.state, view.command) = (Some(state.to_owned()), command.cloned());
             }
+            EventKind::OneOffQueued { app, task, program } => {
+                (view.kind, view.state) = (EventType::ExecOpened, Some("run".to_owned()));
+                (view.app, view.task) = (Some(app.to_string()), Some(task.to_string()));
+                view.command = Some(drover_core::exec::shortened(&match program {
+                    task::Program::Shell(line) => line.clone(),
+                    task::Program::Argv(words) => words.join(" "),
+                }));
+            }
             EventKind::SecretChanged { name, version } => {
                 view.kind = EventType::SecretChanged;
                 view.secret = Some(name.to_string());
@@ -381,6 +393,7 @@ impl Event {
     fn set_task(&mut self, kind: EventType, task: &task::Task) {
         self.kind = kind;
         self.task = Some(task.id.to_string());
+        self.one_off = task.spec.options.one_off.map(super::one_offs::kind_name);
         self.node = Some(task.host.clone());
         match &task.spec.workload {
             task::Workload::App { app, .. } => self.app = Some(app.to_string()),

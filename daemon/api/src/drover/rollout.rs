@@ -1,6 +1,7 @@
 //! The state of an app's rollout, and the requests that promote, pause and resume it.
 
 use super::{ApiVersion, Time};
+use drover_core::one_off::OneOffState;
 use drover_core::rollout::RolloutPhase;
 use drover_core::rollout_steps::due_at;
 use drover_core::state::AppRecord;
@@ -42,12 +43,12 @@ pub struct RolloutChanged {
     pub deployment: Option<String>,
 }
 
-/// A rollout that has a policy, is paused, or has failed.
+/// A rollout that has a policy, waits for `beforeDeploy`, is paused, or has failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct RolloutStatus {
-    /// `replacing`, `canary` (not all are up), `canary-up`, `paused`, `failed` or `rolled-back`.
+    /// `before-deploy-queued`, `before-deploy` (it runs), `replacing`, `canary` (not all are up), `canary-up`, `paused`, `failed` or `rolled-back`.
     pub state: String,
     /// The state as text, with the reason of a failure.
     pub summary: String,
@@ -94,6 +95,16 @@ impl RolloutStatus {
             });
         }
         let deadline = due.map(|at| format!("; without progress it fails at {at}")).unwrap_or_default();
+        match record.preparation() {
+            Some(one) if one.state == OneOffState::Running => {
+                return Some(status(
+                    "before-deploy",
+                    format!("its beforeDeploy runs; `drover logs -f {}` shows its output", one.task),
+                ));
+            }
+            Some(_) => return Some(status("before-deploy-queued", format!("its beforeDeploy has not started yet{deadline}"))),
+            None => {}
+        }
         match (rollout?.phase, due) {
             (RolloutPhase::Canary, _) => Some(status("canary", format!("its canaries are not up yet{deadline}"))),
             (RolloutPhase::CanaryUp, Some(at)) => {

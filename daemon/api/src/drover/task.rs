@@ -26,9 +26,12 @@ pub struct Tasks {
 pub struct Task {
     /// Task id.
     pub id: String,
-    /// App, if the task is an instance of one.
+    /// App, if the task is an instance or a one-off task of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app: Option<String>,
+    /// `before-deploy` or `requested`, if it is a one-off task.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub one_off: Option<String>,
     /// Version of the app. If a later version has the same configuration, it is the later one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<Time>,
@@ -253,7 +256,7 @@ pub fn health_cause(task: &task::Task) -> Option<&str> {
 
 /// Whether an instance of an app has exited without an error and without a request. It is a failure nevertheless.
 pub(super) fn has_quit(task: &task::Task) -> bool {
-    matches!(task.spec.workload, task::Workload::App { .. }) && task.state == task::TaskState::Finished && task.kill.is_none()
+    task.spec.instance_of().is_some() && task.state == task::TaskState::Finished && task.kill.is_none()
 }
 
 /// The message of a task that has terminated. Agents report an exit with status 0 as a success, which it is not for an app.

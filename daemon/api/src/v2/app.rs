@@ -10,7 +10,7 @@ use super::routes::RouteView;
 use super::secrets::{self, SourceView};
 use super::task::Task;
 use super::{Decimal, Time};
-use crate::drover::RolloutStatus;
+use crate::drover::{OneOffCommand, RolloutStatus};
 use crate::notifier::NotifyView;
 use crate::template::downloads::DownloadView;
 use crate::template::network::NetworkMode;
@@ -184,6 +184,9 @@ struct Definition<'a> {
     /// An extension of drover.
     #[serde(skip_serializing_if = "Option::is_none")]
     rollout: Option<RolloutView>,
+    /// An extension of drover.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    before_deploy: Option<OneOffCommand>,
     unreachable_strategy: UnreachableStrategy,
     #[serde(skip_serializing_if = "Option::is_none")]
     residency: Option<ResidencyView>,
@@ -282,6 +285,7 @@ impl<'a> Definition<'a> {
             require_ports: app.require_ports,
             port_definitions: (mode == NetworkMode::Host).then(|| app.ports.iter().map(port).collect()),
             rollout: RolloutView::of(app.rollout),
+            before_deploy: app.before_deploy.as_deref().map(crate::template::one_off::view),
             upgrade_strategy: UpgradeStrategy {
                 minimum_health_capacity: Decimal::milli(app.upgrade.min_health_milli.into()),
                 maximum_over_capacity: Decimal::milli(app.upgrade.max_over_milli.into()),

@@ -15,6 +15,7 @@ use drover_core::health::{HealthCheck, ReadinessCheck};
 use drover_core::ids::{AppId, GroupId, Role};
 use drover_core::kernel_limits::TooLarge;
 use drover_core::notifier::Notify;
+use drover_core::one_off::OneOffCommand;
 use drover_core::rollout::RolloutPolicy;
 use drover_core::route::Route;
 use drover_core::services::ServiceDefinition;
@@ -269,6 +270,8 @@ struct AppMembers {
     kill_selection: Option<KillSelection>,
     upgrade: Option<UpgradeStrategy>,
     rollout: Option<RolloutPolicy>,
+    /// An empty object removes it.
+    before_deploy: Option<Option<Box<OneOffCommand>>>,
     unreachable: Option<UnreachableStrategy>,
     accepted_roles: Option<BTreeSet<Role>>,
     role: Option<Role>,
@@ -335,6 +338,7 @@ impl AppMembers {
             health: at.get("healthChecks").and_then(|value| checks::health_checks(&value, errors)),
             readiness: at.get("readinessChecks").and_then(|value| checks::readiness_checks(&value, errors)),
             kill_selection: at.get("killSelection").and_then(|value| fields::kill_selection(&value, errors)),
+            before_deploy: at.get("beforeDeploy").map(|value| crate::template::one_off::read(&value, errors).map(Box::new)),
             rollout: at.get("rollout").and_then(|value| rollout::read(&value, errors)),
             upgrade: at.get("upgradeStrategy").and_then(|value| fields::upgrade(&value, errors)),
             unreachable: at.get("unreachableStrategy").and_then(|value| fields::unreachable(&value, errors)),
@@ -432,6 +436,7 @@ impl AppMembers {
         set(&mut app.kill_selection, self.kill_selection);
         set(&mut app.upgrade, self.upgrade);
         set(&mut app.rollout, self.rollout);
+        set(&mut app.before_deploy, self.before_deploy.clone());
         set(&mut app.unreachable, self.unreachable);
         set(&mut app.accepted_roles, self.accepted_roles);
         set(&mut app.role, self.role);

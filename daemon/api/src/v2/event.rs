@@ -82,6 +82,7 @@ pub fn render(event: &Event) -> Vec<(&'static str, Value)> {
         | EventKind::SlotsSkipped(_)
         | EventKind::SecretChanged { .. }
         | EventKind::ExecOpened { .. }
+        | EventKind::OneOffQueued { .. }
         | EventKind::NotifierChanged { .. }
         | EventKind::MasterRemoved(_)
         | EventKind::NetworkChanged { .. }

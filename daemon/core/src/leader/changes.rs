@@ -262,7 +262,7 @@ impl Changes {
             | Command::AssignNodes { run, .. } => {
                 self.jobs.extend(state.runs.get(run).map(|run| run.job.clone()));
             }
-            Command::ChangeRollout { app, .. } => _ = self.apps.insert(app.clone()),
+            Command::ChangeRollout { app, .. } | Command::CancelOneOff { app, .. } => _ = self.apps.insert(app.clone()),
             Command::SetAlarm { subject: Subject::App(app), .. } => _ = self.apps.insert(app.clone()),
             Command::SetAlarm { subject: Subject::Job(job), .. } => _ = self.jobs.insert(job.clone()),
             Command::Atomic(commands) => commands.iter().for_each(|command| self.add_command(state, command)),

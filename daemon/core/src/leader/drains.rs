@@ -196,6 +196,7 @@ pub fn waits_for<'a>(state: &'a ClusterState, agent: &AgentId, now: Timestamp) -
             _ if task.unreachable_since.is_some() => return Some(DrainWait::Agent(&task.host)),
             _ if task.is_active() && state.is_on_every_node(task) => {}
             Workload::Run { job, .. } if task.is_active() => return Some(DrainWait::Run(job)),
+            Workload::App { .. } if task.spec.options.one_off.is_some() => return Some(DrainWait::Stop(task)),
             Workload::App { app, .. } if task.is_active() && state.apps.contains_key(app) => _ = apps.insert(app.clone(), 1),
             _ => return Some(DrainWait::Stop(task)),
         }

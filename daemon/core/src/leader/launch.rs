@@ -1,7 +1,7 @@
-//! What the leader launches: instances of apps and runs of jobs.
+//! What the leader launches: instances and one-off tasks of apps, and runs of jobs.
 
 use crate::app::{App, Failures};
-use crate::ids::{AgentId, AppId, Role, RunId};
+use crate::ids::{AgentId, AppId, Role, RunId, TaskId};
 use crate::job_policies::PoolId;
 use crate::resources::Scalars;
 use crate::state::ClusterState;
@@ -16,6 +16,8 @@ pub enum LaunchKey {
     App(AppId),
     /// A job's run.
     Run(RunId),
+    /// A one-off task of an app.
+    OneOff(AppId, TaskId),
 }
 
 keys!(Self: LaunchKey);
@@ -33,7 +35,7 @@ pub fn role_of_jobs() -> Role {
 /// The agents on which tasks of the app, or attempts of the run's job, have failed recently. Other agents are preferred to them.
 pub fn recent_failures(state: &ClusterState, key: &LaunchKey, now: Timestamp) -> BTreeMap<AgentId, Failures> {
     match key {
-        LaunchKey::App(id) => {
+        LaunchKey::App(id) | LaunchKey::OneOff(id, _) => {
             state.apps.get(id).map(|record| record.failures_by_agent.recent(now, record.app.backoff.max)).unwrap_or_default()
         }
         LaunchKey::Run(id) => {
@@ -60,6 +62,7 @@ pub(super) fn role_of(state: &ClusterState, key: &LaunchKey) -> Option<Role> {
     match key {
         LaunchKey::App(id) => Some(role_of_app(state.definition_to_launch(id)?)),
         LaunchKey::Run(_) => Some(role_of_jobs()),
+        LaunchKey::OneOff(id, _) => Some(role_of_app(&state.apps.get(id)?.app)),
     }
 }
 
@@ -68,5 +71,6 @@ pub(super) fn scalars_of(state: &ClusterState, key: &LaunchKey) -> Option<Scalar
     match key {
         LaunchKey::App(id) => Some(state.definition_to_launch(id)?.template().room()),
         LaunchKey::Run(id) => Some(state.jobs.get(&state.runs.get(id)?.job)?.job.template().room()),
+        LaunchKey::OneOff(id, task) => Some(state.definition_of_one_off(id, task)?.0.template().room()),
     }
 }

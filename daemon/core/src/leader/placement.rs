@@ -8,10 +8,10 @@ use super::quotas::Quotas;
 use crate::app::{App, Failures};
 use crate::app_spec;
 use crate::constraint::TaskCounts;
-use crate::data_nodes::DataNodes;
+use crate::data_nodes::{DataNodes, with_data};
 use crate::framework::Launch;
 use crate::ids::{AgentId, Role, TaskId};
-use crate::job::{Job, Run};
+use crate::job::{Job, LEASE_DEFAULT, Run};
 use crate::matcher::{NoMatchReason, Offered, Rank, Requirements, allocate, count_tasks, fits, no_match_reasons};
 use crate::network::NoAddress;
 use crate::quota::unreserved_part;
@@ -20,7 +20,8 @@ use crate::resources::{Pools, Scalars};
 use crate::run_spec;
 use crate::runs;
 use crate::state::ClusterState;
-use crate::task::{Task, Workload};
+use crate::task::{Task, TaskSpec, Workload};
+use crate::time::Millis;
 use crate::volume::VolumeOwner;
 use crate::volume_places::VolumePlaces;
 use std::borrow::Cow;
@@ -53,6 +54,8 @@ pub(super) struct LaunchRequest<'a> {
 enum Source<'a> {
     App(&'a App),
     Run(&'a Job, &'a Run),
+    /// With its own definition, and its timeout.
+    OneOff(Box<App>, TaskId, Millis),
 }
 
 /// The progress of the search for the best agent. During a decision, the free resources of agents only decrease and their
@@ -123,10 +126,21 @@ impl<'a> LaunchRequest<'a> {
                 let volumes = VolumePlaces::of(state, &VolumeOwner::of_job(job), job.template(), 1, &|_| false);
                 (Source::Run(job, run), role_of_jobs(), Requirements { volumes, node: run.node.clone(), ..requirements })
             }
+            LaunchKey::OneOff(id, task) => {
+                let ((app, command), whole) = (state.definition_of_one_off(id, task)?, &state.apps.get(id)?.app);
+                let volumes = VolumePlaces::of(state, &VolumeOwner::App(id.clone()), app.template(), 1, &|_| false);
+                let with_data = if whole.is_exclusive() { with_data(state, whole) } else { Vec::new() };
+                let node = with_data.first().map(|agent| agent.info.id.clone());
+                // What is held for the app's instances stays theirs.
+                let requirements =
+                    Requirements { volumes, node, app: None, ..Requirements::of_app(&app, None, Arc::clone(released_ports)) };
+                (Source::OneOff(Box::new(app), task.clone(), command.timeout), role_of_app(whole), requirements)
+            }
         };
         let (instances, runs) = match &source {
             Source::App(app) => (Some(state.tasks_of_app(&app.id)), None),
             Source::Run(job, _) => (None, Some(state.tasks_of_job(&job.name))),
+            Source::OneOff(..) => (None, None),
         };
         let tasks = instances.into_iter().flatten().chain(runs.into_iter().flatten()).filter(|task| !is_gone(task));
         let placed = tasks.map(|task| (&task.agent, stays(state, task)));
@@ -170,8 +184,9 @@ impl<'a> LaunchRequest<'a> {
 
     /// The app or job to launch.
     pub(super) fn workload(&self) -> WorkloadId {
-        match self.source {
+        match &self.source {
             Source::App(app) => WorkloadId::App(app.id.clone()),
+            Source::OneOff(app, ..) => WorkloadId::App(app.id.clone()),
             Source::Run(job, _) => WorkloadId::Job(job.name.clone()),
         }
     }
@@ -198,7 +213,7 @@ impl<'a> LaunchRequest<'a> {
         let placed = match self.source {
             Source::App(app) => self.state.active_count_on(id, &app.id),
             // A run has one task, and it does not matter where the other runs of its job are.
-            Source::Run(..) => 0,
+            Source::Run(..) | Source::OneOff(..) => 0,
         };
         let tasks = placed + self.launched_on.get(id).copied().unwrap_or(0);
         Rank::new(&self.requirements, &self.counts, tasks, &capacity.agent, &self.usable(capacity).0)
@@ -215,7 +230,7 @@ impl<'a> LaunchRequest<'a> {
         let info = &capacity.agent.info;
         let host =
             &info.address.filter(|address| address.is_ipv4()).map_or_else(|| info.host.clone(), |address| address.to_string());
-        let (task, mut spec) = match self.source {
+        let (task, mut spec) = match &self.source {
             Source::App(app) => {
                 let task = TaskId::of_app(&app.id, &new_id());
                 let spec = app_spec::task_spec(app, &task, &allocation.ports, host);
@@ -223,6 +238,11 @@ impl<'a> LaunchRequest<'a> {
             }
             Source::Run(job, run) => {
                 (run_spec::task_id(run), run_spec::task_spec(job, run, runs::lease(self.state, job), host))
+            }
+            Source::OneOff(app, task, timeout) => {
+                // With a lease, a task on a lost node has stopped before the next `beforeDeploy` starts.
+                let spec = app_spec::task_spec(app, task, &[], host);
+                (task.clone(), TaskSpec { run_time_max: Some(*timeout), lease: Some(LEASE_DEFAULT), ..spec })
             }
         };
         // `GROUP_BY` may now allow agents that it did not allow before.
@@ -241,8 +261,9 @@ impl<'a> LaunchRequest<'a> {
 
     /// What the node of the task fetches first, if anything.
     pub(super) fn fetched(&self) -> Option<Fetched> {
-        let container = match self.source {
+        let container = match &self.source {
             Source::App(app) => &app.container,
+            Source::OneOff(app, ..) => &app.container,
             Source::Run(job, _) => &job.container,
         };
         match (container, &self.requirements.store_paths) {

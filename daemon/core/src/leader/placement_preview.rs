@@ -16,7 +16,7 @@ use crate::ordered::Collect;
 use crate::quota::{QuotaReason, unreserved_part};
 use crate::resources::{Pools, Scalars};
 use crate::state::ClusterState;
-use crate::task::{Task, Workload};
+use crate::task::Task;
 use crate::volume::VolumeOwner;
 use crate::volume_places::VolumePlaces;
 use std::collections::BTreeMap;
@@ -174,7 +174,7 @@ fn reasons_for_app<'a>(
     agents: &mut dyn Iterator<Item = &'a Agent>,
     is_gone: &dyn Fn(&Task) -> bool,
 ) -> Vec<(&'a Agent, Vec<NoMatchReason>)> {
-    let is_instance = |task: &Task| matches!(&task.spec.workload, Workload::App { app: id, .. } if *id == app.id);
+    let is_instance = |task: &Task| task.spec.instance_of() == Some(&app.id);
     let instances = state.tasks_of_app(&app.id).filter(|task| !is_gone(task));
     let mut placed = instances.map(|task| (&task.agent, placement::stays(state, task)));
     let is_own_gone = |task: &Task| is_instance(task) && is_gone(task);

@@ -206,6 +206,12 @@ impl QueueState {
         }
     }
 
+    /// The queued one-off tasks of an app.
+    pub(super) fn one_offs_of<'a>(&'a self, app: &'a AppId) -> impl Iterator<Item = &'a LaunchKey> {
+        let keys = self.entries.range(LaunchKey::OneOff(app.clone(), TaskId::new(""))..).map(|(key, _)| key);
+        keys.take_while(move |key| matches!(key, LaunchKey::OneOff(own, _) if own == app))
+    }
+
     /// The queued runs of a job.
     pub(super) fn runs_of(&self, job: &JobName) -> impl Iterator<Item = &LaunchKey> {
         let Range { start, end } = RunId::range_of(job);

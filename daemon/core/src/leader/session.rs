@@ -15,7 +15,7 @@ use crate::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
 use crate::ordered::Collect;
 use crate::reservation::volume_keys;
 use crate::state::{ClusterState, ClusterVersion, Command, supported_version};
-use crate::task::{Task, TaskSpec, TaskState, TaskStatus, Workload};
+use crate::task::{Task, TaskSpec, TaskState, TaskStatus};
 use crate::time::{Millis, Now};
 use crate::unit::{Assignment, TaskAssignment};
 use crate::written_paths::WrittenPaths;
@@ -336,10 +336,8 @@ impl Session {
         let drains: BTreeMap<TaskId, Drain> =
             to_kill.filter_map(|task| Some((task.id.clone(), self.drain(state, task)?))).collect_map();
         let is_killed = |task: &Task| task.kill.is_some() && !drains.contains_key(&task.id);
-        let backoff = |task: &Task| match &task.spec.workload {
-            Workload::App { app, .. } if restarts => state.apps.get(app).map(|record| record.app.backoff),
-            _ => None,
-        };
+        let backoff =
+            |task: &Task| state.apps.get(task.spec.instance_of().filter(|_| restarts)?).map(|record| record.app.backoff);
         let to_send =
             |task: &Task| SentTask { is_killed: is_killed(task), spec: Arc::clone(&task.spec), backoff: backoff(task) };
         let now: BTreeMap<TaskId, SentTask> = all().map(|task| (task.id.clone(), to_send(task))).collect_map();
@@ -367,7 +365,7 @@ impl Session {
     /// The wait of a task with a kill request, if it has to wait for edges.
     fn drain(&self, state: &ClusterState, task: &Task) -> Option<Drain> {
         let (edges, entry, now) = &self.edges;
-        let (kill, Workload::App { .. }) = (task.kill.as_ref()?, &task.spec.workload) else { return None };
+        let (kill, _) = task.kill.as_ref().zip(task.spec.instance_of())?;
         // Agents that send no address only accept a kill request together with a new generation.
         if edges.is_empty() || task.address.is_none() || task.started_at.is_none() || task.state != TaskState::Running {
             return None;

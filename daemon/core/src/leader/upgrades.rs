@@ -17,7 +17,7 @@ use crate::node_upgrade::{
 use crate::ordered::{Collect, Order};
 use crate::settling::Settling;
 use crate::state::{ClusterState, Command};
-use crate::task::{Task, Workload};
+use crate::task::Task;
 use crate::time::{Millis, Timestamp, clock_was_set_back};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -284,8 +284,8 @@ impl<'a> Decider<'a> {
             return Vec::new();
         }
         let is_overdue = now.since(node.since) >= upgrade.settings.deadline;
-        let is_killed = |task: &&Task| match &task.spec.workload {
-            Workload::App { app, .. } => {
+        let is_killed = |task: &&Task| match task.spec.instance_of() {
+            Some(app) => {
                 let is_down = |app: &App| !Settling::of(state, app).is_up(Instance::of(task), now);
                 let record = state.apps.get(app).filter(|_| upgrade.unhealthy.contains_key(app));
                 record.is_some_and(|record| missing_count(state, &record.app, now) > 0 && (is_overdue || is_down(&record.app)))
@@ -344,10 +344,7 @@ fn obstacle(state: &ClusterState, agent: &Agent, has_closure: bool) -> Option<St
 
 /// The apps whose instances on a node stop with it, because they cannot move.
 pub fn apps_with_data<'a>(state: &'a ClusterState, agent: &AgentId) -> BTreeSet<&'a AppId> {
-    let apps = state.tasks_of_agent(agent).filter_map(|task| match &task.spec.workload {
-        Workload::App { app, .. } => state.apps.get(app),
-        _ => None,
-    });
+    let apps = state.tasks_of_agent(agent).filter_map(|task| state.apps.get(task.spec.instance_of()?));
     apps.filter(|record| has_data(&record.app)).map(|record| &record.app.id).collect_set()
 }
 

@@ -208,6 +208,7 @@ impl ChangedObjects {
             | EventKind::DeploymentSucceeded(_)
             | EventKind::DeploymentFailed(_)
             | EventKind::RolloutChanged { .. }
+            | EventKind::OneOffQueued { .. }
             | EventKind::AgentCordoned { .. }
             | EventKind::UpgradeChanged { .. }
             | EventKind::VolumeChanged { .. }

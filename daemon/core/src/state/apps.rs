@@ -67,6 +67,7 @@ impl ClusterState {
                     let versions = removed.iter().flat_map(|record| record.versions.values());
                     versions.for_each(|version| self.index.byte_counts.count_version_files(version, -1));
                     self.index.byte_counts.remove_app(&change.id);
+                    removed.iter().for_each(|record| self.kill_one_offs(record, events));
                     self.remove_alarm(&Subject::App(change.id.clone()));
                     events.push(EventKind::AppRemoved(change.id.clone()));
                 }
@@ -86,6 +87,7 @@ impl ClusterState {
                         record.ownership.clone_from(&change.ownership);
                     }
                     self.start_rollout(&mut record, change, events.at);
+                    self.queue_before_deploy(&mut record, change);
                     // A failed rollout has had its notice.
                     let notifies_rollback = change.notifies_rollback && record.failed_rollout.is_none();
                     let replaced = record.versions.insert(app.version, app.clone());
@@ -93,6 +95,7 @@ impl ClusterState {
                     self.index.byte_counts.define_version(&change.id, app, bytes);
                     replaced.iter().for_each(|replaced| self.index.byte_counts.remove_version(&change.id, replaced));
                     self.remove_old_versions(&change.id);
+                    self.cancel_before_deploys(&change.id, events);
                     if notifies_rollback {
                         let notice = Notice::new(Subject::App(change.id.clone()), Cause::RolledBack, events.at);
                         self.notify(
@@ -218,6 +221,8 @@ impl AppRecord {
             data_nodes: before.map(|record| record.data_nodes.clone()).unwrap_or_default(),
             rollout: None,
             failed_rollout: None,
+            one_offs: before.map(|record| record.one_offs.clone()).unwrap_or_default(),
+            unprepared: before.map(|record| record.unprepared.clone()).unwrap_or_default(),
         }
     }
 }

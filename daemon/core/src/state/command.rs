@@ -93,6 +93,10 @@ pub enum Command {
     CancelDeployment { id: DeploymentId, at: Timestamp },
     /// Makes a step of the rollout of an app. Rejected unless the app has this version, and its rollout allows the step.
     ChangeRollout { app: AppId, version: Timestamp, step: RolloutStep, at: Timestamp },
+    /// Queues a one-off task of an app.
+    QueueOneOff { app: AppId, task: TaskId, command: crate::one_off::OneOffCommand, at: Timestamp },
+    /// Drops a one-off task that is queued, or kills one that was launched.
+    CancelOneOff { app: AppId, task: TaskId, why: String, at: Timestamp },
     /// Resets the back-off of an app.
     ResetFailures { app: AppId, at: Timestamp },
     /// Replaces instances of an app by others on other nodes. Without `tasks`, it cancels the moves of the app.
@@ -298,6 +302,8 @@ impl Command {
             | Self::AdvanceDeployment { at, .. }
             | Self::CancelDeployment { at, .. }
             | Self::ChangeRollout { at, .. }
+            | Self::QueueOneOff { at, .. }
+            | Self::CancelOneOff { at, .. }
             | Self::ResetFailures { at, .. }
             | Self::MoveInstances { at, .. }
             | Self::LaunchTask { at, .. }

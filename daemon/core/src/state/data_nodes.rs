@@ -3,17 +3,14 @@
 use super::{ClusterState, Rejection};
 use crate::feature::Feature;
 use crate::framework::Launch;
-use crate::task::{Reason, Task, TaskState, Workload};
+use crate::task::{Reason, Task, TaskState};
 use crate::written_paths::WrittenPaths;
 
 impl ClusterState {
     /// Rejects an instance of an exclusive app on an agent where another one writes: it was planned before that was launched.
     pub(super) fn check_only_writer(&self, launch: &Launch) -> Result<(), Rejection> {
-        let Workload::App { app, .. } = &launch.spec.workload else { return Ok(()) };
-        let is_writer = |task: &Task| {
-            matches!(&task.spec.workload, Workload::App { app: other, .. } if other == app)
-                && !WrittenPaths::of_task(&task.spec).is_empty()
-        };
+        let Some(app) = launch.spec.instance_of() else { return Ok(()) };
+        let is_writer = |task: &Task| task.spec.instance_of() == Some(app) && !WrittenPaths::of_task(&task.spec).is_empty();
         let is_second = self.has(Feature::DataNodes)
             && self.apps.get(app).is_some_and(|record| record.app.is_exclusive())
             && self.tasks_of_agent(&launch.agent).any(is_writer);
@@ -22,7 +19,7 @@ impl ClusterState {
 
     /// Must be called when the kill of a task is requested, and when it has terminated.
     pub(super) fn record_data_node(&mut self, task: &Task) {
-        let Workload::App { app, .. } = &task.spec.workload else { return };
+        let Some(app) = task.spec.instance_of() else { return };
         if !self.has(Feature::DataNodes) || !may_have_run(task) || WrittenPaths::of_task(&task.spec).is_empty() {
             return;
         }

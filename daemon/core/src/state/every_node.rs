@@ -59,7 +59,7 @@ impl ClusterState {
 
     /// Whether a launch is the instance that an app with `everyNode` lacks on that node. A cordon does not prevent it.
     pub(super) fn fills_node(&self, launch: &Launch) -> bool {
-        let Workload::App { app, .. } = &launch.spec.workload else { return false };
+        let Some(app) = launch.spec.instance_of() else { return false };
         self.is_node_of(app, &launch.agent) && self.instances_on(&launch.agent, app).is_empty()
     }
 

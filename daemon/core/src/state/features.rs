@@ -64,11 +64,13 @@ impl Command {
                     used.add_if(app.settling.is_some(), Feature::SettlingTimes);
                     used.add_if(!crate::is_default(&app.rollout), Feature::Rollouts);
                     used.add_if(!app.routes.is_empty(), Feature::Routes);
+                    used.add_if(app.before_deploy.is_some(), Feature::OneOffs);
                     used.add_if(app.every_node, Feature::EveryNode);
                     used.add_if(!crate::is_default(&app.notify), Feature::Notifiers);
                     used.add_if(!crate::is_default(&app.secret_notation), Feature::Secrets);
                 }
             }
+            Self::QueueOneOff { .. } | Self::CancelOneOff { .. } => used.add(Feature::OneOffs),
             Self::ChangeRollout { .. } => used.add(Feature::Rollouts),
             Self::PutContents { .. } => used.add(Feature::Files),
             Self::LaunchTask { launch, .. } => add_launch(launch, used),

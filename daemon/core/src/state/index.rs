@@ -140,6 +140,7 @@ impl Index {
         task.spec.volume_ids().for_each(|volume| put(&mut self.by_volume, volume, &task.id));
         number_of(task).iter().for_each(|number| put(&mut self.by_number, number, &task.id));
         match &task.spec.workload {
+            Workload::App { .. } if task.spec.options.one_off.is_some() => {}
             Workload::App { app, .. } => {
                 put_task(&mut self.by_app, app, &task.id);
                 self.update_active(task);
@@ -154,7 +155,7 @@ impl Index {
 
     /// Must be called when a task has become [active](Task::is_active) or inactive, or when its agent starts or stops draining.
     pub(super) fn update_active(&mut self, task: &Task) {
-        let Workload::App { app, .. } = &task.spec.workload else { return };
+        let Some(app) = task.spec.instance_of() else { return };
         let instance = Instance::of(task);
         if instance.is_active() && !task.is_moving && !self.draining.contains(instance.agent()) {
             let instances =
@@ -185,6 +186,7 @@ impl Index {
         task.spec.volume_ids().for_each(|volume| take(&mut self.by_volume, volume, &task.id));
         number_of(task).iter().for_each(|number| take(&mut self.by_number, number, &task.id));
         match &task.spec.workload {
+            Workload::App { .. } if task.spec.options.one_off.is_some() => {}
             Workload::App { app, .. } => {
                 take_task(&mut self.by_app, app, &task.id);
                 self.remove_active(app, Instance::of(task));

@@ -25,6 +25,7 @@ mod network;
 mod node_upgrades;
 mod notices;
 mod notifiers;
+mod one_offs;
 mod owners;
 mod pools;
 mod principals;
@@ -107,6 +108,7 @@ use crate::network::{NetworkSettings, Numbers, Subnet};
 use crate::node_upgrade::Upgrade;
 use crate::notice::{Alarm, Outbox};
 use crate::notifier::Notifier;
+use crate::one_off::OneOff;
 use crate::ownership::Ownership;
 use crate::principal::Principal;
 use crate::quota::Quota;
@@ -115,7 +117,7 @@ use crate::resources::Pools;
 use crate::rollout::{Rollout, RolloutFailure};
 use crate::secret::SecretRecord;
 use crate::table::Table;
-use crate::task::{Task, TaskFailure, Workload};
+use crate::task::{Task, TaskFailure};
 use crate::time::Timestamp;
 use crate::volume::Volume;
 use imbl::OrdSet;
@@ -150,6 +152,12 @@ pub struct AppRecord {
     /// Why that rollout has failed, or the one that it rolls back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_rollout: Option<Box<RolloutFailure>>,
+    /// Its one-off tasks that have not ended and the last that have, the oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub one_offs: Vec<OneOff>,
+    /// The versions whose `beforeDeploy` has not succeeded.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unprepared: Vec<Timestamp>,
 }
 
 /// A job with its record.
@@ -406,6 +414,8 @@ impl ClusterState {
             Command::AdvanceDeployment { id, from_step, at: _ } => self.advance_deployment(id, *from_step, events),
             Command::CancelDeployment { id, at: _ } => self.fail_deployment(id, None, events),
             Command::ChangeRollout { app, version, step, at: _ } => self.change_rollout(app, *version, step, events),
+            Command::QueueOneOff { app, task, command, at: _ } => self.queue_one_off(app, task, command, events),
+            Command::CancelOneOff { app, task, why, at: _ } => self.cancel_one_off(app, task, why, events),
             Command::ResetFailures { app, at: _ } => self.reset_failures(app),
             Command::MoveInstances { app, tasks, at: _ } => self.move_instances(app, tasks),
             Command::LaunchTask { launch, at } => self.launch_task(launch, None, *at, events),
@@ -514,12 +524,12 @@ impl ClusterState {
         ids.filter_map(|id| self.tasks.get(id))
     }
 
-    /// The tasks of all versions of an app.
+    /// The tasks of the instances of an app, of all versions.
     pub fn tasks_of_app<'a>(&'a self, app: &AppId) -> impl Iterator<Item = &'a Task> + use<'a> {
         // Their ids have a common prefix, so there are hardly any other tasks between the first and the last.
         let ids = self.index.by_app.get_key_value(app).and_then(|(app, ids)| Some((app, ids.get_min()?, ids.get_max()?)));
         ids.into_iter().flat_map(|(app, first, last)| {
-            let is_own = move |task: &&Task| matches!(&task.spec.workload, Workload::App { app: id, .. } if id == app);
+            let is_own = move |task: &&Task| task.spec.instance_of() == Some(app);
             self.tasks.range::<TaskId>(first..=last).map(|(_, task)| task).filter(is_own)
         })
     }

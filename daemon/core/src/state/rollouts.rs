@@ -20,7 +20,7 @@ impl AppRecord {
         let (kept, instances) = (rollout.kept, self.app.instances);
         let held = match rollout.paused {
             Some(paused) => paused,
-            None if rollout.waits => kept,
+            None if rollout.waits || self.preparation().is_some() => kept,
             None => match rollout.phase {
                 RolloutPhase::Canary | RolloutPhase::CanaryUp => Held { new: kept.new.max(self.canaries()), ..kept },
                 // There is nothing else to run, so the app continues to try, also on nodes that have joined since.
@@ -299,6 +299,7 @@ impl ClusterState {
         }
         if let RolloutStep::FailRollout { failure, .. } = step {
             record.failed_rollout = Some(failure.clone());
+            self.cancel_before_deploys(id, events);
             let cause = if failure.restored.is_some() { Cause::RolledBack } else { Cause::Failed };
             let notice = Notice { task: failure.task.clone(), ..Notice::new(Subject::App(id.clone()), cause, events.at) };
             self.notify(&notice.because(&failure.reason));

@@ -101,6 +101,8 @@ impl ClusterState {
             | Command::AdvanceDeployment { .. }
             | Command::CancelDeployment { .. }
             | Command::ChangeRollout { .. }
+            | Command::QueueOneOff { .. }
+            | Command::CancelOneOff { .. }
             | Command::ResetFailures { .. }
             | Command::ResizeTask { .. }
             | Command::MoveInstances { .. }

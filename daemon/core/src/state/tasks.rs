@@ -109,6 +109,7 @@ impl ClusterState {
             Arc::make_mut(free).subtract(&launch.allocation);
         }
         self.start_status_updates(&task);
+        self.record_one_off(&task, events);
         self.record_volumes(&task, at);
         self.take_address(&task);
         self.insert_task(task);
@@ -123,6 +124,14 @@ impl ClusterState {
         match &launch.spec.workload {
             Workload::App { app: id, version } => {
                 let record = self.apps.get(id).ok_or_else(|| Rejection::NotFound(format!("app {id}")))?;
+                if let Some(kind) = launch.spec.options.one_off {
+                    let is_due = record.one_off(&launch.task).is_some_and(|one| one.kind == kind && record.may_launch(one));
+                    return if is_due && record.app.version == *version {
+                        Ok(())
+                    } else {
+                        Err(Rejection::Stale(format!("app {id}")))
+                    };
+                }
                 let is_old = self.check_held(record, *version)?;
                 if record.app.version != *version && !is_old {
                     return Err(Rejection::Stale(format!("app {id}")));
@@ -290,6 +299,7 @@ impl ClusterState {
             self.index.update_active(task);
         }
         let task = task.clone();
+        self.record_one_off(&task, events);
         let has_new_verdicts = before.as_ref().is_some_and(|before| !before.has_same_verdicts(&task.health));
         if !is_same_state || has_new_verdicts || status.update.is_some() {
             self.add_status_update(&task, status.at, status.update.as_deref());
@@ -393,6 +403,7 @@ impl ClusterState {
         self.raise_generation(&task.agent);
         self.record_data_node(&task);
         match &task.spec.workload {
+            Workload::App { .. } if task.spec.options.one_off.is_some() => self.record_one_off(&task, events),
             Workload::App { app, version } => {
                 let version = task.app_version().unwrap_or(*version);
                 if counts_as_failure(&task)

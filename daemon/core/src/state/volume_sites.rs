@@ -147,8 +147,10 @@ impl ClusterState {
         let stale = || Rejection::Stale(format!("a volume of {}", launch.spec.workload.name()));
         let user = VolumeOwner::of_task(&launch.spec).ok_or_else(stale)?;
         let instances = match &user {
-            VolumeOwner::App(id) => self.apps.get(id).map_or(0, |record| record.app.instances),
-            VolumeOwner::Job { .. } => 1,
+            VolumeOwner::App(id) if launch.spec.options.one_off.is_none() => {
+                self.apps.get(id).map_or(0, |record| record.app.instances)
+            }
+            _ => 1,
         };
         let instance = if requests.iter().any(VolumeRequest::is_own) { launch.spec.instance_number() } else { Some(0) };
         let site =

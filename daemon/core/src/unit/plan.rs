@@ -239,6 +239,7 @@ fn requested_properties(spec: &TaskSpec) -> Vec<(String, PropertyValue)> {
         is_disk_enforced: _,
         network: _,
         has_cluster_names: _,
+        one_off: _,
     } = &*spec.options;
     let mut asked = limits(spec.resources.clone());
     if let Some(user) = &spec.user {

@@ -263,6 +263,8 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::PutSecret { .. }
         | Command::RemoveSecret { .. }
         | Command::RecordExec { .. }
+        | Command::QueueOneOff { .. }
+        | Command::CancelOneOff { .. }
         | Command::PutPrincipal { .. }
         | Command::RemovePrincipal { .. } => false,
     }
@@ -330,6 +332,8 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::PutSecret { .. }
         | Command::RemoveSecret { .. }
         | Command::RecordExec { .. }
+        | Command::QueueOneOff { .. }
+        | Command::CancelOneOff { .. }
         | Command::PutPrincipal { .. }
         | Command::RemovePrincipal { .. }
         | Command::By { .. } => false,

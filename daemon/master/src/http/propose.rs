@@ -155,6 +155,7 @@ fn is_always_logged(command: &Command) -> bool {
             | Command::PutSecret { .. }
             | Command::RemoveSecret { .. }
             | Command::RecordExec { .. }
+            | Command::QueueOneOff { .. }
             | Command::ChangeNotifier { .. }
             | Command::PutPrincipal { .. }
             | Command::RemovePrincipal { .. }

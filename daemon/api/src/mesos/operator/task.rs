@@ -137,7 +137,9 @@ impl<'a> Task<'a> {
     pub(super) fn new(state: &'a ClusterState, task: &'a task::Task) -> Self {
         let definition = definition_of(state, task);
         let (name, discovery) = match &task.spec.workload {
-            Workload::App { app, .. } => (name_of_app(app), Some(Discovery::new(app, definition, task))),
+            Workload::App { app, .. } => {
+                (name_of_app(app), task.spec.instance_of().map(|app| Discovery::new(app, definition, task)))
+            }
             Workload::Run { job, .. } => (format!("ChronosTask:{job}"), None),
             Workload::Framework { task, .. } => (task.to_string(), None),
         };

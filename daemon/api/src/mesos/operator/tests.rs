@@ -72,6 +72,8 @@ pub(super) fn cluster() -> ClusterState {
         data_nodes: Vec::new(),
         rollout: None,
         failed_rollout: None,
+        one_offs: Vec::new(),
+        unprepared: Vec::new(),
     };
     state.apps.insert(web.id, record);
     add_task(&mut state, "shop_web.1", json!({ "app": { "app": "/shop/web", "version": NOW } }), &[31000]);

@@ -109,6 +109,7 @@ pub(super) fn preview(
     for task in to_move {
         let is_here = task.agent == agent.id;
         match &task.spec.workload {
+            Workload::App { .. } if task.spec.options.one_off.is_some() => {}
             Workload::App { app, .. } if state.is_on_every_node(task) => every_node.extend(is_here.then(|| app.to_string())),
             Workload::App { app, .. } => {
                 *all.entry(app.clone()).or_default() += 1;

@@ -13,6 +13,7 @@ mod logs;
 mod network_test;
 mod notice_details;
 mod notifiers;
+mod one_offs;
 mod operations;
 mod plan;
 mod principals;

@@ -18,10 +18,12 @@ use std::sync::Arc;
 
 pub(super) async fn stop_task(api: &Arc<Api>, caller: &Caller, id: &str) -> Result<Stopped, ProblemResponse> {
     let task = TaskId::new(id);
-    if !api.read(|state| state.tasks.contains_key(&task)) {
-        return Err(ProblemResponse::not_found(format!("task {id}")).remedy("drover tasks list"));
-    }
-    let kill = Command::KillTask { task: task.clone(), why: format!("requested by {}", caller.name), at: clock::now() };
+    let (why, at) = (format!("requested by {}", caller.name), clock::now());
+    let kill = api.read(|state| match state.tasks.contains_key(&task) {
+        true => Some(Command::KillTask { task: task.clone(), why, at }),
+        false => super::one_offs::cancel_queued(state, &task, &why, at),
+    });
+    let kill = kill.ok_or_else(|| ProblemResponse::not_found(format!("task {id}")).remedy("drover tasks list"))?;
     match api.propose(caller, kill).await {
         // The task is being killed already.
         Ok(_) | Err(ProposeError::Rejected(Rejection::Stale(_))) => {}

@@ -3,8 +3,8 @@
 use super::operations::{raise_version, remove_framework, remove_master, remove_node, run_job, start_run, stop_task};
 use super::{
     agent_details, apply, certificates, drains, files, graph, history, images, join_tokens, logs, network_test, notifiers,
-    plan, principals, rebalance, repairs, roles, rollouts, runs, schedule, secrets, services, state, upgrades, views, volumes,
-    why, why_framework,
+    one_offs, plan, principals, rebalance, repairs, roles, rollouts, runs, schedule, secrets, services, state, upgrades, views,
+    volumes, why, why_framework,
 };
 use crate::clock;
 use crate::http::access::session;
@@ -73,6 +73,7 @@ async fn respond(
             ok::<r::ShowApp>(&app)
         }
         Drover::ChangeRollout => ok::<r::ChangeRollout>(&rollouts::handle(api, caller, &app_id(id), &body).await?),
+        Drover::QueueOneOff => ok::<r::QueueOneOff>(&one_offs::handle(api, caller, &app_id(id), &body).await?),
         Drover::Rebalance => ok::<r::Rebalance>(&rebalance::handle(api, caller, &body).await?),
         Drover::ListNodes => ok::<r::ListNodes>(&run_blocking(api, move |api| views::nodes(api, &parameters)).await?),
         Drover::ListTasks => ok::<r::ListTasks>(&run_blocking(api, move |api| views::tasks(api, &parameters)).await?),
@@ -247,6 +248,7 @@ pub(in crate::http) fn decide_on(
         Drover::Plan => apply::plan_on(state, body, now).map(|plan| plan::describe(state, &plan)).map(|_| Vec::new()),
         Drover::ShowFiles => files::show(state, &Grant::Admin, &query(head)).map(|_| Vec::new()),
         Drover::ChangeRollout => rollouts::plan(state, &app_id(id), body, now).map(|(command, _)| Vec::from_iter(command)),
+        Drover::QueueOneOff => one_offs::plan(state, &app_id(id), body, "0", now).map(|(command, _)| vec![command]),
         Drover::Rebalance => rebalance::plan(state, &Grant::Admin, body, now).map(|(command, _)| Vec::from_iter(command)),
         Drover::ChangeRoles => roles::plan_on(state, body, now),
         Drover::CordonNode | Drover::DrainNode | Drover::ResumeNode => {

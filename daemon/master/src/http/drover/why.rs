@@ -102,6 +102,10 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
             Some(status) => format!("{}; {}", summary.trim_end_matches('.'), status.summary),
             None => summary,
         };
+        let summary = match one_off_wait(state, &queue, record, now) {
+            Some(wait) => format!("{}; {wait}", summary.trim_end_matches('.')),
+            None => summary,
+        };
         Some(Why {
             api_version: ApiVersion,
             subject: Subject { kind: SubjectKind::App, name: id.to_string() },
@@ -119,6 +123,16 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
         })
     });
     Ok(with_progress(api, why.ok_or_else(missing)?, staging_task, parameters).await)
+}
+
+/// What the oldest one-off task of an app waits for that could be launched.
+fn one_off_wait(state: &ClusterState, queue: &LaunchQueue, record: &AppRecord, now: Timestamp) -> Option<String> {
+    let task = &record.one_offs.iter().find(|one| record.may_launch(one))?.task;
+    match ExplainedLaunch::find(state, queue, LaunchKey::OneOff(record.app.id.clone(), task.clone()), now) {
+        Some(launch) => Some(format!("{task} waits for a node: {}", launch.explanation())),
+        None => drover_core::one_off_steps::dependency_down(state, &record.app, now)
+            .map(|app| format!("it waits for {app} to be up")),
+    }
 }
 
 /// Adds to the summary how far the pull is that `task` waits for, and whether the key of a secret is missing. Tests the cluster network

@@ -55,6 +55,7 @@ pub(crate) fn app(api: &Api, path: &str) -> Result<AppDetail, ProblemResponse> {
                 .chain(warnings::routing_warning(&id, &routing_errors))
                 .collect(),
             rollout_status: drover_api::drover::RolloutStatus::of(row.record),
+            one_offs: row.record.one_offs.iter().map(Into::into).collect(),
             rollout: progress::rollout(&states, &row, api.config.limits.restart_pause),
             tasks: tasks::tasks_with_usage(state, instances, states.now, &usage),
         })

@@ -120,6 +120,7 @@ fn describe_wait(states: &AppStates<'_>, row: &AppRow<'_>, replacement: &Instanc
                 false => format!("{}{more} to {}", named.join(", "), if are_removed { "end" } else { "be up" }),
             }
         }
+        WaitsFor::Held if row.record.preparation().is_some() => "beforeDeploy".to_owned(),
         WaitsFor::Held => "the rollout to continue".to_owned(),
         WaitsFor::Others { stay_up: 0 } => "its turn".to_owned(),
         WaitsFor::Others { stay_up } => format!("others to be up: {stay_up} of {} stay up", row.record.app.instances),

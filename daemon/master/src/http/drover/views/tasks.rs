@@ -74,7 +74,7 @@ fn requested<'a>(state: &'a ClusterState, parameters: &[(String, String)]) -> Ve
     let (apps, jobs, frameworks, nodes) = (values("app"), values("job"), values("framework"), values("node"));
     let is_requested = |task: &&task::Task| {
         let (app, job, framework) = match &task.spec.workload {
-            Workload::App { app, .. } => (Some(app.as_str()), None, None),
+            Workload::App { .. } => (task.spec.instance_of().map(AppId::as_str), None, None),
             Workload::Run { job, .. } => (None, Some(job.as_str()), None),
             Workload::Framework { framework, .. } => (None, None, Some(framework.as_str())),
         };
@@ -165,10 +165,8 @@ fn to_api(state: &ClusterState, tasks: Vec<&task::Task>, now: Timestamp) -> Vec<
         let settling = settling.entry(app).or_insert_with(|| Some(Settling::of(state, &state.apps.get(app)?.app)));
         settling.is_some_and(|settling| settling.is_up(Instance::of(task), now))
     };
-    let tasks = tasks.into_iter().map(|task| match &task.spec.workload {
-        Workload::App { app, .. } => task_to_api(state, task, is_up(task, app)),
-        Workload::Run { .. } | Workload::Framework { .. } => task_to_api(state, task, false),
-    });
+    let tasks =
+        tasks.into_iter().map(|task| task_to_api(state, task, task.spec.instance_of().is_some_and(|app| is_up(task, app))));
     tasks.collect()
 }
 
@@ -200,6 +198,7 @@ fn task_to_api(state: &ClusterState, task: &task::Task, up: bool) -> Task {
     Task {
         id: task.id.to_string(),
         app,
+        one_off: task.spec.options.one_off.map(drover_api::drover::one_off_kind),
         version,
         instance: task.spec.instance_number(),
         volumes: task.spec.options.volumes.iter().filter_map(volume).collect(),

@@ -259,7 +259,9 @@ fn cordon_warning(state: &ClusterState, agent: &Agent, now: Timestamp) -> Option
 /// When the tasks of an unreachable node start elsewhere.
 fn next_start(state: &ClusterState, tasks: &[&Task], now: Timestamp) -> String {
     let replaced_at = |task: &&Task| match &task.spec.workload {
-        Workload::App { app, .. } => state.apps.get(app)?.app.unreachable_strategy().inactive_at(task.unreachable_since?),
+        Workload::App { .. } => {
+            state.apps.get(task.spec.instance_of()?)?.app.unreachable_strategy().inactive_at(task.unreachable_since?)
+        }
         Workload::Run { .. } | Workload::Framework { .. } => None,
     };
     let first = tasks.iter().filter_map(replaced_at).filter(|at| *at > now).min();

@@ -1,0 +1,65 @@
+//! Reads and shows the command of a one-off task: the member `beforeDeploy` of an app, or the body of a request.
+
+use super::program;
+use crate::drover::OneOffCommand as View;
+use crate::read::{Dialect, JsonField, Reading};
+use crate::units::period;
+use crate::validation::ValidationErrors;
+use drover_core::one_off::{OneOffCommand, TIMEOUT_DEFAULT};
+use drover_core::task::Program;
+use drover_core::time::Millis;
+
+/// Most bytes of a command, with one more for each argument. Queued ones are replicated, and no size of the state counts them.
+const COMMAND_BYTES_MAX: usize = 16 << 10;
+
+/// The shortest and the longest `timeout`.
+const TIMEOUTS: [Millis; 2] = [Millis::from_secs(1), Millis::from_secs(30 * 86_400)];
+
+/// `None` for an error, and for an empty object.
+pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<OneOffCommand> {
+    if !at.is_object(errors) || at.value.as_object().is_some_and(serde_json::Map::is_empty) {
+        return None;
+    }
+    let timeout = at.get("timeout").and_then(|value| {
+        let timeout = value.period(errors)?;
+        if timeout < TIMEOUTS[0] || timeout > TIMEOUTS[1] {
+            value.error(errors, "must be from 1 second to 30 days");
+        }
+        Some(timeout)
+    });
+    if at.get("cmd").is_none() && at.get("args").is_none_or(|args| args.is_blank()) {
+        at.error(errors, "must have 'cmd' or 'args'");
+        return None;
+    }
+    let program = program::of_app(at, errors)?;
+    let bytes = match &program {
+        Program::Shell(line) => line.len(),
+        Program::Argv(words) => words.iter().map(|word| word.len() + 1).sum(),
+    };
+    if bytes > COMMAND_BYTES_MAX {
+        at.error(errors, format!("must have a command of at most {COMMAND_BYTES_MAX} bytes; put a longer script into 'files'"));
+    }
+    Some(OneOffCommand { program, timeout: timeout.unwrap_or(TIMEOUT_DEFAULT) })
+}
+
+/// Reads the body of a request.
+///
+/// # Errors
+/// All its mistakes.
+pub fn read_request(request: &View) -> Result<OneOffCommand, ValidationErrors> {
+    let (mut errors, reading) = (ValidationErrors::default(), Reading::own(Dialect::Marathon));
+    let body = serde_json::json!(request);
+    let command = read(&reading.root(&body, String::new()), &mut errors);
+    if command.is_none() && errors.is_empty() {
+        errors.push("/", "must have 'cmd' or 'args'");
+    }
+    command.filter(|_| errors.is_empty()).ok_or(errors)
+}
+
+pub(crate) fn view(command: &OneOffCommand) -> View {
+    let timeout = (command.timeout != TIMEOUT_DEFAULT).then(|| period(command.timeout));
+    match &command.program {
+        Program::Shell(line) => View { cmd: Some(line.clone()), args: None, timeout },
+        Program::Argv(words) => View { cmd: None, args: Some(words.clone()), timeout },
+    }
+}

@@ -1,0 +1,57 @@
+//! Decides which [one-off tasks](crate::one_off) are launched now. Called by the leader.
+
+use crate::app::App;
+use crate::ids::{AppId, TaskId};
+use crate::one_off::OneOffKind;
+use crate::scaling::LAUNCH_TIMEOUT;
+use crate::settling::Settling;
+use crate::state::{AppRecord, ClusterState, Command};
+use crate::time::{Millis, Timestamp};
+use std::collections::BTreeSet;
+
+/// How often a `beforeDeploy` examines the dependencies that it waits for. They do not know who depends on them.
+const DEPENDENCY_INTERVAL: Millis = Millis::from_secs(1);
+
+/// The decision about the one-off tasks of some apps.
+#[derive(Debug, Default)]
+pub(crate) struct OneOffs {
+    pub(crate) commands: Vec<Command>,
+    pub(crate) due: Vec<(AppId, TaskId)>,
+    /// When to decide about an app again even if its state has not changed.
+    pub(crate) wakes: Vec<(Timestamp, AppId)>,
+}
+
+pub(crate) fn decide(state: &ClusterState, apps: &BTreeSet<AppId>, now: Timestamp) -> OneOffs {
+    let mut decided = OneOffs::default();
+    for record in apps.iter().filter_map(|id| state.apps.get(id)) {
+        for one in record.one_offs.iter().filter(|one| record.may_launch(one)) {
+            let (app, task) = (record.app.id.clone(), one.task.clone());
+            match one.kind {
+                OneOffKind::BeforeDeploy if dependency_down(state, &record.app, now).is_some() => {
+                    decided.wakes.push((now + DEPENDENCY_INTERVAL, app));
+                }
+                OneOffKind::BeforeDeploy => decided.due.push((app, task)),
+                // It must not start by surprise, long after its client has gone.
+                OneOffKind::Requested if now >= one.queued_at + LAUNCH_TIMEOUT => {
+                    let why = format!("no node could run it within {} s", LAUNCH_TIMEOUT.0 / 1000);
+                    decided.commands.push(Command::CancelOneOff { app, task, why, at: now });
+                }
+                OneOffKind::Requested => {
+                    decided.wakes.push((one.queued_at + LAUNCH_TIMEOUT, app.clone()));
+                    decided.due.push((app, task));
+                }
+            }
+        }
+    }
+    decided
+}
+
+/// A dependency of an app that should have instances, and has none that is up.
+pub fn dependency_down<'a>(state: &'a ClusterState, app: &App, now: Timestamp) -> Option<&'a AppId> {
+    let is_down = |other: &&AppRecord| {
+        let settling = Settling::of(state, &other.app);
+        other.app.instances > 0 && !state.instances_of_app(&other.app.id).any(|instance| settling.is_up(instance, now))
+    };
+    let others = state.apps.values().take_while(|_| !app.dependencies.is_empty()).filter(|other| other.app.id != app.id);
+    others.filter(|other| app.depends_on(other.app.id.as_str())).find(is_down).map(|other| &other.app.id)
+}

@@ -1,0 +1,184 @@
+//! Records the [one-off tasks](crate::one_off) of apps, and which versions wait for their `beforeDeploy`.
+
+use super::{AppChange, AppRecord, ClusterState, EventSink, Rejection};
+use crate::app::App;
+use crate::event::EventKind;
+use crate::ids::{AppId, TaskId};
+use crate::one_off::{ONE_OFFS_MAX, OneOff, OneOffCommand, OneOffKind, OneOffState};
+use crate::rollout::RolloutPhase;
+use crate::task::{Task, TaskState, Workload};
+
+impl AppRecord {
+    /// The one-off task with this id, as long as it is kept.
+    pub fn one_off(&self, task: &TaskId) -> Option<&OneOff> {
+        self.one_offs.iter().find(|one| one.task == *task)
+    }
+
+    /// The `beforeDeploy` that the current version waits for. It may have failed.
+    pub fn preparation(&self) -> Option<&OneOff> {
+        self.unprepared.contains(&self.app.version).then(|| self.last_before_deploy())?
+    }
+
+    /// Whether a one-off task is queued, and may be launched. A `beforeDeploy` waits for earlier steps of its deployment, and for that
+    /// of an earlier version.
+    pub fn may_launch(&self, one: &OneOff) -> bool {
+        let is_due = || {
+            let rollout = self.rollout.as_ref();
+            rollout.is_some_and(|rollout| !rollout.waits && rollout.paused.is_none() && rollout.phase != RolloutPhase::Failed)
+                && !self.one_offs.iter().any(|other| other.kind == OneOffKind::BeforeDeploy && other.has_task())
+        };
+        one.command().is_some() && (one.kind == OneOffKind::Requested || is_due())
+    }
+
+    fn last_before_deploy(&self) -> Option<&OneOff> {
+        self.one_offs.iter().rfind(|one| one.kind == OneOffKind::BeforeDeploy)
+    }
+
+    /// Whether the `beforeDeploy` of `app` has yet to succeed. A rollback only runs one that never has: the data has usually been
+    /// migrated beyond what the earlier version knows.
+    fn needs_preparation(&self, app: &App, is_rollback: bool) -> bool {
+        let is_prepared = |other: &App| !self.unprepared.contains(&other.version);
+        if is_rollback {
+            let same = || self.versions.values().filter(|other| app.prepares_like(other));
+            return same().next().is_some() && !same().any(is_prepared);
+        }
+        ![&self.app].into_iter().chain(self.healthy_version()).any(|other| is_prepared(other) && app.prepares_like(other))
+    }
+
+    /// Sets the state of a one-off task, and removes the oldest of those that have ended.
+    fn set_one_off(&mut self, task: &TaskId, state: OneOffState) {
+        if let Some(one) = self.one_offs.iter_mut().find(|one| one.task == *task) {
+            one.state = state;
+        }
+        let last = self.last_before_deploy().map(|one| one.task.clone());
+        let is_removable = |one: &OneOff| one.has_ended() && one.task != *task && Some(&one.task) != last.as_ref();
+        if self.one_offs.iter().filter(|one| one.has_ended()).count() > ONE_OFFS_MAX
+            && let Some(oldest) = self.one_offs.iter().position(is_removable)
+        {
+            self.one_offs.remove(oldest);
+        }
+    }
+}
+
+impl ClusterState {
+    /// The definition of a queued one-off task, from the current one of its app.
+    pub fn definition_of_one_off(&self, id: &AppId, task: &TaskId) -> Option<(App, &OneOffCommand)> {
+        let record = self.apps.get(id)?;
+        let (one, owner) = (record.one_off(task)?, crate::volume::VolumeOwner::App(id.clone()));
+        let has_volume = |name: &str| self.volume_of(&owner, 0, name).is_some_and(|volume| !volume.is_new);
+        let command = one.command()?;
+        Some((record.app.for_one_off(one.kind, &command.program, &has_volume), command))
+    }
+
+    /// Queues the `beforeDeploy` of a record with a new definition, if it needs one. To be called while the state has the record before.
+    pub(super) fn queue_before_deploy(&self, record: &mut AppRecord, change: &AppChange) {
+        let (app, before) = (&record.app, self.apps.get(&change.id));
+        record.unprepared.retain(|version| record.versions.contains_key(version));
+        let Some(command) = &app.before_deploy else { return };
+        if before.is_some_and(|before| !before.needs_preparation(app, change.notifies_rollback)) {
+            return;
+        }
+        record.unprepared.push(app.version);
+        let continues = |before: &AppRecord| {
+            before.preparation().is_some() && !before.has_failed_rollout() && app.prepares_like(&before.app)
+        };
+        if !before.is_some_and(continues) {
+            // Clients show the first eight characters, so these are the ones that differ most.
+            let unique = format!("{:08x}-{:x}-before-deploy", app.version.0 & 0xffff_ffff, app.version.0 >> 32);
+            record.one_offs.push(OneOff {
+                task: TaskId::of_app(&app.id, &unique),
+                kind: OneOffKind::BeforeDeploy,
+                queued_at: app.version,
+                state: OneOffState::Queued(OneOffCommand::clone(command)),
+            });
+        }
+    }
+
+    /// Cancels each `beforeDeploy` that no version waits for any more, unless its command runs: half a migration is worse than a
+    /// whole one. Must be called when an app has a new definition, and when its rollout has failed.
+    pub(super) fn cancel_before_deploys(&mut self, id: &AppId, events: &mut EventSink) {
+        let Some(record) = self.apps.get(id) else { return };
+        let needed = record.preparation().filter(|_| !record.has_failed_rollout());
+        let is_cancelled = |one: &&OneOff| {
+            one.kind == OneOffKind::BeforeDeploy
+                && Some(*one) != needed
+                && !one.has_ended()
+                && one.state != OneOffState::Running
+        };
+        let cancelled: Vec<TaskId> = record.one_offs.iter().filter(is_cancelled).map(|one| one.task.clone()).collect();
+        for task in cancelled {
+            // It may have a kill request already.
+            _ = self.cancel_one_off(id, &task, "its version is no longer rolled out", events);
+        }
+    }
+
+    /// Must be called with the record of an app that was removed.
+    pub(super) fn kill_one_offs(&mut self, record: &AppRecord, events: &mut EventSink) {
+        for one in record.one_offs.iter().filter(|one| one.has_task()) {
+            // It may have a kill request already.
+            _ = self.kill_task(&one.task, "its app was deleted", events.at, events);
+        }
+    }
+
+    pub(super) fn queue_one_off(
+        &mut self,
+        id: &AppId,
+        task: &TaskId,
+        command: &OneOffCommand,
+        events: &mut EventSink,
+    ) -> Result<(), Rejection> {
+        let record = self.apps.get(id).ok_or_else(|| Rejection::NotFound(format!("app {id}")))?;
+        if record.one_off(task).is_some() || self.tasks.contains_key(task) {
+            return Err(Rejection::Exists(format!("task {task}")));
+        }
+        if record.one_offs.iter().filter(|one| one.kind == OneOffKind::Requested && !one.has_ended()).count() >= ONE_OFFS_MAX {
+            return Err(Rejection::LimitReached(format!("{id} has {ONE_OFFS_MAX} one-off tasks, the most it takes; kill one")));
+        }
+        let state = OneOffState::Queued(command.clone());
+        let one = OneOff { task: task.clone(), kind: OneOffKind::Requested, queued_at: events.at, state };
+        self.apps.get_mut(id).into_iter().for_each(|record| record.one_offs.push(one.clone()));
+        events.push(EventKind::OneOffQueued { app: id.clone(), task: task.clone(), program: command.program.clone() });
+        Ok(())
+    }
+
+    pub(super) fn cancel_one_off(
+        &mut self,
+        id: &AppId,
+        task: &TaskId,
+        why: &str,
+        events: &mut EventSink,
+    ) -> Result<(), Rejection> {
+        let one = self.apps.get(id).and_then(|record| record.one_off(task));
+        if one.ok_or_else(|| Rejection::NotFound(format!("task {task}")))?.command().is_none() {
+            return self.kill_task(task, why, events.at, events);
+        }
+        let ended = OneOffState::Ended { state: TaskState::Dropped, exit: None, message: why.to_owned() };
+        self.apps.get_mut(id).into_iter().for_each(|record| record.set_one_off(task, ended.clone()));
+        Ok(())
+    }
+
+    /// Must be called when a task was launched, runs, or has terminated.
+    pub(super) fn record_one_off(&mut self, task: &Task, events: &EventSink) {
+        let (Workload::App { app, .. }, Some(_)) = (&task.spec.workload, task.spec.options.one_off) else { return };
+        let Some(record) = self.apps.get_mut(app) else { return };
+        let state = match task.state {
+            TaskState::Staging | TaskState::Starting => OneOffState::Launched,
+            state if state.is_terminal() => {
+                let reason = task.kill.as_ref().map_or(&task.message, |kill| &kill.why);
+                OneOffState::Ended { state, exit: task.exit, message: reason.clone() }
+            }
+            _ => OneOffState::Running,
+        };
+        if task.state.is_terminal() && task.spec.options.one_off == Some(OneOffKind::BeforeDeploy) {
+            record.restart_deadline(events.at);
+        }
+        // A command that exits with 0 on SIGTERM has not done its work.
+        if task.state == TaskState::Finished
+            && task.kill.is_none()
+            && let Some(since) = record.preparation().filter(|one| one.task == task.id).map(|one| one.queued_at)
+        {
+            record.unprepared.retain(|version| *version < since);
+        }
+        record.set_one_off(&task.id, state);
+    }
+}
