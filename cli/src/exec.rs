@@ -40,8 +40,11 @@ pub(crate) struct ExecArgs {
     /// Give the command no terminal
     #[arg(short = 'T', long, conflicts_with = "tty")]
     no_tty: bool,
+    /// Input is always passed on; accepted for those who know `docker exec -it`
+    #[arg(short = 'i', long = "interactive", hide = true)]
+    _interactive: bool,
     /// The program and its arguments [default: a shell]
-    #[arg(last = true, value_name = "COMMAND")]
+    #[arg(trailing_var_arg = true, value_name = "COMMAND")]
     command: Vec<String>,
 }
 

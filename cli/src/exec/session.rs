@@ -60,7 +60,10 @@ pub(super) async fn running_task(client: &Client, name: &str) -> Result<String, 
     }
     match names::exact_task_of(client, name).await {
         Err(failure) if failure.code.as_deref() == Some(code::NOT_FOUND) => {
-            Err(Failure { error: format!("no task of {name:?} is running"), ..failure })
+            // The name of a similar app helps more than the ids of its tasks.
+            let of_apps = names::exact_app(client, name).await.err();
+            let of_apps = of_apps.filter(|other| other.code == failure.code && !other.because.is_empty());
+            Err(Failure { error: format!("no task of {name:?} is running"), ..of_apps.unwrap_or(failure) })
         }
         result => result.map(|task| task.id),
     }
