@@ -36,6 +36,10 @@ struct Output {
 
 /// `drover cp`.
 pub(crate) async fn run(context: &CommandContext, CpArgs { source, destination }: CpArgs) -> Result<Exit, Failure> {
+    if source == "-" || destination == "-" {
+        return Err(Failure::new(Exit::Usage, "cp does not use standard input and output; a file named - is ./-")
+            .remedy("drover exec APP -- cat PATH"));
+    }
     let (name, open) = match (in_task(&source), in_task(&destination)) {
         (Some((name, path)), None) => (name, Open::CopyFrom { path: path.to_owned() }),
         (None, Some((name, path))) => (name, Open::CopyTo { path: path.to_owned() }),
@@ -50,6 +54,7 @@ pub(crate) async fn run(context: &CommandContext, CpArgs { source, destination }
     let socket = session::connect(&context.client, &session::running_task(&context.client, name).await?).await?;
     let (Session { input, output, .. }, running) = session::start(socket, open.clone());
     let failed = Failure::new(Exit::Failed, format!("{source} was not copied, or only in part"));
+    let is_from_task = matches!(open, Open::CopyFrom { .. });
     let local = tokio::task::spawn_blocking(move || {
         let mut output = Output { frames: output, unread: Bytes::new(), errors: Vec::new() };
         let result = match open {
@@ -70,7 +75,8 @@ pub(crate) async fn run(context: &CommandContext, CpArgs { source, destination }
         (Err(failure), _) if !failure.error.is_empty() => Err(failure),
         (_, result) => {
             let there = (!errors.is_empty()).then(|| format!("in the task: {errors}"));
-            let here = result.err().map(|error| format!("here: {error}"));
+            // A task that fails sends only a part of the archive, so the error here would only say that.
+            let here = result.err().filter(|_| !is_from_task || there.is_none()).map(|error| format!("here: {error}"));
             Err(Failure { because: there.into_iter().chain(here).collect(), ..failed })
         }
     }

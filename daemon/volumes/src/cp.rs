@@ -113,6 +113,9 @@ fn receive(name: Option<&Path>, destination: &Path, archive: &mut dyn Read) -> R
     // Only the destination itself may be a symbolic link.
     let (target, links) = match destination.is_dir() {
         true => (destination.join(name), OFlags::NOFOLLOW),
+        false if bytes(destination).ends_with(b"/") && !matches!(first.content, Content::Directory) => {
+            return Err(Error::Failed(format!("there is no directory {}", shown(bytes(destination)))));
+        }
         false => (destination.to_owned(), OFlags::empty()),
     };
     let mut open: Vec<(Vec<Vec<u8>>, PathBuf, OwnedFd)> = Vec::new();
