@@ -160,3 +160,23 @@ impl Drop for RawMode {
         termios::tcsetattr(io::stdin(), OptionalActions::Now, &self.0).ok();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::{Args, FromArgMatches};
+
+    #[test]
+    fn options_after_the_program_belong_to_the_command() {
+        for (line, tty, command) in [
+            ("exec -it /db -- sh", true, "sh"),
+            ("exec /db -t psql -U shop", true, "psql -U shop"),
+            ("exec /db ls -t -- x", false, "ls -t -- x"),
+            ("exec /db", false, ""),
+        ] {
+            let matches = ExecArgs::augment_args(clap::Command::new("exec")).try_get_matches_from(line.split(' ')).unwrap();
+            let args = ExecArgs::from_arg_matches(&matches).unwrap();
+            assert_eq!((args.name.as_str(), args.tty, args.command.join(" ").as_str()), ("/db", tty, command), "{line}");
+        }
+    }
+}
