@@ -36,7 +36,7 @@ pub enum Ability {
     Secrets,
     /// It gives tasks the files of their definition.
     Files,
-    /// It opens streams into tasks, or replies that its configuration forbids them.
+    /// It opens streams into tasks, and runs the one-off tasks that clients request.
     Exec,
     /// It runs the `beforeDeploy` of apps.
     OneOffs,
@@ -44,7 +44,8 @@ pub enum Ability {
     ClusterNetwork,
 }
 
-/// Lists the abilities that agents announce by name, in [`AgentInfo::abilities`]. Every agent of this release has them.
+/// Lists the abilities that agents announce by name, in [`AgentInfo::abilities`]. Every agent of this release has them, unless its
+/// configuration turns off `exec`.
 macro_rules! named {
     ($($ability:ident $name:literal),*) => {
         impl Ability {
@@ -106,7 +107,7 @@ impl fmt::Display for Ability {
             Self::Volumes => ("volumes", "them"),
             Self::Downloads => ("downloads", "them"),
             Self::Secrets => ("secrets", "them"),
-            Self::Exec => ("exec, cp and forward", "them"),
+            Self::Exec => return f.write_str("commands in tasks: it has `exec = false` in [agent], or its drover is too old"),
             Self::OneOffs => ("beforeDeploy", "it"),
             Self::Files => ("files", "them"),
             Self::ContainerOptions => ("container", "networks, volumes and parameters"),
