@@ -72,6 +72,11 @@ fn of_app(state: &ClusterState, record: &AppRecord, alarm: Option<Alarm>, now: T
     let after = app.notify.after.unwrap_or(DOWN_AFTER_DEFAULT);
     let notice = |cause| Notice::new(Subject::App(app.id.clone()), cause, now);
     if state.instances_of_app(&app.id).any(|instance| instance.is_running() && instance.passes_checks()) {
+        // A start is no outage that the next one continues.
+        let has_only_started = record.rollout.is_some() && record.last_failure.is_none();
+        if has_only_started && alarm.is_some_and(|alarm| !alarm.is_notified) {
+            return Step::Set(None, None);
+        }
         return calm(alarm, after, || notice(Cause::Up), now);
     }
     let Some(before) = alarm else { return Step::Set(Some(Alarm { since: now, is_notified: false, calm_since: None }), None) };

@@ -40,7 +40,7 @@ fn an_app_that_flaps_has_one_notice_and_one_when_it_stays_up() {
     let mut sim = Sim::with_webhook(&["a1"]);
     let backoff = Backoff { initial: Millis(1000), factor_milli: 1000, max: Millis(1000) };
     sim.put(|app| (app.instances, app.notify, app.backoff) = (1, ops(), backoff));
-    sim.pass_with_decisions(12);
+    sim.pass_with_decisions(2);
     assert!(sim.state.alarms.is_empty() && sim.headlines().is_empty(), "a start is no problem");
     for round in 0..4 {
         sim.crashing = true;
