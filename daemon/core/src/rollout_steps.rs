@@ -223,7 +223,7 @@ fn failed_check<'a>(app: &App, instance: Instance<'a>) -> Option<(Instance<'a>, 
     let health = &instance.task().health;
     let mut failing = health.checks.iter().chain(health.readiness.as_deref()).filter(|check| check.verdict != Verdict::Healthy);
     let cause = failing.find_map(|check| check.last_failure_cause.as_deref()).filter(|_| is_current(app, instance))?;
-    Some((instance, replace_output(cause, "").to_string()))
+    Some((instance, replace_output(cause, "").unwrap_or_else(|| cause.to_owned())))
 }
 
 fn count_new(state: &ClusterState, record: &AppRecord, counts: &dyn Fn(Settling, Instance<'_>) -> bool) -> u32 {
