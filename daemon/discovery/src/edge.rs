@@ -44,6 +44,7 @@ use tracing::{info, warn};
 use x509_parser::time::ASN1Time;
 
 mod draining;
+mod reach;
 #[cfg(test)]
 mod tests;
 
@@ -62,6 +63,9 @@ const OLD_PROCESSES_PER_INTERVAL: usize = 4;
 
 /// How long to wait for the leader, before HAProxy is started with the services that this agent last saved to disk.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long after the start of this process HAProxy waits for the cluster network. Other apps do not need that.
+const NETWORK_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Time until a configuration that HAProxy has rejected is tried again.
 const FAILURE_PAUSE: Duration = Duration::from_secs(30);
@@ -424,7 +428,9 @@ impl Edge {
             self.accept(&check, errors)?
         };
         if is_usable && !self.is_started {
-            self.start().await?;
+            if self.started_at.elapsed() >= NETWORK_TIMEOUT || reach::reaches_network(&current.services, &configuration).await {
+                self.start().await?;
+            }
             return Ok(Iteration::wait(SHORT_INTERVAL));
         }
         if is_usable {

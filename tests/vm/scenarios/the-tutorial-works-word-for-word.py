@@ -124,6 +124,9 @@ with section("A shell"):
 with section("An upgrade of every machine"):
     assert not boot_ids() & boots
     wait_whole()
+    for node in masters:
+        boot = node.succeed("journalctl --boot --output=cat")
+        assert boot.index("the network is set up") < boot.index("Starting droverd-haproxy"), f"{node.name} accepts visitors too early"
     has_exporters()
     is_open(FOUR_MIGRATIONS, "welcome")
     before_backup = set(confirmed_orders())
