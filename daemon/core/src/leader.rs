@@ -141,6 +141,8 @@ pub struct Scheduler {
     unresized: BTreeMap<AppId, (bool, Vec<AgentId>)>,
     /// The nodes on which apps with `everyNode` launch instances now.
     due_nodes: Table<AppId, BTreeSet<AgentId>>,
+    /// The apps whose `beforeDeploy` waits for a dependency. They are checked again with any other app.
+    dependents: Vec<AppId>,
     borrowers: Borrowers,
     drains: Drains,
     /// The index of the action that each deployment waits for.
@@ -224,6 +226,7 @@ impl Scheduler {
             outdated: Table::default(),
             unresized: BTreeMap::new(),
             due_nodes: Table::default(),
+            dependents: Vec::new(),
             borrowers: Borrowers::default(),
             drains: Drains::default(),
             unfinished: BTreeMap::new(),
@@ -315,6 +318,7 @@ impl Scheduler {
         let rollouts = rollout_steps::decide(state, &changes.apps, clock, new_id);
         let one_offs = one_off_steps::decide(state, &changes.apps, now.time);
         scaling.commands.extend(one_offs.commands);
+        self.dependents.extend(one_offs.dependents);
         scaling.wakes.extend(rollouts.wakes.into_iter().chain(one_offs.wakes));
         scaling.wakes.extend(alarms.app_wakes);
         runs.wakes.extend(alarms.job_wakes);
@@ -428,6 +432,9 @@ impl Scheduler {
         }
         self.borrowers.add_to(&mut changes, state);
         changes.apps.extend(changes.agents.iter().flat_map(|agent| state.apps_open_on(agent)).cloned());
+        if !changes.apps.is_empty() {
+            changes.apps.extend(self.dependents.drain(..));
+        }
         let deployments = changes.apps.iter().flat_map(|app| state.deployments_of(app));
         changes.deployments.extend(deployments.map(|deployment| deployment.id.clone()));
         changes

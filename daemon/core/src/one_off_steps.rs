@@ -2,21 +2,21 @@
 
 use crate::app::App;
 use crate::ids::{AppId, TaskId};
-use crate::one_off::OneOffKind;
+use crate::one_off::{OneOffKind, OneOffState};
 use crate::scaling::LAUNCH_TIMEOUT;
 use crate::settling::Settling;
 use crate::state::{AppRecord, ClusterState, Command};
-use crate::time::{Millis, Timestamp};
+use crate::store_paths::fetch_time;
+use crate::time::Timestamp;
 use std::collections::BTreeSet;
-
-/// How often a `beforeDeploy` examines the dependencies that it waits for. They do not know who depends on them.
-const DEPENDENCY_INTERVAL: Millis = Millis::from_secs(1);
 
 /// The decision about the one-off tasks of some apps.
 #[derive(Debug, Default)]
 pub(crate) struct OneOffs {
     pub(crate) commands: Vec<Command>,
     pub(crate) due: Vec<(AppId, TaskId)>,
+    /// The apps whose `beforeDeploy` waits for a dependency.
+    pub(crate) dependents: Vec<AppId>,
     /// When to decide about an app again even if its state has not changed.
     pub(crate) wakes: Vec<(Timestamp, AppId)>,
 }
@@ -24,12 +24,22 @@ pub(crate) struct OneOffs {
 pub(crate) fn decide(state: &ClusterState, apps: &BTreeSet<AppId>, now: Timestamp) -> OneOffs {
     let mut decided = OneOffs::default();
     for record in apps.iter().filter_map(|id| state.apps.get(id)) {
+        // The timeout of its command only starts with its unit.
+        let launched = record.one_offs.iter().filter(|one| one.state == OneOffState::Launched);
+        for task in launched.filter_map(|one| state.tasks.get(&one.task)).filter(|task| task.is_active()) {
+            match task.staged_at + LAUNCH_TIMEOUT + fetch_time(&task.spec) {
+                due if now < due => decided.wakes.push((due, record.app.id.clone())),
+                _ => decided.commands.push(Command::KillTask {
+                    task: task.id.clone(),
+                    why: "it did not start in time".to_owned(),
+                    at: now,
+                }),
+            }
+        }
         for one in record.one_offs.iter().filter(|one| record.may_launch(one)) {
             let (app, task) = (record.app.id.clone(), one.task.clone());
             match one.kind {
-                OneOffKind::BeforeDeploy if dependency_down(state, &record.app, now).is_some() => {
-                    decided.wakes.push((now + DEPENDENCY_INTERVAL, app));
-                }
+                OneOffKind::BeforeDeploy if dependency_down(state, &record.app, now).is_some() => decided.dependents.push(app),
                 OneOffKind::BeforeDeploy => decided.due.push((app, task)),
                 // It must not start by surprise, long after its client has gone.
                 OneOffKind::Requested if now >= one.queued_at + LAUNCH_TIMEOUT => {

@@ -65,9 +65,19 @@ pub(crate) fn decide(
         match next(state, record, rollout, clock) {
             Next::Step(step) => decided.commands.push(command(record, step, clock.now)),
             Next::Wait(until) => decided.wakes.extend(until.map(|at| (at, app.id.clone()))),
-            // Always restored: no instance has the new definition, and each scaling would otherwise run the command again.
             Next::Unprepared(reason, task) => {
-                decided.commands.push(fail(state, record, &reason, Some(task), true, DeploymentId::new(new_id()), clock.now));
+                // If that replaces no instance, the definition is restored. Otherwise each scaling would run the command again.
+                let stays = |it: Instance<'_>| it.version() <= rollout.healthy || is_current(app, it);
+                let restore = app.rollout.rollback || state.instances_of_app(&app.id).all(stays);
+                decided.commands.push(fail(
+                    state,
+                    record,
+                    &reason,
+                    Some(task),
+                    restore,
+                    DeploymentId::new(new_id()),
+                    clock.now,
+                ));
             }
             Next::Fail(mut reason) => {
                 let last = record.last_failure.as_ref().filter(|last| last.version >= app.last_config_change_at);

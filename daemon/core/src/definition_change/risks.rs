@@ -137,7 +137,15 @@ fn stays_down(state: &ClusterState, app: &App, fits: &mut Fits) -> Option<String
 /// Paths that drover cannot keep for one instance.
 fn unprotected(state: &ClusterState, app: &App) -> Option<String> {
     let (id, paths) = (&app.id, WrittenPaths::of_app(app));
-    warn_if_shared(app).or_else(|| {
+    let written = app.options.volumes.iter().find(|volume| !volume.is_read_only).filter(|_| app.before_deploy.is_some());
+    let unwritable = written.map(|volume| {
+        format!(
+            "{id}: beforeDeploy cannot write the volume {}, which belongs to the instances, and does not have it before the first has \
+             started. Migrate such data at the start of `cmd`",
+            volume.name
+        )
+    });
+    warn_if_shared(app).or(unwritable).or_else(|| {
         (!paths.is_empty() && !state.has(Feature::DataNodes)).then(|| {
             format!(
                 "{id} may start on a node without its data in {paths}, unless a constraint prevents that: drover remembers its node \

@@ -33,6 +33,7 @@ mod frameworks;
 mod health;
 mod network;
 mod notices;
+mod one_offs;
 mod one_writer;
 mod placement;
 mod placement_preview;
