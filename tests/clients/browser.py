@@ -80,6 +80,8 @@ def main() -> None:
                 page.notify("by-hand")
             with step("an app moves to the cluster network and gets a route, and the network is tested"):
                 page.route("/shop/front")
+            with step("an app gets a rollout in the editor"):
+                page.set_rollout("/shop/web")
             with step("a terminal runs a shell in a task, and explains why it cannot"):
                 page.use_terminal("/shop/web")
             with step("HTML in logs and definitions is displayed as text"):
@@ -438,6 +440,18 @@ class Page:
         self.cluster.wait_for("all nodes have their peers", lambda: not self.cluster.ask("GET", "/drover/v1/network/test")["warnings"])
         page.get_by_role("button", name="Test from node to node").click()
         expect(page.locator("main")).to_contain_text("6 of 6 paths")
+
+    def set_rollout(self, app: str) -> None:
+        page = self.open(f"edit{app}")
+        # The browser reports the rejected plan.
+        self.expects_no_errors = False
+        page.get_by_label("Promote after").fill("2min")
+        expect(page.locator("#f-rollout-promote-h")).to_contain_text("without canaries")
+        page.get_by_label("Canaries", exact=True).fill("1")
+        page.get_by_role("button", name="Deploy", exact=True).click()
+        page.wait_for_url(f"**/ui/apps{app}")
+        self.expects_no_errors = True
+        assert self.cluster.ask("GET", f"/v2/apps{app}")["app"]["rollout"] == {"canary": 1, "promote": "PT2M", "rollback": False}
 
     def use_terminal(self, app: str) -> None:
         task = self.cluster.ask("GET", f"/drover/v1/tasks?app={app}")["tasks"][0]["id"]

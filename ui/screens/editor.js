@@ -133,9 +133,9 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
     const name = draft.id;
     try {
       const { body, isWhole } = changeOf(base, draft);
-      // Marathon's API does not change these members.
-      const hasNotify = ["notify", "notifyAfter"].some((member) => member in base || member in draft);
-      const answer = hasNotify ? await request("POST", "/drover/v1/apply", { body: { apps: [/** @type {Api["AppDefinition"]} */ (draft)], force: isDeployed }, ifMatch: baseVersion, isNew: !id })
+      // Marathon's API does not change the first two members, and reads no times such as 5min in the others.
+      const needsApply = ["notify", "notifyAfter", "rollout", "beforeDeploy"].some((member) => member in base || member in draft);
+      const answer = needsApply ? await request("POST", "/drover/v1/apply", { body: { apps: [/** @type {Api["AppDefinition"]} */ (draft)], force: isDeployed }, ifMatch: baseVersion, isNew: !id })
         : id ? await request("PUT", pathTo("/v2/apps/{id}", { id }), { query: { force: isDeployed, partialUpdate: isWhole ? "false" : undefined }, body, ifMatch: baseVersion })
         : await request("POST", "/v2/apps", { body: draft, isNew: true });
       follow(name, answer, id ? "New version" : "First deployment");
