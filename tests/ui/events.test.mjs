@@ -12,3 +12,8 @@ test("only the tasks of jobs and frameworks succeed, and a cancelled deployment 
   assert.deepEqual(shown({ type: "task-changed", state: "finished", job: "etl", node: "n2" }), ["ok", "succeeded on n2"]);
   assert.deepEqual(shown({ type: "deployment-failed", state: "cancelled", app: "/db", message: "/db" }), ["off", "deployment was replaced or cancelled"]);
 });
+
+test("a shell names its principal only if the event has one", () => {
+  const event = { type: "exec-opened", state: "shell", node: "n2" };
+  assert.deepEqual([describe({ ...event, by: "anna" }), describe(event)], ["was entered on n2 by anna: shell", "was entered on n2: shell"]);
+});

@@ -84,7 +84,7 @@ const VOLUME_TEXTS = {
 
 /** The text of an event, without the name of its subject. @param {Api["Event"]} event */
 export function describe({ type, state = "", message, node, by, app, command }) {
-  if (type === "exec-opened") return `was entered on ${node} by ${by}: ${state} ${command ?? message ?? ""}`.trim();
+  if (type === "exec-opened") return `was entered on ${node}${by ? ` by ${by}` : ""}: ${state} ${command ?? message ?? ""}`.trim();
   if (type === "upgrade-changed") return `${node ? "upgrade" : "upgrade of nodes"}: ${state}${message ? `, ${message}` : ""}${by ? `, by ${by}` : ""}`;
   const what = isExit({ type, state, app }) ? "exited" : type === "secret-changed" || type === "notifier-changed" ? `was ${state}` : type === "volume-changed" ? VOLUME_TEXTS[state] ?? `volume is ${state}` : EVENT_TEXTS[type] ?? (type === "health-changed" ? `is ${{ failing: "failing its checks", failed: "unhealthy" }[state] ?? state}` : STATE_TEXTS[state] ?? `is ${state}`);
   const where = node && !["node-changed", "cordon-changed", "network-changed", "master-removed"].includes(type) ? ` on ${node}` : "";
