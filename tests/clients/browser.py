@@ -80,7 +80,7 @@ def main() -> None:
                 page.notify("by-hand")
             with step("an app moves to the cluster network and gets a route, and the network is tested"):
                 page.route("/shop/front")
-            with step("an app gets a rollout in the editor"):
+            with step("an app gets a rollout and a beforeDeploy in the editor, whose log is found"):
                 page.set_rollout("/shop/web")
             with step("a terminal runs a shell in a task, and explains why it cannot"):
                 page.use_terminal("/shop/web")
@@ -443,15 +443,22 @@ class Page:
 
     def set_rollout(self, app: str) -> None:
         page = self.open(f"edit{app}")
-        # The browser reports the rejected plan.
+        # The browser reports the rejected plan, and that the master no longer has the finished task.
         self.expects_no_errors = False
         page.get_by_label("Promote after").fill("2min")
         expect(page.locator("#f-rollout-promote-h")).to_contain_text("without canaries")
         page.get_by_label("Canaries", exact=True).fill("1")
+        page.get_by_label("Command before deployment").fill("echo migrated $((6 * 7))")
+        page.get_by_label("Timeout").fill("10min")
         page.get_by_role("button", name="Deploy", exact=True).click()
         page.wait_for_url(f"**/ui/apps{app}")
-        self.expects_no_errors = True
         assert self.cluster.ask("GET", f"/v2/apps{app}")["app"]["rollout"] == {"canary": 1, "promote": "PT2M", "rollback": False}
+        expect(page.locator("main dl").first).to_contain_text("for at most 10min")
+        expect(page.locator("#one-offs tbody tr")).to_contain_text([re.compile("Before deployment.*succeeded")])
+        page.locator("#one-offs").get_by_role("link", name="Log").click()
+        expect(page.get_by_role("heading", level=1)).to_have_text(f"The beforeDeploy of {app} succeeded")
+        expect(page.locator(".log")).to_contain_text("migrated 42")
+        self.expects_no_errors = True
 
     def use_terminal(self, app: str) -> None:
         task = self.cluster.ask("GET", f"/drover/v1/tasks?app={app}")["tasks"][0]["id"]

@@ -6,10 +6,11 @@ import { test } from "node:test";
 
 const { describe, markOfEvent } = await import("../../ui/lib/events.js");
 
-test("only the tasks of jobs and frameworks succeed, and a cancelled deployment is no failure", () => {
+test("instances of apps do not succeed, and a cancelled deployment is no failure", () => {
   const shown = (/** @type {any} */ event) => [markOfEvent(event), describe(event)];
   assert.deepEqual(shown({ type: "task-changed", state: "finished", app: "/db", node: "n2" }), ["off", "exited on n2"]);
   assert.deepEqual(shown({ type: "task-changed", state: "finished", job: "etl", node: "n2" }), ["ok", "succeeded on n2"]);
+  assert.deepEqual(shown({ type: "task-changed", state: "finished", app: "/db", oneOff: "before-deploy", node: "n2" }), ["ok", "succeeded on n2"]);
   assert.deepEqual(shown({ type: "deployment-failed", state: "cancelled", app: "/db", message: "/db" }), ["off", "deployment was replaced or cancelled"]);
 });
 

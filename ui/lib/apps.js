@@ -3,7 +3,7 @@
 
 import { pathTo, request } from "./api.js";
 import { networkOf } from "./definition.js";
-import { count, list, shell } from "./format.js";
+import { count, list, period, shell } from "./format.js";
 import { status } from "./live.js";
 import { href } from "./router.js";
 
@@ -22,12 +22,13 @@ export function crumbsOf(id, isGroup) {
 
 /** The main facts of a definition: name, value and note. @param {Api["MarathonApp"]} app @returns {[string, string, string?][]} */
 export function factsOf(app) {
-  const { id, cmd, args, user, container, portDefinitions, unit, routes = [], reachableFrom = [] } = app;
+  const { id, cmd, args, beforeDeploy, user, container, portDefinitions, unit, routes = [], reachableFrom = [] } = app;
   const isOnCluster = networkOf(app) === "cluster", hasName = isOnCluster || portDefinitions?.length || container?.portMappings?.length;
   const group = id.match(/^\/[^/]+(?=\/)/)?.[0] ?? "the apps directly below /";
   const facts = [
     ["Image", container?.docker?.image],
     ["Command", cmd || args?.map(shell).join(" ")],
+    ["Before deployment", beforeDeploy?.cmd || beforeDeploy?.args?.map(shell).join(" "), `once for each new version, for at most ${period(beforeDeploy?.timeout ?? "1h")}`],
     ["User", user],
     ...(container?.volumes ?? []).map((/** @type {{ containerPath: string, hostPath?: string, mode?: string }} */ { hostPath, containerPath, mode }) =>
       // A relative path is the name of one of Marathon's persistent volumes.

@@ -27,12 +27,12 @@ const HEALTH = /** @type {Marks} */ ({ healthy: "ok", failing: "warn", failed: "
 const VOLUMES = /** @type {Marks} */ ({ moved: "ok", imported: "ok", aborted: "warn", deleted: "off" });
 const RUNS = /** @type {Marks} */ ({ queued: "busy", active: "busy", ending: "busy", finished: "ok", killed: "off", dropped: "off" });
 
-/** Whether an instance of an app exited without an error while it was being stopped. Otherwise that has the state `failed`. @param {Pick<Api["Event"], "type" | "state" | "app">} event */
-export const isExit = ({ type, state, app }) => type === "task-changed" && state === "finished" && Boolean(app);
+/** Whether an instance of an app exited without an error while it was being stopped. Otherwise that has the state `failed`. @param {Pick<Api["Event"], "type" | "state" | "app" | "oneOff">} event */
+export const isExit = ({ type, state, app, oneOff }) => type === "task-changed" && state === "finished" && Boolean(app) && !oneOff;
 
 /** @param {Api["Event"]} event @returns {import("./marks.js").Mark} */
-export function markOfEvent({ type, state = "", app }) {
-  if (isExit({ type, state, app })) return "off";
+export function markOfEvent({ type, state = "", app, oneOff }) {
+  if (isExit({ type, state, app, oneOff })) return "off";
   if (type === "health-changed") return HEALTH[state] ?? "busy";
   if (type === "run-changed") return RUNS[state] ?? "bad";
   if (type === "task-changed" || type === "node-changed") return markOf(type.split("-")[0], state);
@@ -83,10 +83,11 @@ const VOLUME_TEXTS = {
 };
 
 /** The text of an event, without the name of its subject. @param {Api["Event"]} event */
-export function describe({ type, state = "", message, node, by, app, command }) {
+export function describe({ type, state = "", message, node, by, app, command, oneOff }) {
+  if (type === "exec-opened" && state === "run") return `got a one-off task${by ? ` from ${by}` : ""}${command ? `: ${command}` : ""}`;
   if (type === "exec-opened") return `was entered on ${node}${by ? ` by ${by}` : ""}: ${state} ${command ?? message ?? ""}`.trim();
   if (type === "upgrade-changed") return `${node ? "upgrade" : "upgrade of nodes"}: ${state}${message ? `, ${message}` : ""}${by ? `, by ${by}` : ""}`;
-  const what = isExit({ type, state, app }) ? "exited" : type === "secret-changed" || type === "notifier-changed" ? `was ${state}` : type === "volume-changed" ? VOLUME_TEXTS[state] ?? `volume is ${state}` : EVENT_TEXTS[type] ?? (type === "health-changed" ? `is ${{ failing: "failing its checks", failed: "unhealthy" }[state] ?? state}` : STATE_TEXTS[state] ?? `is ${state}`);
+  const what = isExit({ type, state, app, oneOff }) ? "exited" : type === "secret-changed" || type === "notifier-changed" ? `was ${state}` : type === "volume-changed" ? VOLUME_TEXTS[state] ?? `volume is ${state}` : EVENT_TEXTS[type] ?? (type === "health-changed" ? `is ${{ failing: "failing its checks", failed: "unhealthy" }[state] ?? state}` : STATE_TEXTS[state] ?? `is ${state}`);
   const where = node && !["node-changed", "cordon-changed", "network-changed", "master-removed"].includes(type) ? ` on ${node}` : "";
   // Some messages repeat the event, or only contain a version.
   const more = message && state !== "finished" && type !== "cordon-changed" && message !== app && message.replace(/^(told to end: |version \S+, )/, "");

@@ -50,3 +50,10 @@ export function runState(run) {
   if (run.state !== "done") return { mark: markOf("run", run.state), word: run.state === "active" ? "running" : run.state };
   return { mark: markOf("task", run.result ?? "unknown"), word: run.result === "finished" ? "succeeded" : run.result ?? "over" };
 }
+
+/** The mark and the word for a one-off task of an app. It has no state while it is queued. @param {Api["OneOff"]["state"]} state @returns {{ mark: Mark, word: string }} */
+export function oneOffState(state) {
+  if (!state) return { mark: "busy", word: "queued" };
+  if (state === "dropped") return { mark: "off", word: "not started" };
+  return { mark: state === "running" ? "busy" : markOf("task", state), word: state === "finished" ? "succeeded" : state };
+}

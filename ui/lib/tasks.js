@@ -18,14 +18,15 @@ export function Ports({ task: { address, ports, startedAt }, mark = "" }) {
 }
 
 /** Asks for confirmation before a task is stopped. @param {{ task: Api["Task"], close: () => void }} props */
-export function StopTask({ task: { id, app, job, framework, frameworkName, node, volumes }, close }) {
+export function StopTask({ task: { id, app, job, framework, frameworkName, node, volumes, oneOff }, close }) {
   const answer = async (/** @type {boolean} */ isYes) => {
     if (isYes) await request("POST", pathTo("/drover/v1/tasks/{id}/stop", { id }));
     close();
   };
-  const title = app ? `Replace this instance of ${app}?` : job ? `Stop this run of ${job}?` : "Stop this task?";
-  const next = app ? `Another instance starts, ${volumes?.length ? "with the same volumes" : "on this or another node"}.` : job ? "The run is not retried." : `Its framework ${frameworkName ?? framework} decides whether another task replaces it.`;
-  return html`<${ConfirmDialog} title=${title} confirm=${app ? "Replace" : "Stop"} danger command=${`drover tasks stop ${taskWord(id)}`} onAnswer=${answer}>
+  const isInstance = app && !oneOff;
+  const title = isInstance ? `Replace this instance of ${app}?` : job ? `Stop this run of ${job}?` : "Stop this task?";
+  const next = oneOff ? (oneOff === "before-deploy" ? `The rollout of ${app} fails.` : "It is not started again.") : app ? `Another instance starts, ${volumes?.length ? "with the same volumes" : "on this or another node"}.` : job ? "The run is not retried." : `Its framework ${frameworkName ?? framework} decides whether another task replaces it.`;
+  return html`<${ConfirmDialog} title=${title} confirm=${isInstance ? "Replace" : "Stop"} danger command=${`drover tasks stop ${taskWord(id)}`} onAnswer=${answer}>
     <p>${shortTask(id)} on ${node} is stopped. ${next}</p>
   <//>`;
 }

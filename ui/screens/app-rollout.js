@@ -3,6 +3,7 @@
 
 import { html } from "../lib/html.js";
 import { Button, mayWrite, Section } from "../lib/parts.js";
+import { href } from "../lib/router.js";
 import { pathTo, request } from "../lib/api.js";
 
 /** What can be done in each state. @type {Record<string, string[]>} */
@@ -15,5 +16,5 @@ export function RolloutControl({ id, status }) {
   const buttons = (ACTIONS[status?.state ?? ""] ?? ["Pause"]).map((action) =>
     html`<${Button} key=${action} allowed=${mayWrite(id)} onClick=${() => send(action)}>${action}<span class="vh"> the rollout</span><//>`);
   return html`<${Section} id="rollout-state" title="Rollout" command=${status?.continueWith ?? `drover why ${id}`} end=${buttons}>
-    <p>${status?.summary ?? "in progress"}</p><//>`;
+    <p>${status?.summary ?? "in progress"} ${status?.failedTask && html`<a href=${href("task", status.failedTask)}>Log of the failed task</a>`}</p><//>`;
 }

@@ -6,6 +6,7 @@ import { Ago, Button, Command, Empty, Head, Icon, Loaded, Loading, mayWrite, Mem
 import { bytes, clock, count, cpus, day, moment, number, shortTask, span } from "../lib/format.js";
 import { differences, fieldsOf, isDefault, valueText } from "../lib/definition.js";
 import { Delete, LastChange, Rebalance, Restart, RollBack, Scale, Stop, endBackoff, Undo } from "./app-changes.js";
+import { OneOffs } from "./app-one-offs.js";
 import { RolloutControl } from "./app-rollout.js";
 import { now, useLive } from "../lib/live.js";
 import { MARKS, markOf, taskState } from "../lib/marks.js";
@@ -53,6 +54,7 @@ export default function App({ id, query }) {
       ${(data.rollout || data.rolloutStatus) && html`<${RolloutControl} id=${id} status=${data.rolloutStatus} />`}
       ${data.rollout && html`<${Rollout} id=${id} data=${data} versions=${versions} undo=${open(Undo)} />`}
       <${Instances} data=${data} versions=${versions} open=${open} />
+      <${OneOffs} id=${id} oneOffs=${data.oneOffs} />
       <${VolumesOf} of=${{ app: id }} />
       <${Certificates} app=${id} />
       <${About} app=${data.app} />

@@ -33,8 +33,8 @@ export default function TaskScreen({ id }) {
   return html`${screen}${hasTerminal && html`<${TaskTerminal} task=${last.current} close=${() => setTerminal(false)} />`}`;
 }
 
-/** The beginning of a sentence about a task. @param {{ app?: string, job?: string, frameworkName?: string }} task */
-const what = ({ app, job, frameworkName }) => (app ? `An instance of ${app}` : job ? `A run of ${job}` : frameworkName ? `A task of ${frameworkName}` : "This task");
+/** The beginning of a sentence about a task. @param {{ app?: string, job?: string, frameworkName?: string, oneOff?: string | null }} task */
+const what = ({ app, job, frameworkName, oneOff }) => (app ? `${oneOff === "before-deploy" ? "The beforeDeploy" : oneOff ? "A one-off task" : "An instance"} of ${app}` : job ? `A run of ${job}` : frameworkName ? `A task of ${frameworkName}` : "This task");
 
 /** The breadcrumbs of a task, by its app, job or framework. @param {string} id @param {{ app?: string, job?: string, framework?: string, frameworkName?: string }} task @returns {[string, string][]} */
 function crumbs(id, { app, job, framework, frameworkName }) {
@@ -64,7 +64,7 @@ function reasonsOf(task, { memBytes = 0, memPressure = 0 } = {}) {
   const logs = `drover logs -f ${taskWord(task.id)}`;
   if (unreachableSince) {
     reasons.push({ state: "lost", message: `${node} is unreachable`, subject: { kind: "node", name: node }, since: unreachableSince, try: `drover nodes show ${node}`,
-      because: "The machine, its agent or its network is down. The task may still run there.", next: app ? "If the node does not return in time, another instance starts elsewhere, unless the app has its data there." : "" });
+      because: "The machine, its agent or its network is down. The task may still run there.", next: app && !task.oneOff ? "If the node does not return in time, another instance starts elsewhere, unless the app has its data there." : "" });
   }
   if (health === "failing" || health === "failed") {
     reasons.push({ state: "bad", message: "It fails its health checks", because: healthCause, try: logs,
@@ -98,7 +98,7 @@ function ActiveTask({ task, unit, processes, missing, openTerminal }) {
   return html`
     <${Head} mark=${worst([mark, ...reasons.map((reason) => reason.state ?? "warn")])} title=${`${what(task)} ${does}`} crumbs=${crumbs(id, task)} command=${`drover status ${taskWord(id)}`}
       end=${html`<${Button} allowed=${myRole() !== "viewer"} disabled=${!canEnter(task) && "It is not running"} onClick=${openTerminal}>Terminal<//>
-        <${Button} allowed=${mayWrite(app)} disabled=${ending && "It is stopping already"} onClick=${() => ask(true)}>${app ? "Replace" : "Stop"}<//>`}>
+        <${Button} allowed=${mayWrite(app)} disabled=${ending && "It is stopping already"} onClick=${() => ask(true)}>${app && !task.oneOff ? "Replace" : "Stop"}<//>`}>
       On <a href=${href("node", node)}>${node}</a> for <${Ago} at=${startedAt ?? stagedAt} plain />${version && `, from the version of ${moment(version)}`}.
       ${task.restarts && ` Its node restarted it ${task.restarts === 1 ? "once" : `${task.restarts} times`} while the masters were away.`}
       ${statusText && ` Its status: ${statusText}.`}${ending && ` Reason for stopping: ${ending}.`}
@@ -181,18 +181,21 @@ function TerminatedTask({ id, last }) {
   const app = last?.app ?? ofApp, job = last?.job ?? ofRun;
   const ownApp = useLive(app ? pathTo("/v2/apps/{id}", { id: app }) : null), ownJob = useLive(!app && job ? pathTo("/drover/v1/jobs/{name}", { name: job }) : null);
   const owner = app ? ownApp : ownJob, failure = ownApp.data?.app.lastTaskFailure;
+  const recorded = useLive(app ? pathTo("/drover/v1/apps/{id}", { id: app }) : null).data?.oneOffs?.find(({ task }) => task === id);
+  const oneOff = last?.oneOff ?? event?.oneOff ?? recorded?.kind;
   const run = ownJob.data?.runs.find((one) => one.id === `${job}@${slot}`);
   const end = event ? { state: event.state, message: event.message, at: event.at, node: event.node }
+    : recorded?.state && recorded.state in TERMINAL_TEXTS ? { state: recorded.state, message: recorded.message, at: undefined, node: undefined }
     : failure?.taskId === id ? { state: failure.state.replace("TASK_", "").toLowerCase(), message: failure.message, at: failure.timestamp, node: failure.host }
     : run?.state === "done" && run.attempt === Number(attempt) ? { state: run.result, message: run.message, at: run.endedAt, node: run.node } : null;
   if (!end && !owner.data && !owner.problem && (app || job)) return html`<${Loading} />`;
   // An app must keep running, so the exit of an instance is no success.
-  const hasExited = app && end?.state === "finished", mark = end && !hasExited ? markOf("task", end.state) : "off";
+  const hasExited = app && !oneOff && end?.state === "finished", mark = end && !hasExited ? markOf("task", end.state) : "off";
   const node = end?.node ?? last?.node;
-  const took = last?.startedAt && end && `, after ${span(millis(end.at) - millis(last.startedAt))}`;
+  const took = last?.startedAt && end?.at && `, after ${span(millis(end.at) - millis(last.startedAt))}`;
   return html`
-    <${Head} mark=${mark} title=${`${what({ app, job, frameworkName: last?.frameworkName ?? framework })} ${hasExited ? "exited" : end ? TERMINAL_TEXTS[end.state ?? ""] ?? "has terminated" : "has terminated"}`} crumbs=${crumbs(id, { app, job, framework, frameworkName: last?.frameworkName })}>
-      ${end ? html`${moment(end.at)} on <a href=${href("node", node)}>${node}</a>${took}${end.message && `: ${end.message}`}.` : "Its log shows the result."}
+    <${Head} mark=${mark} title=${`${what({ app, job, oneOff, frameworkName: last?.frameworkName ?? framework })} ${hasExited ? "exited" : end ? TERMINAL_TEXTS[end.state ?? ""] ?? "has terminated" : "has terminated"}`} crumbs=${crumbs(id, { app, job, framework, frameworkName: last?.frameworkName })}>
+      ${end?.at ? html`${moment(end.at)} on <a href=${href("node", node)}>${node}</a>${took}${end.message && `: ${end.message}`}.` : end?.message ? `Its result: ${end.message}.` : "Its log shows the result."}
       ${run && run.attempt > Number(attempt) && " It was retried."}${" "}
       ${app && html`<a href=${href("app", app)}>Current instances of ${app}</a>`}${job && html`<a href=${href("job", job)}>All runs of ${job}</a>`}
     <//>
