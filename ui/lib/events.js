@@ -30,9 +30,13 @@ const RUNS = /** @type {Marks} */ ({ queued: "busy", active: "busy", ending: "bu
 /** Whether an instance of an app exited without an error while it was being stopped. Otherwise that has the state `failed`. @param {Pick<Api["Event"], "type" | "state" | "app" | "oneOff">} event */
 export const isExit = ({ type, state, app, oneOff }) => type === "task-changed" && state === "finished" && Boolean(app) && !oneOff;
 
+/** Whether a deployment has failed. A cancelled one has an event of the same type. @param {Pick<Api["Event"], "type" | "state">} event */
+export const isFailedDeployment = ({ type, state }) => type === "deployment-failed" && state === "failed";
+
 /** @param {Api["Event"]} event @returns {import("./marks.js").Mark} */
 export function markOfEvent({ type, state = "", app, oneOff }) {
   if (isExit({ type, state, app, oneOff })) return "off";
+  if (isFailedDeployment({ type, state })) return "bad";
   if (type === "health-changed") return HEALTH[state] ?? "busy";
   if (type === "run-changed") return RUNS[state] ?? "bad";
   if (type === "task-changed" || type === "node-changed") return markOf(type.split("-")[0], state);
@@ -86,6 +90,7 @@ const VOLUME_TEXTS = {
 export function describe({ type, state = "", message, node, by, app, command, oneOff }) {
   if (type === "exec-opened" && state === "run") return `got a one-off task${by ? ` from ${by}` : ""}${command ? `: ${command}` : ""}`;
   if (type === "exec-opened") return `was entered on ${node}${by ? ` by ${by}` : ""}: ${state} ${command ?? message ?? ""}`.trim();
+  if (isFailedDeployment({ type, state })) return `deployment failed: ${message}`;
   if (type === "upgrade-changed") return `${node ? "upgrade" : "upgrade of nodes"}: ${state}${message ? `, ${message}` : ""}${by ? `, by ${by}` : ""}`;
   const what = isExit({ type, state, app, oneOff }) ? "exited" : type === "secret-changed" || type === "notifier-changed" ? `was ${state}` : type === "volume-changed" ? VOLUME_TEXTS[state] ?? `volume is ${state}` : EVENT_TEXTS[type] ?? (type === "health-changed" ? `is ${{ failing: "failing its checks", failed: "unhealthy" }[state] ?? state}` : STATE_TEXTS[state] ?? `is ${state}`);
   const where = node && !["node-changed", "cordon-changed", "network-changed", "master-removed"].includes(type) ? ` on ${node}` : "";

@@ -185,7 +185,7 @@ function sumOf(story) {
   const failures = failed > 0 ? `, ${count(failed, "instance")} failed` : "";
   if (kind === "deployment") {
     const by = events.find((event) => event.by)?.by, isGone = events.some(({ type }) => type === "app-removed");
-    const how = isOpen ? ", in progress" : events.some(({ type }) => type === "deployment-failed") ? ", then replaced or cancelled" : to - from > 2000 ? `, done in ${span(to - from)}` : "";
+    const how = isOpen ? ", in progress" : events.some(isFailedDeployment) ? ", but the deployment failed" : events.some(({ type }) => type === "deployment-failed") ? ", then replaced or cancelled" : to - from > 2000 ? `, done in ${span(to - from)}` : "";
     return `${isGone ? "deleted" : "changed"}${by ? ` by ${by}` : ""}${how}${failures}`;
   }
   if (kind === "instances") return failed ? `: ${count(failed, "instance")} failed` : events.length === 1 ? `: ${describe(last)}` : `: ${count(new Set(events.map(({ task }) => task)).size, "instance")} changed`;
