@@ -11,6 +11,7 @@ test("instances of apps do not succeed, and a cancelled deployment is no failure
   assert.deepEqual(shown({ type: "task-changed", state: "finished", app: "/db", node: "n2" }), ["off", "exited on n2"]);
   assert.deepEqual(shown({ type: "task-changed", state: "finished", job: "etl", node: "n2" }), ["ok", "succeeded on n2"]);
   assert.deepEqual(shown({ type: "task-changed", state: "finished", app: "/db", oneOff: "before-deploy", node: "n2" }), ["ok", "succeeded on n2"]);
+  assert.deepEqual(shown({ type: "deployment-failed", state: "failed", app: "/db", message: "exit 1" }), ["bad", "deployment failed: exit 1"]);
   assert.deepEqual(shown({ type: "deployment-failed", state: "cancelled", app: "/db", message: "/db" }), ["off", "deployment was replaced or cancelled"]);
 });
 

@@ -6,6 +6,7 @@ import { Ago, ConfirmDialog, State } from "../lib/parts.js";
 import { count, list, moment, shortTask, span } from "../lib/format.js";
 import { differences, valueText } from "../lib/definition.js";
 import { consequencesOf, readRelated } from "../lib/apps.js";
+import { isFailedDeployment } from "../lib/events.js";
 import { events, now } from "../lib/live.js";
 import { useAnnounced } from "../lib/announce.js";
 import { pathTo, request } from "../lib/api.js";
@@ -38,11 +39,12 @@ function ChangeProgress({ change, data }) {
   const isNow = data.rollout && data.rollout.deployment === change.deployment;
   // If there is no event, the next response about the app shows that the deployment is over.
   const isOver = end || (!isNow && now.value - change.at > 5000);
-  const word = end?.type === "deployment-failed" ? "replaced or cancelled" : isOver ? "done" : "in progress";
+  const hasFailed = end && isFailedDeployment(end);
+  const word = hasFailed ? "failed" : end?.type === "deployment-failed" ? "replaced or cancelled" : isOver ? "done" : "in progress";
   useAnnounced(`${change.what}: ${word}`);
   // A later deployment of the app has its own section.
   if (data.rollout && !isNow && end) return null;
-  if (end?.type === "deployment-failed") return html`<p><${State} mark="off">${change.what}: ${word}<//></p>`;
+  if (end?.type === "deployment-failed") return html`<p><${State} mark=${hasFailed ? "bad" : "off"}>${change.what}: ${word}<//></p>`;
   if (!isOver) return html`<p><${State} mark="busy">${change.what}: ${word}<//> <span class="dim" aria-hidden="true">for ${span(now.value - change.at)}</span></p>`;
   return html`<p><${State} mark="ok">${change.what}: ${word}<//> ${end && html`<span class="dim">after ${span(Math.max(0, new Date(end.at).getTime() - change.at))}</span>`}</p>`;
 }

@@ -6,7 +6,7 @@ import { Chips, Empty, Head, Icon, Loading, ErrorMessage } from "../lib/parts.js
 import { clock, count, date, list, millis, moment, number, span } from "../lib/format.js";
 import { events as live, now, numbering } from "../lib/live.js";
 import { go, href, withQuery } from "../lib/router.js";
-import { Event, isResult, describe, readEvents } from "../lib/events.js";
+import { isFailedDeployment, Event, isResult, describe, readEvents } from "../lib/events.js";
 import { Search, useStableRows } from "../lib/lists.js";
 import { following, isFailure, runsOf, stories } from "../lib/stories.js";
 import { ticks } from "../lib/timeline.js";
