@@ -18,6 +18,7 @@ use drover_core::leader::rebalance;
 use drover_core::network::ClusterNetwork;
 use drover_core::notifier::{Channel, Format, Notifier, Notify, Setting};
 use drover_core::notifier_change;
+use drover_core::one_off::{OneOffCommand, TIMEOUT_DEFAULT};
 use drover_core::quota::{Limit, Quota};
 use drover_core::repair::{RepairChange, RepairKind};
 use drover_core::repair_plan;
@@ -109,7 +110,7 @@ fn plan(state: &ClusterState, request: &Request, now: Timestamp, id: u64, mutant
                 RolloutAction::Pause => RolloutStep::Pause,
                 RolloutAction::Resume => RolloutStep::Resume,
                 RolloutAction::Insist => {
-                    let plain = App { rollout: RolloutPolicy::default(), ..record.app.clone() };
+                    let plain = App { rollout: RolloutPolicy::default(), before_deploy: None, ..record.app.clone() };
                     return change(*app, Edit::Put(Box::new(plain)), true);
                 }
             };
@@ -212,6 +213,7 @@ fn define_app(request: &Request) -> App {
     let mappings = vec![PortMapping { host_port: 0, container_port: 80, protocol: "tcp".into() }];
     let network = on_network.then(|| ClusterNetwork { mappings, ..ClusterNetwork::default() });
     let backoff = drover_core::app::Backoff { initial: Millis(1000), factor_milli: 2000, max: BACKOFF_MAX };
+    let command = release.as_ref().and_then(|release| release.before_deploy).map(task_program);
     let number = release.as_ref().map(|release| ("RELEASE".to_owned(), release.number.to_string()));
     App {
         instances: *instances,
@@ -227,6 +229,7 @@ fn define_app(request: &Request) -> App {
             None => UnreachableStrategy::After { inactive: Millis(0), expunge: Millis(0) },
         },
         env: store_path_of(*app).into_iter().chain(number).collect(),
+        before_deploy: command.map(|program| Box::new(OneOffCommand { program, timeout: TIMEOUT_DEFAULT })),
         rollout: release.as_ref().map(|release| release.rollout).unwrap_or_default(),
         properties: writes.then(|| ("ReadWritePaths".to_owned(), format!("/srv/app{app}"))).into_iter().collect(),
         checks: Checks { health: checker.map(health_check).into_iter().collect(), readiness: None },

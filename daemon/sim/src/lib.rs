@@ -81,11 +81,13 @@ pub enum Mutant {
     ExtendsBacklogs,
     /// `apply` lets a rollout continue as soon as its canaries are up.
     SkipsPromotion,
+    /// `apply` lets a rollout continue as soon as its `beforeDeploy` is launched.
+    SkipsBeforeDeploy,
 }
 
 impl Mutant {
     /// All mutants with their names on the command line.
-    pub const ALL: [(&'static str, Mutant); 20] = [
+    pub const ALL: [(&'static str, Mutant); 21] = [
         ("acts-first", Mutant::ActsFirst),
         ("never-syncs", Mutant::NeverSyncs),
         ("takes-old-assignments", Mutant::TakesOldAssignments),
@@ -106,6 +108,7 @@ impl Mutant {
         ("frees-lost-addresses", Mutant::FreesLostAddresses),
         ("extends-backlogs", Mutant::ExtendsBacklogs),
         ("skips-promotion", Mutant::SkipsPromotion),
+        ("skips-before-deploy", Mutant::SkipsBeforeDeploy),
     ];
 }
 
@@ -174,6 +177,8 @@ pub struct Coverage {
     pub paused_rollouts: u64,
     pub failed_rollouts: u64,
     pub rollbacks: u64,
+    pub before_deploys: u64,
+    pub successful_before_deploys: u64,
     /// Entries after which the leader was killed.
     pub fatal_entries: u64,
     /// Instances that their node has started again.
@@ -209,6 +214,7 @@ impl Coverage {
         sum!(disk_failures stale_assignments starts executed left_processes stops journal_queries fetches lost_messages);
         sum!(recovered_node_losses kept_instances addresses probes notices unhealthy drained_tasks);
         sum!(resizes restarts canaries promotions paused_rollouts failed_rollouts rollbacks fatal_entries);
+        sum!(before_deploys successful_before_deploys);
         sum!(launches_on_every_node moved_instances);
         sum!(returns_to_volumes moved_volumes deleted_volumes skipped_slots stopped_runs repaired_runs);
         sum!(offers rescinds framework_tasks not_launched group_kills updates removed_frameworks);
@@ -258,6 +264,7 @@ pub fn run(plan: &Plan, options: Options) -> Report {
     let counts = world.reference.rollouts.counts;
     (coverage.canaries, coverage.promotions, coverage.paused_rollouts) = (counts.canaries, counts.promotions, counts.pauses);
     (coverage.failed_rollouts, coverage.rollbacks) = (counts.failures, counts.rollbacks);
+    (coverage.before_deploys, coverage.successful_before_deploys) = world.reference.before_deploys.counts;
     coverage.group_kills = world.reference.group_kills;
     coverage.version_raises = u64::from(world.reference.state.version.0 > STATE_VERSION);
     coverage.removed_frameworks = world.reference.state.removed_frameworks.len() as u64;

@@ -37,6 +37,11 @@ pub(crate) fn apply(state: &mut ClusterState, command: &Command, mutant: Option<
                 rollout.phase = RolloutPhase::Replacing;
             }
         }
+        Some(Mutant::SkipsBeforeDeploy) => {
+            for launch in command.launches().filter(|launch| launch.spec.options.one_off.is_some()) {
+                state.apps.get_mut(launch.spec.workload.name()).into_iter().for_each(|record| record.unprepared.clear());
+            }
+        }
         _ if state.volumes.is_empty() => return applied,
         Some(Mutant::DeletesOrphans) => {
             for volume in volumes(state) {

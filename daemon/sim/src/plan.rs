@@ -235,6 +235,8 @@ pub struct Release {
     pub number: u8,
     /// Its `rollout`.
     pub rollout: RolloutPolicy,
+    /// The program of its `beforeDeploy`. It must exit, because the model of systemd has no timeouts.
+    pub before_deploy: Option<Program>,
 }
 
 /// What a client does with a rollout.

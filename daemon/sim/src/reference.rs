@@ -3,6 +3,7 @@
 //! function.
 
 mod addresses;
+mod before_deploy;
 pub(crate) mod every_node;
 mod frameworks;
 mod notices;
@@ -39,6 +40,7 @@ use std::rc::Rc;
 use crate::raft::Entry;
 use crate::systemd::Systemd;
 use addresses::Addresses;
+use before_deploy::BeforeDeploys;
 use frameworks::tasks_of_a_removed_framework_are_killed;
 use notices::Notices;
 use rollouts::{Rollouts, groups, is_in_group};
@@ -90,6 +92,7 @@ pub(crate) struct Reference {
     pub(crate) notices: Notices,
     pub(crate) volumes: Volumes,
     pub(crate) rollouts: Rollouts,
+    pub(crate) before_deploys: BeforeDeploys,
     pub(crate) slots_fired: u64,
     /// Numbers of skipped slots, stopped runs, and runs of repairs.
     pub(crate) policy_counts: (u64, u64, u64),
@@ -172,7 +175,10 @@ impl Reference {
             return Ok(applied);
         }
         command.members().iter().try_for_each(|command| self.writers.committed(command, &self.state))?;
-        command.members().iter().for_each(|command| self.rollouts.committed(command, &state_before, &self.state));
+        for command in command.members() {
+            self.before_deploys.committed(command, &state_before, &self.state);
+            self.rollouts.committed(command, &state_before, &self.state, &self.before_deploys);
+        }
         self.events.iter_mut().for_each(|events| events.extend_from_slice(&applied.events));
         policies::backlogs_end_as_stated(command, &state_before, &self.state)?;
         self.notices.committed(command, &state_before);
@@ -189,7 +195,7 @@ impl Reference {
                 let key = (job.clone(), self.state.jobs[job].record.created_at, self.state.runs[run].node.clone());
                 self.leased.extend(launch.spec.lease.map(|_| (launch.task.clone(), key)));
             }
-            if let Workload::App { app, version } = &launch.spec.workload {
+            if let (Workload::App { version, .. }, Some(app)) = (&launch.spec.workload, launch.spec.instance_of()) {
                 self.definitions.insert(launch.task.clone(), self.state.apps[app].versions[version].clone());
             }
             if let Workload::Framework { framework, task, .. } = &launch.spec.workload {
@@ -224,6 +230,7 @@ impl Reference {
                     }
                     let kept = self.state.tasks.values().filter(|task| task.moved_to_version == Some(deployment.version));
                     self.kept_instances += kept.count() as u64;
+                    self.record_kills();
                 }
                 Command::KillTask { task, .. } | Command::KillUnhealthy { task, .. } | Command::KillDrained { task, .. } => {
                     self.killed.insert(task.clone());
@@ -246,7 +253,9 @@ impl Reference {
                     self.definitions.insert(task.clone(), app.clone());
                     self.resizes += 1;
                 }
-                Command::RemoveJob { .. } | Command::ChangeVolumes { .. } => self.record_kills(),
+                Command::RemoveJob { .. } | Command::ChangeVolumes { .. } | Command::ChangeRollout { .. } => {
+                    self.record_kills()
+                }
                 Command::RemoveFramework { id, disconnected_since, at } => {
                     self.record_kills();
                     tasks_of_a_removed_framework_are_killed(&self.state, id)?;
@@ -361,9 +370,16 @@ impl Reference {
     }
 
     /// A unit was started for `task`. `all`: the tasks whose units run, on all machines.
-    pub(crate) fn rollout_allows_start(&self, task: &TaskId, all: &[&TaskId]) -> Result<(), Violation> {
+    pub(crate) fn rollout_allows_start(&mut self, task: &TaskId, all: &[&TaskId]) -> Result<(), Violation> {
+        self.before_deploys.started(task, self.definitions.get(task))?;
         let running: Vec<&TaskId> = all.iter().copied().filter(|id| !self.killed.contains(*id)).collect();
         self.rollouts.no_more_than_the_canaries_run(task, &running)
+    }
+
+    /// The main process of a task has exited with 0.
+    pub(crate) fn process_succeeded(&mut self, task: &TaskId) {
+        self.before_deploys.succeeded(task);
+        self.rollouts.end_prepared_trials(&self.before_deploys);
     }
 
     /// An agent stops a running unit. `is_allowed`: an operator has changed the unit, or its lease has expired.

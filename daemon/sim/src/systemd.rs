@@ -96,6 +96,8 @@ pub(crate) struct Output {
     pub(crate) started: Option<TaskId>,
     /// The task whose running unit the agent stops.
     pub(crate) stopped: Option<TaskId>,
+    /// The task whose main process has exited with 0.
+    pub(crate) succeeded: Option<TaskId>,
     /// Whether a program was executed.
     pub(crate) executed: bool,
     /// Whether a main process exited and left another process running.
@@ -372,6 +374,7 @@ impl Systemd {
                 (unit.observed.exec_main_code, unit.observed.exec_main_status) = (1, status);
                 unit.observed.main_exited_at = Some(time);
                 if status == 0 {
+                    output.succeeded.clone_from(&unit.observed.task);
                     if !unit.has_processes || unit.stops_with_main {
                         unit.observed.sub = "exited".into();
                     }

@@ -20,7 +20,7 @@ struct Act {
     /// The requests, by the time since the start of the act.
     requests: Vec<(Ms, Request)>,
     length: Ms,
-    /// The release of each unit that is started.
+    /// The release of each unit that is started; `b` marks a `beforeDeploy`.
     starts: &'static str,
     /// The steps that users are told.
     steps: &'static str,
@@ -28,8 +28,9 @@ struct Act {
     running: &'static str,
 }
 
-/// Two instances.
-fn put_app(number: u8, program: Program, cpus_milli: u64, rollout: RolloutPolicy) -> (Ms, Request) {
+/// Two instances. `command`: the exit status of its `beforeDeploy`.
+fn put_app(number: u8, program: Program, cpus_milli: u64, rollout: RolloutPolicy, command: Option<i32>) -> (Ms, Request) {
+    let before_deploy = command.map(|status| Program::Exits { after: 1_000, status });
     let request = Request::PutApp {
         app: 0,
         instances: 2,
@@ -45,29 +46,35 @@ fn put_app(number: u8, program: Program, cpus_milli: u64, rollout: RolloutPolicy
         mounts: Vec::new(),
         on_network: false,
         every_node: false,
-        release: Some(Box::new(Release { number, rollout })),
+        release: Some(Box::new(Release { number, rollout, before_deploy })),
     };
     (0, request)
 }
 
 fn good_version() -> Act {
-    let requests = vec![put_app(1, Program::Forever, 100, POLICY)];
-    Act { requests, length: 40_000, starts: "1 1", steps: "canary promoted", running: "1 1" }
+    let requests = vec![put_app(1, Program::Forever, 100, POLICY, Some(0))];
+    Act { requests, length: 40_000, starts: "1b 1 1", steps: "canary promoted", running: "1 1" }
 }
 
+fn failing_command() -> Act {
+    let requests = vec![put_app(2, Program::Forever, 100, RolloutPolicy::default(), Some(1))];
+    Act { requests, length: 15_000, starts: "2b", steps: "rolled-back", running: "1 1" }
+}
+
+/// The rollback does not run the command of the good version again.
 fn bad_canary() -> Act {
-    let requests = vec![put_app(3, Program::Exits { after: 100, status: 1 }, 100, POLICY)];
-    Act { requests, length: 25_000, starts: "3 3 3", steps: "rolled-back", running: "1 1" }
+    let requests = vec![put_app(3, Program::Exits { after: 100, status: 1 }, 100, POLICY, Some(0))];
+    Act { requests, length: 25_000, starts: "3b 3 3 3", steps: "rolled-back", running: "1 1" }
 }
 
 fn no_room() -> Act {
-    let requests = vec![put_app(4, Program::Forever, 100_000, POLICY)];
+    let requests = vec![put_app(4, Program::Forever, 100_000, POLICY, None)];
     Act { requests, length: 35_000, starts: "", steps: "rolled-back", running: "1 1" }
 }
 
 /// The canary waits for longer than the deadline. A promotion during the pause is rejected.
 fn promotion_on_request() -> Act {
-    let mut requests = vec![put_app(5, Program::Forever, 100, RolloutPolicy { promote: None, ..POLICY })];
+    let mut requests = vec![put_app(5, Program::Forever, 100, RolloutPolicy { promote: None, ..POLICY }, None)];
     let actions = [RolloutAction::Pause, RolloutAction::Promote, RolloutAction::Resume, RolloutAction::Promote];
     requests
         .extend([20_000, 21_000, 32_000, 44_000].into_iter().zip(actions.map(|action| Request::Rollout { app: 0, action })));
@@ -75,11 +82,11 @@ fn promotion_on_request() -> Act {
 }
 
 fn story() -> Vec<Act> {
-    vec![good_version(), bad_canary(), no_room(), promotion_on_request()]
+    vec![good_version(), failing_command(), bad_canary(), no_room(), promotion_on_request()]
 }
 
 fn plan(seed: u64, acts: &[Act], faults: Vec<(Ms, Fault)>) -> Plan {
-    let (mut requests, mut at) = (vec![(8_000, put_app(0, Program::Forever, 100, POLICY).1)], START);
+    let (mut requests, mut at) = (vec![(8_000, put_app(0, Program::Forever, 100, POLICY, None).1)], START);
     for act in acts {
         requests.extend(act.requests.iter().map(|(after, request)| (at + after, request.clone())));
         at += act.length;
@@ -92,7 +99,10 @@ fn seen(report: &Report) -> [String; 3] {
     let (mut releases, mut steps) = (BTreeMap::new(), Vec::new());
     for event in &report.events {
         match &event.kind {
-            EventKind::TaskChanged(task) => _ = releases.insert(&task.id, task.spec.env.get("RELEASE").unwrap().to_owned()),
+            EventKind::TaskChanged(task) => {
+                let mark = if task.spec.options.one_off.is_some() { "b" } else { "" };
+                releases.insert(&task.id, format!("{}{mark}", task.spec.env.get("RELEASE").unwrap()));
+            }
             EventKind::RolloutChanged { state, .. } => steps.push(state.as_str()),
             _ => {}
         }
@@ -177,9 +187,24 @@ fn nodes_restart_canaries_and_old_instances_with_their_own_versions() {
     assert_eq!(restarted, ["0 0 5 0", "0 0 5 5"]);
 }
 
+/// The masters lose power while the command runs.
+#[test]
+fn no_node_restarts_a_before_deploy() {
+    for (act, starts, running) in [(good_version(), "0 0 1b 1 1", "1 1"), (failing_command(), "0 0 2b", "0 0")] {
+        let cut = |master| (START + 500, Fault::PowerCut { place: Place::Master(master), crash: Crash::Now, down: 40_000 });
+        let steps = act.steps;
+        let report = play(&plan(0, &[Act { length: 100_000, ..act }], (0..3).map(cut).collect()));
+        assert_eq!(seen(&report), [starts, steps, running]);
+    }
+}
+
 #[test]
 fn a_rollout_that_does_not_wait_is_detected() {
-    let options = Options { mutant: Some(Mutant::SkipsPromotion), ..Options::default() };
-    let failure = run(&plan(0, &story(), Vec::new()), options).failure.unwrap();
-    assert_eq!(failure.invariant, "a version on trial replaces nothing");
+    for (mutant, invariant) in [
+        (Mutant::SkipsPromotion, "a version on trial replaces nothing"),
+        (Mutant::SkipsBeforeDeploy, "no instance starts before its beforeDeploy has succeeded"),
+    ] {
+        let failure = run(&plan(0, &story(), Vec::new()), Options { mutant: Some(mutant), ..Options::default() }).failure;
+        assert_eq!(failure.unwrap().invariant, invariant);
+    }
 }

@@ -88,6 +88,8 @@ fn seeds_hold(count: u64) {
         coverage.paused_rollouts,
         coverage.failed_rollouts,
         coverage.rollbacks,
+        coverage.successful_before_deploys,
+        coverage.before_deploys - coverage.successful_before_deploys,
         coverage.fatal_entries,
         coverage.launches_on_every_node,
         coverage.moved_instances,

@@ -113,8 +113,10 @@ impl World {
             // A unit that an operator has restarted is not a run.
             let runs =
                 others.flat_map(|machine| machine.systemd.up().filter(|run| !machine.changed_by_operator.contains(*run)));
-            let verdict = self.reference.runs_do_not_overlap(task, runs);
-            self.check(verdict);
+            let runs: Vec<_> = runs.collect();
+            let of_command = self.reference.before_deploys.an_app_runs_one_at_a_time(task, &runs);
+            let verdict = self.reference.runs_do_not_overlap(task, runs.into_iter());
+            self.check(verdict.and(of_command));
             let machine = &self.agents[number];
             let neighbours = machine.systemd.up().filter(|other| !machine.changed_by_operator.contains(*other));
             let verdict = self.reference.writers.data_has_one_writer(task, neighbours);
@@ -127,6 +129,9 @@ impl World {
             let of_address = self.reference.addresses.no_other_has_it(task, &mut all.iter().copied());
             let verdict = self.reference.volumes.a_volume_has_one_writer(&id, task, all.into_iter());
             self.check(verdict.and(of_address).and(of_rollout));
+        }
+        if let Some(task) = &output.succeeded {
+            self.reference.process_succeeded(task);
         }
         if let Some(task) = &output.stopped {
             self.coverage.stops += 1;

@@ -1,4 +1,4 @@
-//! Rollouts in plans: new versions of an app, their policy, and what clients do with them.
+//! Rollouts in plans: new versions of an app, their policy and `beforeDeploy`, and what clients do with them.
 
 use super::{Fault, Ms, Program, Release, Request, RolloutAction};
 use crate::rng::Rng;
@@ -16,9 +16,10 @@ pub(super) fn add_requests(faults_end_at: Ms, requests: &mut Vec<(Ms, Request)>,
         *writes &= rng.chance(300);
     }
     let (mut at, app, first) = (*at, *app, first.clone());
-    let mut policy = random_policy(rng);
+    let (mut policy, commands) = (random_policy(rng), rng.pick(&[0, 800, 1000]));
+    let command = rng.chance(commands / 2).then(|| random_command(900, rng));
     for (_, request) in requests.iter_mut().filter(|(_, it)| matches!(it, Request::PutApp { app: id, .. } if *id == app)) {
-        set_release(request, 0, policy);
+        set_release(request, 0, policy, command);
     }
     let count = rng.range(1, 4);
     for number in 1..=count {
@@ -33,7 +34,9 @@ pub(super) fn add_requests(faults_end_at: Ms, requests: &mut Vec<(Ms, Request)>,
         if rng.chance(200) {
             policy = random_policy(rng);
         }
-        set_release(&mut next, number as u8, policy);
+        // With the number before, only the command or the policy may be new.
+        let release = number as u8 - u8::from(rng.chance(150));
+        set_release(&mut next, release, policy, rng.chance(commands).then(|| random_command(600, rng)));
         requests.push((at, next));
         for (action, share) in [(RolloutAction::Pause, 300), (RolloutAction::Resume, 300), (RolloutAction::Promote, 400)] {
             if rng.chance(share) {
@@ -43,6 +46,15 @@ pub(super) fn add_requests(faults_end_at: Ms, requests: &mut Vec<(Ms, Request)>,
         if rng.chance(400) {
             faults.push((at, Fault::KillLeaderAfter { entries: rng.range(1, 20), delay: rng.pick(&[0, 20]), down: 2_000 }));
         }
+    }
+}
+
+/// A `beforeDeploy` that succeeds with this probability in thousandths.
+fn random_command(success: u64, rng: &mut Rng) -> Program {
+    let after = rng.range(10, 8_000);
+    match rng.chance(success) {
+        true => Program::Exits { after, status: 0 },
+        false => rng.pick(&[Program::Exits { after, status: 1 }, Program::Exits { after, status: 2 }, Program::Missing]),
     }
 }
 
@@ -56,11 +68,11 @@ fn random_policy(rng: &mut Rng) -> RolloutPolicy {
 }
 
 /// Leaves out the parts of the policy that the API rejects for this definition.
-fn set_release(request: &mut Request, number: u8, mut rollout: RolloutPolicy) {
+fn set_release(request: &mut Request, number: u8, mut rollout: RolloutPolicy, before_deploy: Option<Program>) {
     let Request::PutApp { release, writes, mounts, every_node, .. } = request else { return };
     if *writes || *every_node || !mounts.is_empty() || rollout.canary == 0 {
         (rollout.canary, rollout.promote) = (0, None);
         rollout.rollback &= rollout.deadline.is_some();
     }
-    *release = Some(Box::new(Release { number, rollout }));
+    *release = Some(Box::new(Release { number, rollout, before_deploy }));
 }

@@ -1,7 +1,7 @@
 //! The invariants about rollouts. They follow the requests, the promotions and the units, and use nothing of drover's own numbers
 //! of held instances.
 
-use super::Violation;
+use super::{BeforeDeploys, Violation};
 use drover_core::app::App;
 use drover_core::ids::{AppId, TaskId};
 use drover_core::leader::Decision;
@@ -9,14 +9,12 @@ use drover_core::rollout::RolloutStep;
 use drover_core::scaling::REPLACED;
 use drover_core::state::{AppChange, ClusterState, Command};
 use drover_core::task::{Task, Workload};
-use drover_core::time::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A configuration that has not been accepted yet, and must not replace anything.
+/// A configuration that must not replace anything: its `beforeDeploy` has not succeeded, or its canaries are not promoted.
 #[derive(Debug)]
 struct Trial {
-    /// Its `last_config_change_at`.
-    config: Timestamp,
+    app: App,
     /// How many of its instances may run.
     canaries: u32,
     /// Number of old instances that must stay; 0 if the app was incomplete before.
@@ -44,9 +42,17 @@ pub(crate) struct Rollouts {
 
 impl Rollouts {
     /// A command was applied, and has changed the state from `before` to `after`.
-    pub(super) fn committed(&mut self, command: &Command, before: &ClusterState, after: &ClusterState) {
+    pub(super) fn committed(
+        &mut self,
+        command: &Command,
+        before: &ClusterState,
+        after: &ClusterState,
+        commands: &BeforeDeploys,
+    ) {
         match command {
-            Command::ChangeApps { changes, .. } => changes.iter().for_each(|change| self.changed(change, before, after)),
+            Command::ChangeApps { changes, .. } => {
+                changes.iter().for_each(|change| self.changed(change, before, after, commands))
+            }
             Command::ChangeRollout { app, step: RolloutStep::Promote, .. } => {
                 self.trials.remove(app);
                 self.counts.promotions += 1;
@@ -57,8 +63,8 @@ impl Rollouts {
                 self.counts.rollbacks += u64::from(failure.restored.is_some());
             }
             Command::LaunchTask { launch, .. } => {
-                if let Workload::App { app, version } = &launch.spec.workload
-                    && let Some(trial) = self.trials.get_mut(app).filter(|trial| *version >= trial.config)
+                if let (Workload::App { version, .. }, Some(app)) = (&launch.spec.workload, launch.spec.instance_of())
+                    && let Some(trial) = self.trials.get_mut(app).filter(|trial| *version >= trial.app.last_config_change_at)
                 {
                     trial.launched.retain(|id| after.tasks.get(id).is_some_and(|task| stays(after, task)));
                     trial.launched.insert(launch.task.clone());
@@ -69,24 +75,33 @@ impl Rollouts {
         }
     }
 
-    fn changed(&mut self, change: &AppChange, before: &ClusterState, after: &ClusterState) {
+    fn changed(&mut self, change: &AppChange, before: &ClusterState, after: &ClusterState, commands: &BeforeDeploys) {
         let earlier = self.trials.remove(&change.id);
         let (Some(app), Some(previous)) = (&change.to, before.apps.get(&change.id)) else { return };
-        let is_new_program = |old: &App| old.program != app.program || old.env != app.env;
-        let (config, canaries) = (app.last_config_change_at, app.rollout.canary.min(app.instances));
-        let is_on_trial = after.apps[&app.id].rollout.as_ref().is_some_and(|rollout| rollout.phase.has_canaries());
+        let (config, wanted) = (app.last_config_change_at, app.rollout.canary.min(app.instances));
+        let is_new_program = previous.app.program != app.program || previous.app.env != app.env;
         // Instances of a configuration that the app has had before may still be there.
         let is_first = after.tasks_of_app(&app.id).all(|task| task.app_version() < Some(config));
-        let trial = if previous.rollout.is_none() && is_new_program(&previous.app) && !change.notifies_rollback && is_first {
-            let old = previous.app.instances.min(app.instances);
-            (canaries > 0 && old > 0).then(|| Trial { config, canaries, old, launched: BTreeSet::new() })
-        } else if let Some(trial) = earlier.filter(|trial| trial.config == config) {
-            is_on_trial.then(|| Trial { canaries: trial.canaries.max(canaries), old: trial.old.min(app.instances), ..trial })
-        } else {
-            // After an unfinished rollout, drover decides which version counts as tried.
-            (is_on_trial && is_first).then(|| Trial { config, canaries, old: 0, launched: BTreeSet::new() })
+        // After an unfinished rollout, drover decides which version counts as tried.
+        let has_canaries = after.apps[&app.id].rollout.as_ref().is_some_and(|rollout| rollout.phase.has_canaries());
+        let (has_canaries, canaries, old, launched) = match earlier.filter(|trial| trial.app.last_config_change_at == config) {
+            Some(trial) => (has_canaries, trial.canaries.max(wanted), trial.old, trial.launched),
+            None if !is_first => return,
+            None if previous.rollout.is_none() && is_new_program && !change.notifies_rollback => {
+                (previous.app.instances > 0, wanted, previous.app.instances, BTreeSet::new())
+            }
+            None => (has_canaries, wanted, 0, BTreeSet::new()),
         };
-        self.trials.extend(trial.map(|trial| (app.id.clone(), trial)));
+        // Nodes and data decide about the instances of an app that stops first.
+        let old = if app.stops_first() { 0 } else { old.min(app.instances) };
+        let canaries = if has_canaries { canaries } else { 0 };
+        self.trials.insert(app.id.clone(), Trial { app: app.clone(), canaries, old, launched });
+        self.end_prepared_trials(commands);
+    }
+
+    /// A trial without canaries only waits for its `beforeDeploy`.
+    pub(super) fn end_prepared_trials(&mut self, commands: &BeforeDeploys) {
+        self.trials.retain(|_, trial| trial.canaries > 0 || !commands.is_prepared(&trial.app));
     }
 
     /// A unit was started for `task`. `running`: the tasks whose units run on any machine, and that are not to be killed.
@@ -107,7 +122,7 @@ impl Rollouts {
         });
         let kills: BTreeMap<&TaskId, &String> = kills.collect();
         for (id, trial) in self.trials.iter().filter(|_| !kills.is_empty()) {
-            let is_old = |task: &&Task| task.app_version() < Some(trial.config) && task.kill.is_none();
+            let is_old = |task: &&Task| task.app_version() < Some(trial.app.last_config_change_at) && task.kill.is_none();
             let (killed, remaining): (Vec<&Task>, Vec<&Task>) =
                 state.tasks_of_app(id).filter(is_old).partition(|task| kills.contains_key(&task.id));
             let is_replaced = |task: &&&Task| {

@@ -65,7 +65,7 @@ impl Volumes {
         for mount in &spec.options.volumes {
             let bound = mount.bound.as_ref().ok_or_else(|| (NAME, format!("{task} has no volume {}", mount.name)))?;
             let (owner, number) = match &mount.of {
-                Some(of) => (of.as_str(), "0"),
+                Some(of) => (of.trim_start_matches('/'), "0"),
                 None => (spec.workload.name().trim_start_matches('/'), spec.env.get("DROVER_INSTANCE").unwrap_or_default()),
             };
             let name = (owner.to_owned(), number.to_owned(), mount.name.clone());

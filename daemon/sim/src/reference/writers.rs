@@ -30,7 +30,9 @@ impl Writers {
                 }
             }
             Command::LaunchTask { launch, .. } => {
-                let Workload::App { app: id, version } = &launch.spec.workload else { return Ok(()) };
+                let (Workload::App { version, .. }, Some(id)) = (&launch.spec.workload, launch.spec.instance_of()) else {
+                    return Ok(());
+                };
                 let app = &state.apps[id].versions[version];
                 if writes(app) {
                     // The only constraint in simulated apps is one instance per node.

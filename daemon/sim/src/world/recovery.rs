@@ -169,7 +169,9 @@ impl World {
         };
         let state = &leader.state;
         let fits = |key: &LaunchKey| match key {
-            LaunchKey::App(id) => state.apps.get(id).is_some_and(|record| fits_one_more(state, &record.app)),
+            LaunchKey::App(id) | LaunchKey::OneOff(id, _) => {
+                state.apps.get(id).is_some_and(|record| fits_one_more(state, &record.app))
+            }
             LaunchKey::Run(id) => state.runs.get(id).is_some_and(|run| fits_a_run(state, run)),
         };
         let queue = leader.launch_queue.iter();

@@ -14,12 +14,11 @@ impl World {
         let request = |app: u8| {
             let record = state.apps.get(&app_id(app))?;
             let (rollout, policy) = (record.rollout.as_deref()?, record.app.rollout);
+            let must_launch = record.preparation().map_or(rollout.phase == RolloutPhase::Canary, |one| one.command().is_some());
             let action = match rollout.phase {
                 _ if rollout.paused.is_some() => RolloutAction::Resume,
                 RolloutPhase::CanaryUp if policy.promote.is_none() => RolloutAction::Promote,
-                RolloutPhase::Canary if policy.deadline.is_none() && !fits_one_more(state, &record.app) => {
-                    RolloutAction::Insist
-                }
+                _ if must_launch && policy.deadline.is_none() && !fits_one_more(state, &record.app) => RolloutAction::Insist,
                 RolloutPhase::Failed if has_its_old_instances(state, record) => RolloutAction::Insist,
                 _ => return None,
             };
@@ -28,8 +27,11 @@ impl World {
         (0..3).filter_map(request).collect()
     }
 
-    /// Returns a rollout that is held or has a deadline, whether or not its app can come up.
+    /// Returns a `beforeDeploy` that runs, or a rollout that is held or has a deadline, whether or not its app can come up.
     pub(super) fn rollout_problem(&self) -> Option<String> {
+        if let Some(task) = self.reference.state.tasks.values().find(|task| task.spec.options.one_off.is_some()) {
+            return Some(format!("{} has not ended", task.id));
+        }
         self.reference.state.apps.values().find_map(|record| {
             let rollout = record.rollout.as_deref()?;
             let must_end = record.app.rollout.deadline.is_some() || record.held().is_some() || record.has_failed_rollout();
