@@ -7,6 +7,7 @@ use crate::{logs, names, text};
 use drover_api::drover::{OneOff, OneOffCommand, TaskState};
 use drover_api::routes;
 use std::time::Duration;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 /// Interval between two reads while the task is queued, or its result is not recorded yet.
@@ -40,25 +41,38 @@ pub(super) async fn run(context: &CommandContext, args: RunArgs) -> Result<Exit,
         context.screen.hint(&format!("next: drover logs -f {task}"));
         return Ok(Exit::Ok);
     }
-    tokio::select! {
+    let mut terminated = signal(SignalKind::terminate()).map_err(|error| Failure::new(Exit::Failed, error.to_string()))?;
+    let interrupted =
+        || Err(Failure::new(Exit::Detached, format!("interrupted; {} is being stopped", names::short_task(&task))));
+    let outcome = tokio::select! {
         exit = follow(context, &app, &task) => exit,
-        _ = tokio::signal::ctrl_c() => {
-            context.client.call(routes::StopTask::at(&task)).await?;
-            Err(Failure::new(Exit::Detached, format!("interrupted; {} is being stopped", names::short_task(&task))))
-        }
+        _ = tokio::signal::ctrl_c() => interrupted(),
+        _ = terminated.recv() => interrupted(),
+    };
+    if outcome.is_err()
+        && let Err(failure) = context.client.find(routes::StopTask::at(&task)).await
+    {
+        return Err(failure.remedy(format!("drover tasks stop {task}")));
     }
+    outcome
 }
 
 /// Prints the output of the task, and returns its exit code.
 async fn follow(context: &CommandContext, app: &str, task: &str) -> Result<Exit, Failure> {
-    let (_, state) = wait_for(context, app, task, &|_| true).await?;
-    let output = if state == TaskState::Dropped { Ok(()) } else { logs::follow_output(context, task).await };
+    if wait_for(context, app, task, &|_| true).await?.1 != TaskState::Dropped {
+        match logs::follow_output(context, task).await {
+            // Nobody reads the output any more.
+            Err(failure) if failure.error.is_empty() => return Err(failure),
+            // Only the command decides the exit code, or a script that retries would run it twice.
+            Err(failure) => context.screen.notice(&failure.error),
+            Ok(()) => {}
+        }
+    }
     let (one, state) = wait_for(context, app, task, &|state| !matches!(state, TaskState::Staging | TaskState::Running)).await?;
     if state != TaskState::Finished {
         context.screen.notice(&describe_task(task, state, one.exit, &one.message));
-        return Ok(exit_of(state, one.exit));
     }
-    output.map(|()| Exit::Ok)
+    Ok(exit_of(state, one.exit))
 }
 
 /// Waits until the task has left the queue, and has such a state.
@@ -69,24 +83,13 @@ async fn wait_for(
     is_wanted: &dyn Fn(TaskState) -> bool,
 ) -> Result<(OneOff, TaskState), Failure> {
     let mut reason_at = Some(Instant::now() + REASON_AFTER);
-    loop {
-        match context.client.read(routes::ShowApp::at(app)).await {
-            // There is no leader. The request is committed, so continue.
-            Err(failure) if failure.is_transient() => {}
-            detail => {
-                let one = detail?.one_offs.into_iter().find(|one| one.task == task);
-                let one =
-                    one.ok_or_else(|| Failure::new(Exit::Failed, format!("the result of {task} is no longer available")))?;
-                match one.state {
-                    Some(state) if is_wanted(state) => return Ok((one, state)),
-                    None if reason_at.take_if(|at| *at <= Instant::now()).is_some() => {
-                        let why = context.client.read(routes::WhyApp::at(app)).await;
-                        why.iter().for_each(|why| context.screen.notice(&why.summary));
-                    }
-                    _ => {}
-                }
-            }
+    let read = async || {
+        let one = context.client.read(routes::ShowApp::at(app)).await?.one_offs.into_iter().find(|one| one.task == task);
+        let one = one.ok_or_else(|| Failure::new(Exit::Failed, format!("the result of {task} is no longer available")))?;
+        if one.state.is_none() && reason_at.take_if(|at| *at <= Instant::now()).is_some() {
+            context.screen.notice(&context.client.read(routes::WhyApp::at(app)).await?.summary);
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+        Ok(one.state.filter(|state| is_wanted(*state)).map(|state| (one, state)))
+    };
+    crate::follow::poll(&context.screen, POLL_INTERVAL, read).await
 }

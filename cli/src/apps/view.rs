@@ -209,7 +209,11 @@ const CAUSES_MAX: usize = 3;
 pub(super) fn warnings_and_rollout(detail: &AppDetail, style: Style, now: Timestamp) -> String {
     let rollout = detail.rollout.as_ref().map(|rollout| rollout_page(rollout, style, now)).unwrap_or_default();
     let status = detail.rollout_status.as_ref().map(|status| format!("Rollout: {}\n", status.summary)).unwrap_or_default();
-    let one_offs = detail.one_offs.iter().map(|one| {
+    let is_shown = |one: &&drover_api::drover::OneOff| {
+        use drover_api::drover::TaskState::{Running, Staging};
+        matches!(one.state, None | Some(Staging | Running)) || Some(*one) == detail.one_offs.last()
+    };
+    let one_offs = detail.one_offs.iter().filter(is_shown).map(|one| {
         let state = one.state.map_or("queued".to_owned(), |state| crate::termination::describe(state, one.exit));
         format!("One-off: {}  {}  {state}\n", one.task, one.kind)
     });

@@ -91,6 +91,7 @@ pub mod job_change;
 pub mod liveness;
 pub mod matcher;
 pub mod notifier_change;
+mod one_off_definition;
 pub mod one_off_steps;
 pub mod outbox;
 pub mod released_ports;

@@ -7,7 +7,6 @@ use crate::feature::Feature;
 use crate::file::{FileContent, TaskFile};
 use crate::ids::{ContentHash, GroupId};
 use crate::network::ClusterNetwork;
-use crate::one_off::OneOffKind;
 use crate::resource_limits::ResourceLimits;
 use crate::secret::SecretRef;
 use crate::volume::VolumeRequest;
@@ -54,6 +53,16 @@ pub struct TaskOptions {
     /// Set if it is a [one-off task](crate::one_off) of its app. The leader sets it at the launch; a definition never has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_off: Option<OneOffKind>,
+}
+
+/// Why a one-off task runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum OneOffKind {
+    /// A new version of its app waits for it.
+    BeforeDeploy,
+    /// A client has requested it.
+    Requested,
 }
 
 impl TaskOptions {

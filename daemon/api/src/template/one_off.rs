@@ -46,10 +46,12 @@ pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
 ///
 /// # Errors
 /// All its mistakes.
-pub fn read_request(request: &View) -> Result<OneOffCommand, ValidationErrors> {
+pub fn read_request(body: &serde_json::Value) -> Result<OneOffCommand, ValidationErrors> {
     let (mut errors, reading) = (ValidationErrors::default(), Reading::own(Dialect::Marathon));
-    let body = serde_json::json!(request);
-    let command = read(&reading.root(&body, String::new()), &mut errors);
+    let command = read(&reading.root(body, String::new()), &mut errors);
+    let unknown =
+        body.as_object().into_iter().flatten().filter(|(name, _)| !["cmd", "args", "timeout"].contains(&name.as_str()));
+    unknown.for_each(|(name, _)| errors.push(&format!("/{name}"), "is unknown; there are cmd, args and timeout"));
     if command.is_none() && errors.is_empty() {
         errors.push("/", "must have 'cmd' or 'args'");
     }

@@ -211,7 +211,7 @@ impl<'a> LaunchRequest<'a> {
     fn rank(&self, capacity: &AgentCapacity) -> Rank {
         let id = &capacity.agent.info.id;
         let placed = match self.source {
-            Source::App(app) => self.state.active_count_on(id, &app.id),
+            Source::App(app) => self.state.active_count_on(id, app),
             // A run has one task, and it does not matter where the other runs of its job are.
             Source::Run(..) | Source::OneOff(..) => 0,
         };

@@ -231,12 +231,13 @@ impl Index {
         versions.filter(|(own, _)| **own >= Some(version)).map(|(_, instances)| instances.len()).sum()
     }
 
-    /// Number of active instances of an app on an agent that is not draining.
-    pub(super) fn count_on(&self, app: &AppId, agent: &AgentId) -> usize {
+    /// Number of active instances of an app, from the version `since` on, on an agent that is not draining.
+    pub(super) fn count_on(&self, app: &AppId, agent: &AgentId, since: Option<Timestamp>) -> usize {
         static SMALLEST: LazyLock<TaskId> = LazyLock::new(|| TaskId::new(""));
         let first = (agent.clone(), SMALLEST.clone());
         let is_there = |(own, _): &&(AgentId, TaskId)| own == agent;
-        let versions = self.active.get(app).into_iter().flat_map(LiteMap::values);
+        let versions = self.active.get(app).into_iter().flat_map(LiteMap::iter);
+        let versions = versions.filter(|(version, _)| **version >= since).map(|(_, tasks)| tasks);
         // Usually there is none. One lookup shows that, and costs much less than an iterator.
         let with_tasks = versions.filter(|tasks| tasks.get_next(&first).filter(is_there).is_some());
         with_tasks.map(|tasks| tasks.range::<_, (AgentId, TaskId)>(&first..).take_while(is_there).count()).sum()

@@ -560,9 +560,11 @@ impl ClusterState {
         self.index.by_app.get(app).map_or(0, OrdSet::len)
     }
 
-    /// Number of active instances of an app on an agent. Zero if the agent is draining.
-    pub fn active_count_on(&self, agent: &AgentId, app: &AppId) -> u32 {
-        u32::try_from(self.index.count_on(app, agent)).unwrap_or(u32::MAX)
+    /// Number of active instances of an app on an agent. Zero if the agent is draining. With a `rollout`, older configurations do not
+    /// count: they are about to stop, and the new instances would be left together on the other nodes.
+    pub fn active_count_on(&self, agent: &AgentId, app: &App) -> u32 {
+        let since = (!crate::is_default(&app.rollout)).then_some(app.last_config_change_at);
+        u32::try_from(self.index.count_on(&app.id, agent, since)).unwrap_or(u32::MAX)
     }
 
     /// The free resources of a reachable agent. Others have none.

@@ -165,6 +165,8 @@ impl ClusterState {
             TaskState::Staging | TaskState::Starting => OneOffState::Launched,
             state if state.is_terminal() => {
                 let reason = task.kill.as_ref().map_or(&task.message, |kill| &kill.why);
+                // A command that exits with 0 on SIGTERM has not done its work.
+                let state = if task.kill.is_some() { TaskState::Killed } else { state };
                 OneOffState::Ended { state, exit: task.exit, message: reason.clone() }
             }
             _ => OneOffState::Running,
@@ -172,9 +174,7 @@ impl ClusterState {
         if task.state.is_terminal() && task.spec.options.one_off == Some(OneOffKind::BeforeDeploy) {
             record.restart_deadline(events.at);
         }
-        // A command that exits with 0 on SIGTERM has not done its work.
-        if task.state == TaskState::Finished
-            && task.kill.is_none()
+        if matches!(state, OneOffState::Ended { state: TaskState::Finished, .. })
             && let Some(since) = record.preparation().filter(|one| one.task == task.id).map(|one| one.queued_at)
         {
             record.unprepared.retain(|version| *version < since);

@@ -85,6 +85,14 @@ fn a_canary_waits_for_its_promotion_and_an_old_instance_is_replaced_by_an_old_on
 }
 
 #[test]
+fn new_instances_are_spread_without_regard_to_the_old_ones() {
+    let mut sim = running(DEADLINE);
+    sim.connect("c1");
+    deploy(&mut sim, "v2");
+    assert_eq!(sim.state.tasks.values().map(|task| &task.host).collect::<BTreeSet<_>>().len(), 3);
+}
+
+#[test]
 fn a_pause_stops_the_replacement_and_the_deadline() {
     let mut sim = running(DEADLINE);
     sim.pass(1000);

@@ -4,7 +4,7 @@ use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
-use drover_api::drover::{ApiVersion, OneOffCommand, OneOffQueued, ValidationError};
+use drover_api::drover::{ApiVersion, OneOffQueued, ValidationError};
 use drover_api::read_one_off;
 use drover_consensus::ProposeError;
 use drover_core::feature::Feature;
@@ -27,7 +27,7 @@ pub(super) fn plan(
     at: Timestamp,
 ) -> Result<(Command, TaskId), ProblemResponse> {
     ProposeError::require(state.version, Feature::OneOffs)?;
-    let command = read_one_off(&parse::<OneOffCommand>(body)?).map_err(|errors| {
+    let command = read_one_off(&parse(body)?).map_err(|errors| {
         let error = |(path, why): (&str, &str)| ValidationError { path: path.to_owned(), message: why.to_owned() };
         ProblemResponse::invalid(errors.iter().map(error).collect())
     })?;
