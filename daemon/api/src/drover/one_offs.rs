@@ -4,7 +4,7 @@ use super::{ApiVersion, ExitStatus, TaskState, Time};
 use drover_core::one_off::{self, OneOffKind, OneOffState};
 use serde::{Deserialize, Serialize};
 
-/// Body of `POST /one-offs/{id}`, and the member `beforeDeploy` of an app. It has `cmd` or `args`.
+/// Body of `POST /one-offs/{id}`. It has `cmd` or `args`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

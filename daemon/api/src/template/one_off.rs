@@ -1,19 +1,31 @@
 //! Reads and shows the command of a one-off task: the member `beforeDeploy` of an app, or the body of a request.
 
 use super::program;
-use crate::drover::OneOffCommand as View;
 use crate::read::{Dialect, JsonField, Reading};
 use crate::units::period;
 use crate::validation::ValidationErrors;
 use drover_core::one_off::{OneOffCommand, TIMEOUT_DEFAULT};
 use drover_core::task::Program;
 use drover_core::time::Millis;
+use serde::Serialize;
 
 /// Most bytes of a command, with one more for each argument. Queued ones are replicated, and no size of the state counts them.
 const COMMAND_BYTES_MAX: usize = 16 << 10;
 
 /// The shortest and the longest `timeout`.
 const TIMEOUTS: [Millis; 2] = [Millis::from_secs(1), Millis::from_secs(30 * 86_400)];
+
+/// What runs once for each new version, before its instances start.
+#[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "BeforeDeploy"))]
+pub(crate) struct View {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cmd: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    args: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    timeout: Option<String>,
+}
 
 /// `None` for an error, and for an empty object.
 pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<OneOffCommand> {

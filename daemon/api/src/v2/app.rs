@@ -10,7 +10,7 @@ use super::routes::RouteView;
 use super::secrets::{self, SourceView};
 use super::task::Task;
 use super::{Decimal, Time};
-use crate::drover::{OneOffCommand, RolloutStatus};
+use crate::drover::RolloutStatus;
 use crate::notifier::NotifyView;
 use crate::template::downloads::DownloadView;
 use crate::template::network::NetworkMode;
@@ -186,7 +186,7 @@ struct Definition<'a> {
     rollout: Option<RolloutView>,
     /// An extension of drover.
     #[serde(skip_serializing_if = "Option::is_none")]
-    before_deploy: Option<OneOffCommand>,
+    before_deploy: Option<crate::template::one_off::View>,
     unreachable_strategy: UnreachableStrategy,
     #[serde(skip_serializing_if = "Option::is_none")]
     residency: Option<ResidencyView>,
