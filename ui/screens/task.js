@@ -177,7 +177,8 @@ function TerminatedTask({ id, last }) {
   const event = events.value.find(({ type, task, state = "" }) => type === "task-changed" && task === id && state in TERMINAL_TEXTS);
   const framework = last?.framework ?? event?.framework;
   // Task ids contain `_` for each `/` in the path of the app. Paths themselves contain no `_`.
-  const ofApp = !ofRun && !framework && /\.[0-9a-f-]{36}$/.test(id) ? `/${id.slice(0, -37).replaceAll("_", "/")}` : undefined;
+  const prefix = /^(.+)\.(?:[0-9a-f-]{36}|[0-9a-f-]+-before-deploy)$/.exec(id)?.[1];
+  const ofApp = !ofRun && !framework && prefix ? `/${prefix.replaceAll("_", "/")}` : undefined;
   const app = last?.app ?? ofApp, job = last?.job ?? ofRun;
   const ownApp = useLive(app ? pathTo("/v2/apps/{id}", { id: app }) : null), ownJob = useLive(!app && job ? pathTo("/drover/v1/jobs/{name}", { name: job }) : null);
   const owner = app ? ownApp : ownJob, failure = ownApp.data?.app.lastTaskFailure;
