@@ -323,7 +323,8 @@ fn a_failed_rollout_keeps_the_version_that_was_defined_before_the_nodes_joined()
     sim.pass_with_decisions(30);
     sim.crashing = false;
     sim.pass_with_decisions(40);
-    assert_eq!(sim.exporters(Some("exec web")), "a1 b1 c1");
+    // Without `rollback`, the instance of the first wave stays replaced.
+    assert_eq!((sim.exporters(Some("v2")), sim.exporters(Some("exec web"))), ("a1".to_owned(), "b1 c1".to_owned()));
 }
 
 proptest! {
