@@ -1,0 +1,293 @@
+//! What a service mounts: volumes, files of the project, paths of the node, `tmpfs`, configs and secrets.
+
+use crate::app::App;
+use crate::field::Field;
+use crate::forms::clean;
+use crate::input::Input;
+use crate::variables::Variables;
+use serde_json::{Value, json};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+const SECRET_BYTES_MAX: usize = 64 << 10;
+const VOLUME_NAME_BYTES_MAX: usize = 63;
+
+/// A secret that must be set before the apps are applied.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Secret {
+    /// Its value.
+    pub value: Vec<u8>,
+    /// Where that comes from.
+    pub origin: Origin,
+}
+
+/// Where the value of a secret comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Origin {
+    /// A file, relative to the project.
+    File(PathBuf),
+    /// A variable.
+    Variable(String),
+}
+
+impl std::fmt::Debug for Secret {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.origin.fmt(formatter)
+    }
+}
+
+/// A volume that a service mounts. Who owns it depends on the other services.
+#[derive(Debug, Clone)]
+pub(crate) struct Mount<'a> {
+    pub(crate) name: String,
+    pub(crate) path: String,
+    pub(crate) is_read_only: bool,
+    /// Whether each instance has its own, also in Compose.
+    pub(crate) is_anonymous: bool,
+    pub(crate) at: Field<'a>,
+}
+
+/// Translates the mounts of all services, and collects their secrets.
+pub(crate) struct Mounts<'a> {
+    project: Field<'a>,
+    pub(crate) group: &'a str,
+    input: &'a Input,
+    variables: &'a Variables,
+    /// The directory of the project, as an absolute path.
+    directory: PathBuf,
+    /// The paths that a service binds without `read_only`.
+    written: BTreeSet<PathBuf>,
+    /// The directory that each volume stands for.
+    directories: RefCell<BTreeMap<String, PathBuf>>,
+    pub(crate) secrets: BTreeMap<String, Secret>,
+}
+
+impl<'a> Mounts<'a> {
+    pub(crate) fn new(project: Field<'a>, group: &'a str, input: &'a Input, variables: &'a Variables) -> Self {
+        let directory = std::path::absolute(input.locate(Path::new("."))).map(|path| clean(&path)).unwrap_or_default();
+        let all = project.member("services").members().into_iter().flat_map(|(_, service)| service.member("volumes").items());
+        let binds = all.filter(|at| at.value["type"] == "bind" && !at.member("read_only").is_true());
+        let written = binds.filter_map(|at| Some(within(&directory, Path::new(&at.member("source").word()?)))).collect();
+        Self { project, group, input, variables, directory, written, directories: RefCell::default(), secrets: BTreeMap::new() }
+    }
+
+    pub(crate) fn translate(&mut self, service: &Field<'a>, app: &mut App) -> Vec<Mount<'a>> {
+        service.member("tmpfs").texts().into_iter().for_each(|tmpfs| app.parameter("tmpfs", Some(tmpfs)));
+        for (kind, directory) in [("configs", ""), ("secrets", "/run/secrets")] {
+            for at in service.member(kind).items() {
+                if let Some(file) = self.content(&at, kind, directory) {
+                    app.push("files", file);
+                }
+            }
+        }
+        service.member("volumes").items().iter().filter_map(|at| self.mount(at, app)).collect()
+    }
+
+    fn mount(&self, at: &Field<'a>, app: &mut App) -> Option<Mount<'a>> {
+        let Some(target) = at.member("target").word() else {
+            at.refuse("must be [SOURCE:]TARGET[:ro], or have a target");
+            return None;
+        };
+        let path = clean(&Path::new("/").join(target)).to_string_lossy().into_owned();
+        let (source, is_read_only) = (at.member("source").word(), at.member("read_only").is_true());
+        let mount = Mount { name: name_of(&path), path, is_read_only, is_anonymous: source.is_none(), at: at.clone() };
+        match (at.member("type").choice(&["volume", "bind", "tmpfs"]), source) {
+            (Some("volume"), None) => return Some(mount),
+            (Some("volume"), Some(name)) => return self.named(Mount { name, ..mount }, app),
+            (Some("bind"), Some(source)) => return self.bind(Path::new(&source), mount, app),
+            (Some("tmpfs"), _) => {
+                let size = at.at("tmpfs.size").bytes().map(|size| format!("size={size}"));
+                let mode = mode(&at.at("tmpfs.mode")).map(|mode| format!("mode={mode:o}"));
+                let options: Vec<String> = size.into_iter().chain(mode).chain(is_read_only.then(|| "ro".to_owned())).collect();
+                app.parameter("tmpfs", Some(format!("{}:{}", mount.path, options.join(",")).trim_end_matches(':').to_owned()));
+            }
+            _ => at.refuse("needs a type, and bind needs a source"),
+        }
+        None
+    }
+
+    fn named(&self, mount: Mount<'a>, app: &mut App) -> Option<Mount<'a>> {
+        let volume = self.project.member("volumes").member(&mount.name);
+        let (options, driver) = (volume.member("driver_opts"), volume.member("driver"));
+        if self.project.value["volumes"].get(&mount.name).is_none() {
+            mount.at.refuse(format!("the volume {} is not declared in volumes", mount.name));
+        } else if is_external(&volume) {
+            volume
+                .member("external")
+                .refuse("the data of Docker's volume is not here: remove this, and use drover volumes import");
+        } else if driver.word().is_some_and(|driver| driver != "local") {
+            driver.refuse("only local is supported; mount other storage on the nodes, and name its path");
+        } else if options.member("o").word().is_some_and(|flags| flags.split(',').any(|flag| flag == "bind")) {
+            return self.bind(Path::new(&options.member("device").text().unwrap_or_default()), mount, app);
+        } else if !options.members().is_empty() {
+            options.refuse("only o: bind is supported; mount other storage on the nodes, and name its path");
+        }
+        Some(mount)
+    }
+
+    /// What is beside the project travels with it. Any other absolute path is one of the node.
+    fn bind(&self, source: &Path, mount: Mount<'a>, app: &mut App) -> Option<Mount<'a>> {
+        let source = within(&self.directory, source);
+        let (at, text) = (&mount.at, source.to_string_lossy());
+        if source.is_absolute() {
+            path_of_node(&text, &mount, app);
+            return None;
+        }
+        let place = self.input.locate(&source);
+        let has_files = place.exists() && !place.read_dir().is_ok_and(|mut entries| entries.next().is_none());
+        if has_files {
+            self.check_copy(&source, at);
+            let source = if source.starts_with("~") { place.to_string_lossy() } else { text.clone() };
+            app.push("files", json!({"path": mount.path, "source": source}));
+        }
+        let name = name_of(&text);
+        match (has_files, mount.is_read_only) {
+            // It reads what another service writes there.
+            (true, true) if place.is_dir() && self.written.contains(&source) => {}
+            (true, true) => return None,
+            (true, false) if !place.is_dir() => {
+                at.report("tasks get a copy of the file that they cannot change; add :ro if that is right");
+                return None;
+            }
+            (true, false) => at.report(format!(
+                "tasks get copies of its files that they cannot change, and new files go to the volume {name}; add :ro if they only \
+                 read it, and move data with drover volumes import"
+            )),
+            (false, _) if !place.exists() && at.at("bind.create_host_path").boolean() == Some(false) => {
+                at.refuse(format!("{text} does not exist"));
+            }
+            (false, _) => at.report(format!("{text} is empty or missing, and becomes the volume {name} on the node")),
+        }
+        let mut directories = self.directories.borrow_mut();
+        let first = directories.entry(name.clone()).or_insert(source.clone());
+        if *first != source {
+            at.refuse(format!("{text} and {} would be the same volume, {name}; use a named volume for one", first.display()));
+        }
+        Some(Mount { name, ..mount })
+    }
+
+    /// Files are not encrypted, and whoever may change the app reads them.
+    fn check_copy(&self, source: &Path, at: &Field<'_>) {
+        let place = clean(&self.directory.join(source));
+        for (name, secret) in self.project.member("secrets").members() {
+            if secret.member("file").word().is_some_and(|file| clean(&self.directory.join(file)).starts_with(&place)) {
+                at.refuse(format!(
+                    "would copy the file of the secret {name} to the masters without encryption; move that file"
+                ));
+            }
+        }
+        let is_outside = source.starts_with("..") || source.starts_with("~");
+        if is_outside || place.ends_with(".env") || place.join(".env").exists() {
+            let what = if is_outside { "is outside the project" } else { "has a .env" };
+            at.report(format!(
+                "{} {what}, and is copied to the masters without encryption; use secrets for keys",
+                source.display()
+            ));
+        }
+    }
+
+    /// The entry of `files` for a config or a secret.
+    fn content(&mut self, at: &Field<'_>, kind: &str, directory: &str) -> Option<Value> {
+        let name = at.member("source").text().unwrap_or_default();
+        if self.project.value[kind].get(&name).is_none() {
+            at.refuse(format!("{name:?} is not declared in {kind}"));
+            return None;
+        }
+        let declared = self.project.member(kind).member(&name);
+        let target = at.member("target").word().unwrap_or(name.clone());
+        let path = if target.starts_with('/') { target } else { format!("{directory}/{target}") };
+        // As in Compose everybody may read it, because many images change their user.
+        let mut file = App(json!({"path": path, "mode": format!("{:04o}", mode(&at.member("mode")).unwrap_or(0o444))}));
+        let (source, variable) = (declared.member("file").word(), declared.member("environment").word());
+        let of_variable = |name: &String| {
+            let value = self.variables.get(name).cloned();
+            value.is_none().then(|| declared.member("environment").refuse(format!("${name} is not set")));
+            value
+        };
+        match (kind, source, variable) {
+            _ if is_external(&declared) => {
+                let name = declared.member("name").word().or(declared.at("external.name").word()).unwrap_or(name);
+                file.set("secret", if name.starts_with('/') { name } else { format!("{}/{name}", self.group) });
+            }
+            ("configs", Some(source), None) => {
+                file.set("source", source);
+                // A file keeps its executable bit, as in a bind mount.
+                (!at.member("mode").is_set()).then(|| file.remove("mode"));
+            }
+            ("configs", None, variable) if variable.is_some() != declared.member("content").is_set() => {
+                let text = variable.as_ref().map_or_else(|| declared.member("content").text(), of_variable)?;
+                at.findings.spend(&at.path, text.len()).then(|| file.set("text", text))?;
+            }
+            ("secrets", source, variable) if source.is_some() != variable.is_some() => {
+                let name = format!("{}/{name}", self.group);
+                if !self.secrets.contains_key(&name) {
+                    let secret = match variable {
+                        Some(name) => Secret { value: of_variable(&name)?.into_bytes(), origin: Origin::Variable(name) },
+                        None => self.read_secret(&declared.member("file"), source?.into())?,
+                    };
+                    if secret.value.is_empty() || secret.value.len() > SECRET_BYTES_MAX {
+                        declared.refuse("a secret has 1 byte to 64 KiB");
+                    }
+                    at.findings.spend(&at.path, secret.value.len()).then(|| self.secrets.insert(name.clone(), secret))?;
+                }
+                file.set("secret", name);
+            }
+            _ => declared.refuse("needs exactly one of file, environment, external and, for a config, content"),
+        }
+        Some(file.0)
+    }
+
+    fn read_secret(&self, at: &Field<'_>, file: PathBuf) -> Option<Secret> {
+        let path = self.input.locate(&file);
+        let value = self.input.check_file(&path, SECRET_BYTES_MAX).and_then(|()| std::fs::read(&path));
+        let value = value.map_err(|error| at.refuse(format!("{}: {error}", path.display()))).ok()?;
+        Some(Secret { value, origin: Origin::File(file) })
+    }
+}
+
+/// A path, which is relative if it is in the project's `directory`.
+fn within(directory: &Path, path: &Path) -> PathBuf {
+    clean(path.strip_prefix(directory).ok().filter(|_| directory.parent().is_some()).unwrap_or(path))
+}
+
+fn path_of_node(source: &str, Mount { at, path, is_read_only, .. }: &Mount<'_>, app: &mut App) {
+    let is_hidden = ["/", "/etc", "/run", "/var", "/var/run", "/var/lib"].contains(&source);
+    if ["/docker.sock", "/podman.sock", "/containerd.sock"].iter().any(|name| source.ends_with(name) || path.ends_with(name)) {
+        at.refuse("drover's nodes have no Docker daemon for the service to talk to");
+    } else if ["/etc/localtime", "/etc/timezone"].contains(&source) {
+        at.report("has no effect: the time zone does not depend on the node; set TZ in environment");
+    } else if is_hidden && app.0["container"]["docker"]["privileged"].is_null() {
+        at.refuse("contains drover's own directories, so only a privileged service can mount it");
+    } else {
+        let (mode, grant) = if *is_read_only { ("RO", "volumes") } else { ("RW", "writable_volumes") };
+        at.report(format!(
+            "{source} is a path of the node, so only nodes that list it in [agent.tasks] {grant} run the service"
+        ));
+        app.push("container.volumes", json!({"containerPath": path, "hostPath": source, "mode": mode}));
+    }
+}
+
+fn is_external(declared: &Field<'_>) -> bool {
+    declared.member("external").value.is_object() || declared.member("external").is_true()
+}
+
+/// A number is what YAML has made of `0440`, and a text is octal.
+fn mode(at: &Field<'_>) -> Option<u32> {
+    let radix = if at.value.is_string() { 8 } else { 10 };
+    at.parsed("a mode such as 0440", |text| u32::from_str_radix(text.trim_start_matches("0o"), radix).ok())
+}
+
+/// The name of the volume for a path. It must never change, or data would be left behind.
+fn name_of(path: &str) -> String {
+    let words: Vec<&str> =
+        path.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_').filter(|word| !word.is_empty()).collect();
+    let name = format!("dir.{}", words.join("-"));
+    let name = name.trim_end_matches('.');
+    if name.len() <= VOLUME_NAME_BYTES_MAX {
+        return name.to_owned();
+    }
+    // FNV-1a.
+    let hash = name.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+    format!("{}.{hash:08x}", &name[..VOLUME_NAME_BYTES_MAX - 9])
+}

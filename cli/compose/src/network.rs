@@ -1,0 +1,135 @@
+//! The network of a service, its published ports, and its names.
+
+use crate::app::{App, segment};
+use crate::field::Field;
+use crate::forms::PORTS_MAX;
+use serde_json::{Value, json};
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
+
+/// The ports that a node offers by default.
+const OFFERED: RangeInclusive<u16> = 31000..=32000;
+
+pub(crate) fn translate(name: &str, service: &Field<'_>, app: &mut App) {
+    let mode = service.member("network_mode");
+    let network = match mode.word().as_deref() {
+        None | Some("bridge" | "default") => "cluster",
+        Some("host") => "host",
+        Some("none") => "none",
+        Some(_) => {
+            mode.refuse("only host, none and bridge are supported");
+            "cluster"
+        }
+    };
+    app.set("network", network);
+    match network {
+        "cluster" => ports(&service.member("ports"), app),
+        _ if service.member("ports").items().is_empty() => {}
+        _ => service.member("ports").report("has no effect with this network_mode, as in Docker"),
+    }
+    // Otherwise drover would assign a port, and put it into $PORT.
+    let names_port = ["args", "healthChecks"].iter().any(|member| app.0[member].to_string().contains("PORT"));
+    if app.0["container"]["portMappings"].is_null() && (network == "host" || names_port) {
+        app.set("portDefinitions", json!([]));
+    }
+    for (key, parameter) in [("dns", "dns"), ("dns_opt", "dns-option"), ("dns_search", "dns-search")] {
+        let values = service.member(key).texts();
+        if key != "dns_opt" && !values.is_empty() {
+            service
+                .member(key)
+                .report("replaces that of the cluster, so the service does not find the others by their short names");
+        }
+        values.into_iter().for_each(|value| app.parameter(parameter, Some(value)));
+    }
+    for host in service.member("extra_hosts").items() {
+        let text = host.text().unwrap_or_default();
+        match text.split_once('=').or(text.split_once(':')) {
+            Some((_, "host-gateway")) => {
+                host.report("has no effect: a task can run on any node; use NODE.node.drover.internal")
+            }
+            Some((name, address)) => app.parameter("add-host", Some(format!("{name}:{}", address.trim_matches(['[', ']'])))),
+            None => host.refuse("must be NAME=ADDRESS"),
+        }
+    }
+    let networks = service.member("networks").members();
+    let aliases = networks.iter().flat_map(|(_, network)| network.member("aliases").items());
+    for alias in aliases.chain([service.member("container_name")]) {
+        if alias.word().is_some_and(|alias| segment(&alias) != segment(name)) {
+            alias.report(format!("has no effect: other services reach this one only as {name}"));
+        }
+    }
+}
+
+/// The ports on which the service says that it listens with TCP.
+pub(crate) fn listening(service: &Field<'_>) -> Vec<u16> {
+    let exposed = service.member("expose").texts().into_iter().filter_map(|port| port.trim_end_matches("/tcp").parse().ok());
+    let published = service.member("ports").value.as_array().into_iter().flatten().filter(|port| port["protocol"] != "udp");
+    let mut all: Vec<u16> =
+        exposed.chain(published.filter_map(|port| port["target"].to_string().trim_matches('"').parse().ok())).collect();
+    all.sort_unstable();
+    all.dedup();
+    all
+}
+
+fn ports(at: &Field<'_>, app: &mut App) {
+    let items = at.items();
+    if items.len() > PORTS_MAX {
+        return at.refuse(format!("may have {PORTS_MAX} ports at most; use network_mode: host"));
+    }
+    let mut mappings: Vec<Value> = Vec::new();
+    for mapping in items.iter().filter_map(|port| mapping(port, at)) {
+        // One mapping has both protocols of a port of the node.
+        let is_twin = |other: &&mut Value| ["containerPort", "hostPort"].iter().all(|port| other[port] == mapping[port]);
+        match mappings.iter_mut().find(is_twin) {
+            Some(twin) if twin["protocol"] != mapping["protocol"] => twin["protocol"] = "udp,tcp".into(),
+            Some(_) => {}
+            None => mappings.push(mapping),
+        }
+    }
+    let Some(first) = mappings.first() else { return };
+    // With a published port drover sets both to those of the node, and many programs would listen there.
+    for (name, value) in [("PORT", first["containerPort"].to_string()), ("HOST", "0.0.0.0".to_owned())] {
+        if app.0["env"][name].is_null() {
+            app.0["env"][name] = value.into();
+        }
+    }
+    app.set("container.portMappings", mappings);
+}
+
+fn mapping(port: &Field<'_>, list: &Field<'_>) -> Option<Value> {
+    if !port.member("target").is_set() {
+        port.refuse("must be [[ADDRESS:]PUBLISHED:]TARGET[/PROTOCOL], or have a target");
+    }
+    let target = port.member("target").parsed("a port", |text| text.parse::<u16>().ok().filter(|port| *port > 0))?;
+    let protocol = port.member("protocol").choice(&["tcp", "udp"]).unwrap_or("tcp");
+    port.member("mode").choice(&["host", "ingress"]);
+    match port.member("host_ip").parsed("an address", |text| text.parse::<IpAddr>().ok()) {
+        Some(address) if address.is_loopback() => {
+            port.report(format!("is not published, because it is only for {address}; use drover forward"));
+            return None;
+        }
+        Some(address) if !address.is_unspecified() => {
+            port.refuse("a port is published on all addresses of a node; remove the address")
+        }
+        _ => {}
+    }
+    let published = port.member("published").parsed("a port or a range", |text| match text.split_once('-') {
+        Some((first, last)) => Some((first.parse::<u16>().and(last.parse::<u16>()).ok()?, true)),
+        None => Some((if text.is_empty() { 0 } else { text.parse().ok()? }, false)),
+    });
+    let host_port = match published.unwrap_or_default() {
+        (_, true) => {
+            port.report("gets any free port of the node, also outside the range");
+            0
+        }
+        (number, false) => number,
+    };
+    if host_port != 0 && !OFFERED.contains(&host_port) {
+        list.report(
+            "only nodes that offer these in [agent.resources] ports run the service; by default they offer 31000 to 32000",
+        );
+    }
+    let mut mapping = App(json!({"containerPort": target, "hostPort": host_port, "protocol": protocol}));
+    mapping.set("name", port.member("name").word().map(|name| segment(&name).replace(' ', "-")));
+    Some(mapping.0)
+}

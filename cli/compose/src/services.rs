@@ -1,0 +1,184 @@
+//! Makes an app of each service, and settles what depends on several of them: the order of starts, services that run once, and who owns
+//! a volume.
+
+use crate::app::{App, segment};
+use crate::field::Field;
+use crate::merge::merge;
+use crate::mounts::{Mount, Mounts};
+use crate::service::{Service, Services, start_order};
+use crate::{deploy, network, program, together, traefik, words};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+
+const COMPLETED: &str = "service_completed_successfully";
+
+/// The apps, by the names of their services.
+pub(crate) fn translate<'a>(project: &Field<'a>, mounts: &mut Mounts<'a>) -> BTreeMap<String, Value> {
+    let (mut services, mut names) = (Services::new(), BTreeMap::new());
+    for (name, at) in project.member("services").members() {
+        if let Some(other) = names.insert(segment(name), name) {
+            at.refuse(format!("would be the same app as the service {other}; rename one of them"));
+        }
+        let mut app = App(json!({ "id": format!("{}/{}", mounts.group, segment(name)) }));
+        program::translate(&at, &mut app);
+        deploy::translate(&at, &mut app);
+        network::translate(name, &at, &mut app);
+        traefik::translate(&at, &mut app);
+        let (mounts, needs) = (mounts.translate(&at, &mut app), needs(&at, project));
+        services.insert(name.to_owned(), Service { at, app, mounts, needs, runs_once: false });
+    }
+    if services.is_empty() {
+        project.member("services").refuse("there is no service, or each needs a --profile");
+    }
+    check_networks(project, &services);
+    find_one_offs(&mut services);
+    if has_order(&services, "waits for itself, or for services that wait for each other") {
+        together::merge_writers(&mut services);
+        has_order(
+            &services,
+            "waits for services that share a volume, and so start together, although another must start between them",
+        );
+    }
+    assign_volumes(&mut services);
+    services.into_iter().map(|(name, service)| (name, finish(service))).collect()
+}
+
+fn needs(service: &Field<'_>, project: &Field<'_>) -> BTreeMap<String, &'static str> {
+    let mut needs = BTreeMap::new();
+    let mut add = |name: &str, condition, at: &Field<'_>| match project.value["services"].get(name) {
+        Some(_) => _ = needs.insert(name.to_owned(), condition),
+        None if at.member("required").boolean() == Some(false) => {}
+        None => at.refuse(format!("there is no service {name}, or it needs a --profile")),
+    };
+    for link in service.member("links").items() {
+        let text = link.text().unwrap_or_default();
+        let (name, alias) = text.split_once(':').unwrap_or((&text, &text));
+        if alias != name {
+            link.refuse(format!("a service has no other name; use {name} in place of {alias}"));
+        }
+        add(name, "service_started", &link);
+    }
+    for (name, at) in service.member("depends_on").members() {
+        let condition = at.member("condition").choice(&["service_started", "service_healthy", COMPLETED]);
+        add(name, condition.unwrap_or("service_started"), &at);
+    }
+    needs
+}
+
+fn has_order(services: &Services<'_>, otherwise: &str) -> bool {
+    let order: BTreeSet<String> = start_order(services).into_iter().collect();
+    services
+        .iter()
+        .filter(|(name, _)| !order.contains(*name))
+        .for_each(|(_, service)| service.at.member("depends_on").refuse(otherwise));
+    order.len() == services.len()
+}
+
+fn check_networks(project: &Field<'_>, services: &Services<'_>) {
+    let mut all: BTreeSet<BTreeSet<&str>> = BTreeSet::new();
+    for service in services.values().filter(|service| !service.at.member("network_mode").is_set()) {
+        let own = service.at.member("networks").members();
+        for (_, at) in own.iter().filter(|(name, _)| *name != "default" && project.value["networks"].get(name).is_none()) {
+            at.refuse("is not declared in networks");
+        }
+        all.insert(own.iter().map(|(name, _)| *name).chain(own.is_empty().then_some("default")).collect());
+    }
+    if all.iter().any(|one| all.iter().any(|other| one.is_disjoint(other))) {
+        project.member("networks").report("do not separate services: all services of a project reach each other");
+    }
+}
+
+/// A service runs once if another one waits for its end, or if it is not restarted and nothing suggests a server.
+fn find_one_offs(services: &mut Services<'_>) {
+    let awaited: BTreeSet<(String, &str)> = services.values().flat_map(|service| service.needs.clone()).collect();
+    for (name, service) in services {
+        let (at, is_awaited) = (&service.at, |condition| awaited.contains(&(name.clone(), condition)));
+        let restart =
+            if at.at("deploy.restart_policy.condition").is_set() { "deploy.restart_policy.condition" } else { "restart" };
+        let restart = at.at(restart);
+        let policy = restart.word().unwrap_or_default();
+        let is_never = ["no", "none", "false"].contains(&policy.as_str());
+        let is_server = service.has_ports() || at.member("healthcheck").is_set();
+        let is_job = at.at("deploy.mode").value == "replicated-job";
+        service.runs_once = is_job || is_awaited(COMPLETED) || (is_never && !is_server && !is_awaited("service_healthy"));
+        match policy.split(':').next().unwrap_or_default() {
+            _ if service.runs_once && !is_job && !is_awaited(COMPLETED) => {
+                restart.report(
+                    "the service runs once for each change, and the deployment waits for its end; remove this from a server",
+                );
+            }
+            _ if service.runs_once => {}
+            "" | "always" | "unless-stopped" | "any" => {}
+            "on-failure" | "no" | "none" | "false" => restart.report("has no effect: drover restarts an app whenever it exits"),
+            _ => restart.refuse("must be no, always, unless-stopped or on-failure"),
+        }
+        if is_awaited("service_healthy")
+            && service.app.0["healthChecks"].is_null()
+            && at.at("x-drover.healthChecks").value.is_null()
+        {
+            at.member("healthcheck")
+                .report("is missing, and drover does not run that of an image: others wait only until the service runs");
+        }
+    }
+}
+
+/// A volume belongs to the service that writes it. The others mount it from there.
+fn assign_volumes(services: &mut Services<'_>) {
+    let mut owners: BTreeMap<String, String> = BTreeMap::new();
+    for writes in [true, false] {
+        for (name, service) in services.iter().filter(|(_, service)| !service.runs_once) {
+            for mount in service.mounts.iter().filter(|mount| !mount.is_anonymous && mount.is_read_only != writes) {
+                owners.entry(mount.name.clone()).or_insert(name.clone());
+            }
+        }
+    }
+    for (name, service) in services {
+        let mut seen = BTreeSet::new();
+        for Mount { name: volume, path, is_read_only, is_anonymous, at } in &service.mounts {
+            let owner = owners.get(volume).filter(|owner| !is_anonymous && *owner != name);
+            if !seen.insert(volume) {
+                at.refuse(format!("a task mounts a volume once; use another one than {volume} for this path"));
+            } else if owner.is_none() && service.runs_once {
+                at.report("has no effect: only services that run once use it, and they keep no volume");
+                continue;
+            } else if service.app.0["everyNode"] == true {
+                at.refuse("a global service cannot have volumes; use a path of the nodes");
+            } else if owner.is_none() && !is_anonymous && service.app.0["instances"].as_u64() > Some(1) {
+                at.refuse("a volume has one writer, so replicas cannot share it; x-drover.volumes gives each its own");
+            }
+            let mut entry = App(json!({"name": volume, "path": path}));
+            entry.set("of", owner.map(|owner| segment(owner)));
+            entry.set("readOnly", is_read_only.then_some(true));
+            service.app.push("volumes", entry.0);
+        }
+    }
+}
+
+fn finish(Service { at, mut app, needs, runs_once, .. }: Service<'_>) -> Value {
+    needs.keys().for_each(|name| app.push("dependencies", segment(name).into()));
+    if runs_once {
+        run_once(&at, &mut app);
+    }
+    let own = at.member("x-drover");
+    if !own.members().is_empty() {
+        merge(&mut app.0, own.value.clone(), "");
+    }
+    app.0
+}
+
+/// An app without instances has no task but that of `beforeDeploy`, for which the apps that depend on it wait.
+fn run_once(at: &Field<'_>, app: &mut App) {
+    let parameters = app.0["container"]["docker"]["parameters"].as_array().into_iter().flatten();
+    let entrypoint =
+        parameters.filter(|parameter| parameter["key"] == "entrypoint").find_map(|parameter| parameter["value"].as_str());
+    match (entrypoint.map(str::to_owned), app.0["args"].clone()) {
+        _ if app.0["instances"] == 0 => {}
+        (Some(program), Value::Null) => app.set("beforeDeploy.cmd", format!("exec {}", words::join(&[program]))),
+        (None, Value::Null) => {
+            at.member("command").refuse("a service that runs once needs a command; repeat that of its image")
+        }
+        (_, args) => app.set("beforeDeploy.args", args),
+    }
+    app.remove("everyNode");
+    app.set("instances", 0);
+}

@@ -1,0 +1,278 @@
+//! What projects become. `tests/compose` compares the values with those of Compose itself.
+#![allow(clippy::unwrap_used, reason = "a test")]
+
+use drover_compose::{Finding, Input, Source, Translation, is_compose, translate};
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+
+/// Translates the project `shop`, which has these files besides its Compose file.
+fn project(text: &str, files: &[(&str, &str)]) -> Translation {
+    let directory = tempfile::tempdir().unwrap();
+    for (name, content) in [("compose.yaml", text)].iter().chain(files) {
+        let path = directory.path().join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).and_then(|()| std::fs::write(path, content)).unwrap();
+    }
+    translate(&Input {
+        files: vec![Source { name: "compose.yaml".to_owned(), text: text.to_owned() }],
+        directory: directory.path().to_owned(),
+        name: Some("shop".to_owned()),
+        profiles: Vec::new(),
+        env_files: Vec::new(),
+        environment: [("KEY".to_owned(), "s3cret".to_owned())].into(),
+        read_text: |path| std::fs::read_to_string(path),
+    })
+}
+
+/// A project whose service `web` has these keys.
+fn web(keys: &str) -> Translation {
+    let text =
+        format!("services: {{web: {{image: shop, {keys}}}}}\nvolumes: {{data: }}\nsecrets: {{key: {{environment: KEY}}}}");
+    project(&text, &[("conf/a.ini", "a")])
+}
+
+fn lines(findings: &[Finding]) -> String {
+    findings.iter().map(|finding| format!("{finding}\n")).collect()
+}
+
+/// The app has these members, and lacks those that are null.
+#[track_caller]
+fn check(translation: &Translation, service: &str, members: &Value) {
+    assert_eq!(lines(&translation.refusals), "");
+    for (name, value) in members.as_object().unwrap() {
+        assert_eq!(&translation.apps[service][name], value, "{name} of {}", translation.apps[service]);
+    }
+}
+
+#[test]
+fn a_service_without_limits_gets_none() {
+    let app = json!({
+        "id": "/shop/web", "image": "shop", "instances": 1, "network": "cluster", "cpus": 0.1, "mem": 128,
+        "resourceLimits": {"mem": "unlimited"},
+    });
+    let translation = web("");
+    assert_eq!((&translation.apps["web"], lines(&translation.reports)), (&app, String::new()));
+}
+
+#[test]
+fn keys_are_translated() {
+    let entrypoint = json!({"docker": {"parameters": [{"key": "entrypoint", "value": "a"}]}});
+    let rule = |rule: &str, more: &str| format!("expose: [80], labels: {{traefik.http.routers.a.rule: '{rule}', {more}}}");
+    for (keys, members) in [
+        ("mem_limit: 64m, cpus: 0.05", json!({"mem": 64, "cpus": 0.05, "resourceLimits": {"mem": 64, "cpus": 0.05}})),
+        ("entrypoint: [''], command: a b", json!({"args": ["b"], "container": entrypoint})),
+        ("ports: ['31000:80'], environment: [HOST=a]", json!({"env": {"HOST": "a", "PORT": "80"}})),
+        ("command: [sh, -c, 'serve $$PORT']", json!({"portDefinitions": []})),
+        ("network_mode: host", json!({"network": "host", "portDefinitions": []})),
+        ("healthcheck: {test: [NONE]}", json!({"healthChecks": null})),
+        ("deploy: {mode: global}", json!({"everyNode": true, "instances": null})),
+        ("deploy: {resources: {reservations: {devices: [{capabilities: [gpu], count: 2}]}}}", json!({"gpus": 2})),
+        (
+            "deploy: {placement: {constraints: [node.labels.rack == a, node.hostname!=n.1], max_replicas_per_node: 2}}",
+            json!({"constraints": [["rack", "IS", "a"], ["hostname", "UNLIKE", "n\\.1"], ["hostname", "MAX_PER", "2"]]}),
+        ),
+        (
+            "deploy: {replicas: 3, update_config: {order: stop-first, failure_action: rollback}}",
+            json!({
+                "upgradeStrategy": {"minimumHealthCapacity": 0.666, "maximumOverCapacity": 0},
+                "rollout": {"deadline": "10min", "rollback": true},
+            }),
+        ),
+        ("volumes: ['./conf:/etc/a:ro']", json!({"files": [{"path": "/etc/a", "source": "conf"}], "volumes": null})),
+        (
+            "volumes: ['./conf:/a', './new/db:/b']",
+            json!({
+                "files": [{"path": "/a", "source": "conf"}],
+                "volumes": [{"name": "dir.conf", "path": "/a"}, {"name": "dir.new-db", "path": "/b"}],
+            }),
+        ),
+        ("secrets: [key]", json!({"files": [{"path": "/run/secrets/key", "secret": "/shop/key", "mode": "0444"}]})),
+        ("x-drover: {mem: 1G, notify: [ops]}", json!({"mem": "1G", "notify": ["ops"]})),
+        (&rule("Host(`A.org`)", ""), json!({"routes": [{"host": "a.org", "port": 80, "https": false}], "labels": null})),
+        (&rule("Host(`a.org`)", "traefik.enable: false"), json!({"routes": null})),
+        (
+            &rule("(Host(`a.org`) || Host(`b.org`)) && PathPrefix(`/api/`)", "traefik.http.routers.a.tls: true"),
+            json!({"routes": [{"host": "a.org", "path": "/api", "port": 80}, {"host": "b.org", "path": "/api", "port": 80}]}),
+        ),
+        (
+            &rule("Host(`a.org`)", "traefik.http.routers.b.rule: Host(`a.org`), traefik.http.routers.b.entrypoints: websecure"),
+            json!({"routes": [{"host": "a.org", "port": 80, "redirect": false}]}),
+        ),
+    ] {
+        check(&web(keys), "web", &members);
+    }
+    let translation = web("secrets: [key]");
+    assert_eq!(translation.secrets["/shop/key"].value, b"s3cret");
+    assert!(!format!("{translation:?}").contains("s3cret"));
+}
+
+#[test]
+fn no_key_is_dropped_silently() {
+    for (keys, key) in [
+        ("logging: {driver: syslog}", "logging"),
+        ("build: .", "build"),
+        ("restart: on-failure", "restart"),
+        ("container_name: other", "container_name"),
+        ("command: a && b", "command"),
+        ("ports: ['127.0.0.1:80:80']", "ports[0]"),
+        ("ports: ['80:80']", "ports"),
+        ("volumes: ['./conf/a.ini:/a']", "volumes[0]"),
+        ("volumes: ['/srv:/srv']", "volumes[0]"),
+        ("volumes: ['data:/a:nocopy']", "volumes[0].volume.nocopy"),
+        ("ulimits: {nproc: 5}", "ulimits.nproc"),
+        ("deploy: {update_config: {delay: 5s}}", "deploy.update_config.delay"),
+    ] {
+        let translation = web(keys);
+        let reported: Vec<&str> = translation.reports.iter().map(|report| report.key.as_str()).collect();
+        assert_eq!((reported, lines(&translation.refusals)), (vec![&*format!("services.web.{key}")], String::new()));
+    }
+    for (keys, refusal) in [
+        ("enviroment: {}", "enviroment: is unknown; did you mean environment?"),
+        ("deploy: {resources: {limits: {gpus: 1}}}", "deploy.resources.limits.gpus: is unknown"),
+        ("pid: host", "pid: is not supported"),
+        ("mem_limit: lots", "mem_limit: must be a size"),
+        ("stop_grace_period: 5", "stop_grace_period: must be a duration"),
+        ("environment: 7", "environment: must be a map"),
+        ("ports: ['a:b']", "ports[0]: must be [[ADDRESS:]"),
+        ("ports: ['1-60000:1-60000']", "ports: may have 128 ports"),
+        ("user: '${WHO:?name a user}'", "user: needs a value of $WHO: name a user"),
+        ("user: '${WHO'", "user: has a ${ without"),
+        ("env_file: lost.env", "env_file[0]: "),
+        ("env_file: /dev/zero", "env_file[0]: /dev/zero: it is not a file"),
+        ("extends: web", "extends: leads back to itself"),
+        ("labels: [traefik.http.routers.a.entrypoints=vpn]", "labels.traefik.http.routers.a.entrypoints: every edge"),
+        ("depends_on: [db]", "depends_on.db: there is no service db"),
+        ("depends_on: [web]", "depends_on: waits for itself"),
+        ("volumes: ['other:/a']", "volumes[0]: the volume other is not declared"),
+        ("volumes: ['data:/a'], scale: 2", "volumes[0]: a volume has one writer"),
+        ("volumes: ['/var/run/docker.sock:/var/run/docker.sock']", "volumes[0]: drover's nodes have no Docker"),
+        ("labels: [traefik.http.routers.a.middlewares=auth]", "labels.traefik.http.routers.a.middlewares: only redirect"),
+        ("labels: ['traefik.http.routers.a.rule=Host(`a`)']", "labels.traefik.http.routers.a.rule: needs a port"),
+        (
+            "expose: [80], labels: ['traefik.http.routers.a.rule=Host(`a`) && !Path(`/a`)']",
+            "labels.traefik.http.routers.a.rule",
+        ),
+    ] {
+        let refusals = lines(&web(keys).refusals);
+        assert!(refusals.starts_with(&format!("services.web.{refusal}")) && refusals.lines().count() == 1, "{refusals}");
+    }
+    assert_eq!(web("pid: host, ipc: host, cpus: many").refusals.len(), 3);
+}
+
+#[test]
+fn a_migration_runs_before_those_that_wait_for_it() {
+    let text = "services:
+      my_db: {image: db, volumes: ['data:/data']}
+      migrate: {image: shop, command: shop migrate, depends_on: [my_db], volumes: ['data:/data:ro']}
+      web: {image: shop, depends_on: {migrate: {condition: service_completed_successfully}}}\nvolumes: {data: }";
+    let translation = project(text, &[]);
+    let volume = json!({"name": "data", "path": "/data", "of": "my-db", "readOnly": true});
+    let migrate =
+        json!({"instances": 0, "beforeDeploy": {"args": ["shop", "migrate"]}, "dependencies": ["my-db"], "volumes": [volume]});
+    check(&translation, "migrate", &migrate);
+    check(&translation, "web", &json!({"instances": 1, "dependencies": ["migrate"]}));
+}
+
+#[test]
+fn the_writers_of_a_volume_are_one_instance() {
+    let text = "services:
+      db: {image: db}
+      chown: {image: busybox, restart: 'no', volumes: ['data:/d']}
+      a-worker: {image: shop, command: work, depends_on: [db], volumes: ['data:/in', 'logs:/logs']}
+      web: {image: shop, expose: [80], volumes: ['data:/data']}
+      front: {image: nginx, depends_on: [a-worker], environment: [TO=http://web:80]}\nvolumes: {data: , logs: }";
+    let translation = project(text, &[]);
+    assert_eq!(translation.apps.keys().collect::<Vec<_>>(), ["db", "front", "web"]);
+    let volumes = json!([{"name": "data", "path": "/data"}, {"name": "logs", "path": "/mnt/volumes/logs"}]);
+    check(&translation, "web", &json!({"dependencies": ["db"], "volumes": volumes}));
+    check(&translation, "front", &json!({"dependencies": ["web"]}));
+    let (init, sidecar) = (&translation.apps["web"]["init"][0], &translation.apps["web"]["sidecars"][0]);
+    assert_eq!((&init["image"], &init["volumes"]), (&json!("busybox"), &json!([{"name": "data", "path": "/d"}])));
+    assert_eq!((&sidecar["args"], &sidecar["volumes"][1]), (&json!(["work"]), &json!({"name": "logs", "path": "/logs"})));
+    let chosen = project(&text.replace("command: work", "x-drover-main: true").replace("web:80", "a"), &[]);
+    assert_eq!(chosen.apps["a-worker"]["sidecars"][0]["name"], "web");
+    let refusals = lines(&project(&text.replace("web:80", "web:80/a-worker"), &[]).refusals);
+    assert!(refusals.starts_with("services.a-worker: shares a volume with web"), "{refusals}");
+}
+
+#[test]
+fn directories_of_the_project_are_neither_mixed_nor_leaked() {
+    let two = |a: &str, b: &str| {
+        let services = format!("a: {{image: a, volumes: ['{a}']}}, b: {{image: b, volumes: ['{b}']}}");
+        let text = format!("services: {{{services}}}\nsecrets: {{key: {{file: keys/key}}}}");
+        project(&text, &[("certs/.gitkeep", ""), ("keys/key", "s3cret"), ("app/.env", "A=b")])
+    };
+    let volume = json!({"name": "dir.certs", "path": "/in", "of": "a", "readOnly": true});
+    check(&two("./certs:/out", "./certs:/in:ro"), "b", &json!({ "volumes": [volume] }));
+    assert!(lines(&two("./db/data:/a", "./db-data:/b").refusals).contains("would be the same volume"));
+    assert!(lines(&two("./keys:/a:ro", "/b").refusals).contains("the file of the secret key"));
+    assert!(lines(&two("./app:/a:ro", "/b").reports).contains("app has a .env"));
+}
+
+#[test]
+fn what_expands_without_bound_is_refused_quickly() {
+    let lines_of = |line: &dyn Fn(usize) -> String| (1..16).map(line).collect::<String>();
+    let aliases = lines_of(&|n| format!("x-{n}: &a{n} [{}]\n", format!("*a{},", n - 1).repeat(9)));
+    let variables = lines_of(&|n| format!("A{n}={}\n", format!("${{A{}}}", n - 1).repeat(9)));
+    let extends = (0..900).map(|n| format!("  s{n}: {{extends: big}}\n")).collect::<String>();
+    for (text, env, refusal) in [
+        (format!("x-0: &a0 lol\n{aliases}services: {{}}"), String::new(), "aliases may repeat 8 MiB"),
+        ("services: {}".to_owned(), format!("A0=lol\n{variables}"), "expands to more than 16 MiB"),
+        (format!("services:\n  big: {{image: {}}}\n{extends}", "a".repeat(100_000)), String::new(), "expands to more than"),
+        (format!("include: [{}]", "compose.yaml,".repeat(9)), String::new(), "leads back to itself"),
+        (format!("name: {}", "[".repeat(100_000)), String::new(), "line 1: "),
+        (
+            format!("services: {{a: {{image: '{}{}'}}}}", "${A:-".repeat(9999), "}".repeat(9999)),
+            String::new(),
+            "nested 32 times",
+        ),
+        ("#".repeat(2 << 20), String::new(), "1 MiB at most"),
+    ] {
+        let start = Instant::now();
+        let refusals = lines(&project(&text, &[(".env", &env)]).refusals);
+        assert!(refusals.contains(refusal), "{refusal}: {refusals}");
+        assert!(start.elapsed() < Duration::from_secs(20), "{refusal}");
+    }
+}
+
+/// Each value of a project is replaced by one of each type.
+#[test]
+fn no_type_of_a_value_causes_a_panic() {
+    fn pointers(value: &Value, at: String, all: &mut Vec<String>) {
+        value.as_object().into_iter().flatten().for_each(|(key, value)| pointers(value, format!("{at}/{key}"), all));
+        value.as_array().into_iter().flatten().enumerate().for_each(|(key, value)| pointers(value, format!("{at}/{key}"), all));
+        all.push(at);
+    }
+    let valid = json!({
+        "name": "a", "include": [{"path": "empty.yaml"}],
+        "services": {
+            "a": {
+                "image": "a", "env_file": [{"path": "empty.yaml"}], "label_file": "empty.yaml", "environment": {"A": null},
+                "labels": {"a": "b"}, "volumes": [{"type": "volume", "source": "v", "target": "/v"}], "ports": [{"target": 80}],
+                "deploy": {"labels": ["a=b"]}, "secrets": [{"source": "s"}], "extra_hosts": {"a": "::1"}, "x-drover": {"env": {}},
+            },
+            "b": {"extends": {"service": "a"}, "depends_on": {"a": {"required": true}}, "networks": {"default": {"aliases": []}}},
+        },
+        "volumes": {"v": {"driver_opts": {}}}, "secrets": {"s": {"environment": "KEY"}},
+    });
+    assert_eq!(lines(&project(&valid.to_string(), &[("empty.yaml", "")]).refusals), "");
+    let mut all = Vec::new();
+    pointers(&valid, String::new(), &mut all);
+    for pointer in all {
+        for other in [json!(null), json!(-1), json!(""), json!([[]]), json!({"a": []}), json!({"!override": 1})] {
+            let mut changed = valid.clone();
+            *changed.pointer_mut(&pointer).unwrap() = other;
+            let translation = project(&changed.to_string(), &[("empty.yaml", "")]);
+            assert!(!translation.apps.is_empty() || !translation.refusals.is_empty(), "{changed}");
+        }
+    }
+}
+
+#[test]
+fn compose_files_are_recognised() {
+    for text in ["services: {}", "include: [a.yaml]", "name: a\nvolumes: {a: }", "services:\n  a: [", "{\"services\": {}}"] {
+        assert!(is_compose(text), "{text}");
+    }
+    for text in ["id: a\nservices: {}", "name: a\nschedule: b\nvolumes: []", "apps: []", "- services", ""] {
+        assert!(!is_compose(text), "{text}");
+    }
+}
