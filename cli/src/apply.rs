@@ -10,7 +10,7 @@ use crate::record::Attempt;
 use crate::sources::SourceArgs;
 use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
-use crate::{plan, service, text};
+use crate::{plan, project_secrets, service, text};
 use drover_api::drover::{self, ChangeKind, code};
 use drover_api::ordered::Collect;
 use drover_api::routes;
@@ -27,6 +27,7 @@ Apps and jobs that are removed from the files continue to run: delete them with 
 With --owner NAME the files are complete: apps, jobs and notifiers of this owner that are not in them are deleted. Those of other owners are
 rejected, and those without an owner get this one. drover plan shows the changes first. Hidden files, files of other types
 and, without -R, subdirectories are skipped and named; if one of them defines what would be deleted, nothing is changed.
+A Compose file that -f names is translated, with its overrides; its project is a group, and by default the owner.
 All definitions are checked before anything is changed. --dry-run prints the same as drover plan, but exits with 0 also if something
 would change.
 
@@ -34,6 +35,7 @@ Examples:
   drover apply -f shop/                      every .json, .toml, .yaml and .yml file there
   drover apply -f shop/ --dry-run            show what would change
   drover apply --owner shop -f shop/         and delete what was removed from the files
+  drover apply -f compose.yaml -f compose.prod.yaml
   drover apply -f web.toml -f jobs.json --no-block
   drover apply --owner prod .#prod           the flake output packages.SYSTEM.prod, built by nix")]
 pub(crate) struct ApplyArgs {
@@ -76,7 +78,7 @@ pub(crate) struct ApplyOptions {
 /// `drover apply -f …`.
 pub(crate) async fn run(context: &CommandContext, args: ApplyArgs) -> Result<Exit, Failure> {
     let (documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
-    let mut request = Request { options: args.options, owner: args.owner, attempt: None };
+    let mut request = Request { options: args.options, owner: args.owner.or_of(&documents), attempt: None };
     if let (Some(path), Some(owner), []) = (args.record, &request.owner.owner, errors.as_slice()) {
         let (boot, is_starting) = (service::current_boot().await, service::is_starting().await);
         request.attempt = Some(Attempt::new(path, owner, &documents, boot, is_starting, args.wait.timeout)?);
@@ -146,6 +148,11 @@ pub(crate) async fn apply_documents(
         let plan = plan::request(context, documents, errors, request.options.force, &request.owner).await?;
         plan::show(context, &plan, documents)?;
         return Ok(Exit::Ok);
+    }
+    // The plan guards a project, and no secret changes unless the masters accept the definitions.
+    if documents.project.is_some() {
+        plan::request(context, documents, Vec::new(), request.options.force, &request.owner).await?;
+        project_secrets::set(context, documents).await?;
     }
     let mut wait = wait.clone();
     let mut body = request_of(documents, request.options.force, &request.owner);

@@ -20,9 +20,17 @@ pub(crate) struct OwnerArgs {
     /// Take over apps and jobs of other owners
     #[arg(long, requires = "owner")]
     pub(crate) take_over: bool,
+    /// Whether the owner is the name of a Compose project, and not an argument.
+    #[arg(skip)]
+    pub(crate) is_implied: bool,
 }
 
 impl OwnerArgs {
+    /// Without `--owner`, a Compose project is its own.
+    pub(crate) fn or_of(self, documents: &Documents) -> Self {
+        Self { is_implied: self.owner.is_none(), owner: self.owner.or_else(|| documents.own_owner()), ..self }
+    }
+
     /// What must not be removed. Without an owner nothing is.
     pub(crate) fn protected(&self, documents: &Documents) -> Protected {
         if self.owner.is_some() { documents.protected() } else { Protected::default() }

@@ -20,11 +20,11 @@ use crate::warning::warn;
 use drover_api::drover::{AppItem, AppState, ApplyRequest, RolloutAction, changed_fields};
 use drover_api::ordered::{Collect, Order};
 use drover_api::routes;
-use drover_api::v2::DeploymentResult;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use view::{page, parse_time, table, task_health, warnings_and_rollout};
+pub(crate) use view::parse_time;
+use view::{page, table, task_health, warnings_and_rollout};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum AppsCommand {
@@ -237,9 +237,9 @@ pub(crate) async fn run(context: &CommandContext, command: AppsCommand) -> Resul
 }
 
 /// Sends a change, and waits until it is deployed.
-async fn change(
+async fn change<T>(
     context: &CommandContext,
-    request: impl Future<Output = Result<Reply<DeploymentResult>, Failure>>,
+    request: impl Future<Output = Result<Reply<T>, Failure>>,
     apps: Vec<String>,
     removes: bool,
     wait: &WaitArgs,
@@ -384,7 +384,7 @@ fn group_of(name: &str) -> Result<Option<String>, Failure> {
     Ok(Some(format!("/{path}")))
 }
 
-/// All apps in a group and its subgroups. A group without apps does not exist.
+/// All apps in a group and its subgroups. Fails if there is none.
 async fn apps_in(context: &CommandContext, group: &str) -> Result<Vec<Value>, Failure> {
     let apps = context.client.call(routes::GetAppsBelow::at(group)).await?.items("*").to_vec();
     if apps.is_empty() {
@@ -400,7 +400,7 @@ fn id_of(app: &Value) -> String {
 /// Apps that are listed at most before a group is deleted.
 const LISTED_MAX: usize = 20;
 
-async fn delete_group(context: &CommandContext, group: &str, yes: bool, wait: &WaitArgs) -> Result<Exit, Failure> {
+pub(crate) async fn delete_group(context: &CommandContext, group: &str, yes: bool, wait: &WaitArgs) -> Result<Exit, Failure> {
     let apps = apps_in(context, group).await?;
     let ids: Vec<String> = apps.iter().map(id_of).collect();
     let instances: u64 = apps.iter().filter_map(|app| app["tasksRunning"].as_u64()).sum();
@@ -441,6 +441,8 @@ async fn history(context: &CommandContext, name: &str) -> Result<Exit, Failure> 
     for one in &listed {
         definitions.push(version(context, &id, one).await?);
     }
+    let app = context.client.find(wait::app_target(&id)).await?;
+    let failed = app.and_then(|app| wait::AppProgress::from_app(&app.json["app"]).rollout).map(|(_, version)| version);
     let screen = &context.screen;
     let mut table = Table::new(&["VERSION", "CHANGED", "INST", "CHANGES"]);
     for (at, (text_of, definition)) in listed.iter().zip(&definitions).enumerate() {
@@ -454,7 +456,11 @@ async fn history(context: &CommandContext, name: &str) -> Result<Exit, Failure> 
             Some(changes) => changes.iter().map(|change| field_line(change, screen.out.arrow())).collect::<Vec<_>>().join("  "),
         };
         let changed = parse_time(text_of).map(|at| text::relative(at, screen.now())).unwrap_or_default();
-        let dot = if at == 0 { StatusDot::Good } else { StatusDot::Off };
+        let (dot, changes) = match at {
+            _ if failed.as_ref() == Some(text_of) => (StatusDot::Bad, format!("failed: {changes}")),
+            0 => (StatusDot::Good, changes),
+            _ => (StatusDot::Off, changes),
+        };
         table
             .row(Some(dot), vec![text_of.clone(), changed, definition["instances"].as_u64().unwrap_or(0).to_string(), changes]);
     }

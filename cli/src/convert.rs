@@ -1,8 +1,10 @@
 //! `drover convert`: prints the definitions for the files of other systems. It needs no cluster and changes nothing.
 
+mod compose;
 mod cron_jobs;
 mod crontab;
 mod definition;
+mod nix;
 
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
@@ -12,11 +14,20 @@ use serde_json::{Value, json};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum ConvertCommand {
+    /// Print an app for each service of a Compose project, as TOML or Nix, and what differs from Compose
+    Compose(compose::ConvertArgs),
     /// Print a job for each line of crontabs, and what differs from cron
     Crontab(cron_jobs::CrontabArgs),
 }
 
-pub(crate) fn run(context: &CommandContext, ConvertCommand::Crontab(args): &ConvertCommand) -> Result<Exit, Failure> {
+pub(crate) fn run(context: &CommandContext, command: &ConvertCommand) -> Result<Exit, Failure> {
+    match command {
+        ConvertCommand::Compose(args) => compose::run(context, args),
+        ConvertCommand::Crontab(args) => run_crontab(context, args),
+    }
+}
+
+fn run_crontab(context: &CommandContext, args: &cron_jobs::CrontabArgs) -> Result<Exit, Failure> {
     let cron_jobs::Converted { head, definitions, warnings, mut errors } = cron_jobs::convert(args)?;
     errors.extend(definitions.iter().flat_map(Definition::errors));
     if !errors.is_empty() {

@@ -1,6 +1,7 @@
 //! Reads definitions of apps and jobs from JSON, TOML and YAML files: one app or job, a list of them, or `{apps: […], jobs: […], notifiers: […]}`. All
-//! files are read before anything is changed, and all errors are reported together.
+//! files are read before anything is changed, and all errors are reported together. Compose files are translated.
 
+mod compose;
 mod file_sources;
 mod format;
 mod skipped;
@@ -13,6 +14,7 @@ mod yaml;
 use crate::client::own_code;
 use crate::exit::{Exit, Failure};
 use crate::screen::Screen;
+pub(crate) use compose::{ComposeArgs, Project, USUAL_NAMES, override_of};
 use drover_api::ordered::Collect;
 use drover_api::{encoding, members};
 use file_sources::NamedSources;
@@ -48,6 +50,8 @@ pub(crate) struct Documents {
     pub(crate) jobs: Vec<(String, Value)>,
     /// Notifiers by name.
     pub(crate) notifiers: BTreeMap<String, Value>,
+    /// The Compose project, whose apps are among the others.
+    pub(crate) project: Option<Project>,
     /// The file of each, by `app /id`, `job NAME` and `notifier NAME`.
     sources: BTreeMap<String, String>,
     /// Entries of directories that were not read.
@@ -69,6 +73,17 @@ impl Documents {
     pub(crate) fn by_name(&self) -> BTreeMap<&str, &Value> {
         let jobs = self.jobs.iter().map(|(name, job)| (name.as_str(), job));
         self.apps.iter().map(|(id, app)| (id.as_str(), app)).chain(jobs).collect_map()
+    }
+
+    /// The name of a Compose project, unless there are other definitions: they would be removed by an apply of the project alone.
+    pub(crate) fn own_owner(&self) -> Option<String> {
+        let project = self.project.as_ref().filter(|project| self.sources.values().all(|source| *source == project.source))?;
+        Some(project.translation.name.clone())
+    }
+
+    /// The secrets whose values the files have, by their paths.
+    pub(crate) fn secrets(&self) -> impl Iterator<Item = (&String, &drover_compose::Secret)> {
+        self.project.iter().flat_map(|project| &project.translation.secrets)
     }
 
     /// What must not be removed, because a skipped file may define it.
@@ -98,6 +113,16 @@ impl Documents {
 /// Reads files, the JSON, TOML and YAML files in directories, and standard input for `-`. Returns the valid definitions, and all errors. No
 /// definitions at all is an error unless `may_be_empty`.
 pub(crate) fn read(paths: &[PathBuf], recursive: bool, may_be_empty: bool) -> (Documents, Vec<String>) {
+    read_with(paths, recursive, may_be_empty, &ComposeArgs::default())
+}
+
+/// The same, with options for Compose files.
+pub(crate) fn read_with(
+    paths: &[PathBuf],
+    recursive: bool,
+    may_be_empty: bool,
+    compose: &ComposeArgs,
+) -> (Documents, Vec<String>) {
     let mut reader = Reader { named_sources: find_sources(paths, recursive), ..Reader::default() };
     for path in paths {
         match path.as_os_str() == "-" {
@@ -106,6 +131,7 @@ pub(crate) fn read(paths: &[PathBuf], recursive: bool, may_be_empty: bool) -> (D
             false => reader.file(path, true),
         }
     }
+    reader.project(compose);
     let Reader { found, mut errors, .. } = reader;
     if errors.len() > ERRORS_MAX {
         errors.truncate(ERRORS_MAX);
@@ -146,6 +172,7 @@ struct Reader {
     /// Whether this is the first pass, whose only result is `seen_sources`.
     only_finds_sources: bool,
     seen_sources: NamedSources,
+    compose_files: compose::Files,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -162,6 +189,7 @@ impl Reader {
         let parsed = read.and_then(|_| match encoding::decode(&bytes)? {
             // The program before the pipe has probably failed.
             text if text.trim().is_empty() => Err("it is empty; {\"apps\": []} means no apps and no jobs".to_owned()),
+            text if self.compose_files.take("standard input", None, Format::of_text(&text), &text) => Ok(Vec::new()),
             text => Format::of_text(&text).parse(&text),
         });
         self.origin = None;
@@ -229,6 +257,13 @@ impl Reader {
         if text.trim().is_empty() || (format == Format::Yaml && text.trim() == "null") {
             return self.found.skipped.push(Skipped::lost(path, "it is empty"));
         }
+        // The output of a remote flake must not read the variables and files of the user.
+        if is_named
+            && !path.starts_with(file_sources::NIX_STORE)
+            && self.compose_files.take(&source, self.origin.as_deref(), format, &text)
+        {
+            return;
+        }
         let parsed = format.parse(&text);
         let is_of_another_program = match &parsed {
             _ if is_named || format != Format::Yaml => false,
@@ -244,10 +279,41 @@ impl Reader {
             return self.found.skipped.push(match parsed {
                 _ if text.contains('\0') => Skipped::lost(path, "it is not text"),
                 Ok(values) if values.iter().any(has_lost_name) => Skipped::lost(path, "it has neither \"id\" nor \"name\""),
+                _ if drover_compose::is_compose(&text) => {
+                    Skipped::beside(path, "a Compose file is only read if -f names it", &[])
+                }
                 _ => Skipped::beside(path, "it contains no app and no job", &[]),
             });
         }
         self.parsed(&source, parsed);
+    }
+
+    /// Translates the Compose files, and reads the result like a file in the directory of the project.
+    fn project(&mut self, args: &ComposeArgs) {
+        if let Some(path) = self.compose_files.unread_override() {
+            self.found.warnings.push(format!("{} is not read; as in Compose, name it too", path.display()));
+        }
+        let Some(project) = std::mem::take(&mut self.compose_files).translate(args) else {
+            return self
+                .errors
+                .extend(args.is_used().then(|| "an option for Compose files is given, but no such file".to_owned()));
+        };
+        let Project { source, directory, translation } = &project;
+        let line = |finding: &drover_compose::Finding| match source.split(", ").any(|file| file == finding.key) {
+            true => finding.to_string(),
+            false => format!("{source}: {finding}"),
+        };
+        self.found.warnings.extend(translation.reports.iter().map(line));
+        self.errors.extend(translation.refusals.iter().map(line));
+        self.origin = Some(directory.join("compose.yaml"));
+        for (service, app) in &translation.apps {
+            // What is left of a refused service would only add errors that follow from the first.
+            let key = format!("services.{service}.");
+            if !translation.refusals.iter().any(|refusal| format!("{}.", refusal.key).starts_with(&key)) {
+                self.value(source, app.clone(), Some(Kind::App));
+            }
+        }
+        self.found.project = Some(project);
     }
 
     fn parsed(&mut self, source: &str, parsed: Result<Vec<Value>, String>) {

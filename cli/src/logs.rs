@@ -442,6 +442,10 @@ fn render(entry: &LogEntry, style: Style, zone: &TimeZone, full: bool) -> String
         (false, true) => entry.task.clone(),
         (false, false) => short_task(&entry.task),
     };
+    let task = match entry.sidecar.as_ref().filter(|_| !is_of_systemd(entry)) {
+        Some(name) => format!("{task}/{name}"),
+        None => task,
+    };
     let pid = entry.pid.map(|pid| format!("[{pid}]")).unwrap_or_default();
     let color = match entry.priority {
         0..=3 => Some(Color::Red),
@@ -483,6 +487,7 @@ mod tests {
             message: message.into(),
             bytes: None,
             continues: false,
+            sidecar: None,
             cursor: None,
         }
     }

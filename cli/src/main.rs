@@ -30,6 +30,7 @@ mod follow;
 mod frameworks;
 mod generate;
 mod graph;
+mod groups;
 mod images;
 mod init;
 mod jobs;
@@ -45,6 +46,8 @@ mod notifiers;
 mod offers;
 mod other_systems;
 mod plan;
+mod project_guard;
+mod project_secrets;
 mod proxy;
 mod record;
 mod recover;
@@ -126,6 +129,9 @@ enum Command {
     /// Apps: programs that are kept running
     #[command(subcommand, visible_alias = "app")]
     Apps(apps::AppsCommand),
+    /// Groups: apps that are deployed, scaled and rolled back together
+    #[command(subcommand, visible_alias = "group")]
+    Groups(groups::GroupsCommand),
     /// Jobs: programs that run on a schedule or after other jobs
     #[command(subcommand, visible_alias = "job")]
     Jobs(jobs::JobsCommand),
@@ -268,6 +274,7 @@ async fn run(cli: Cli, screen: Screen) -> Result<Exit, Failure> {
         None => status::overview(context).await,
         Some(Command::Status(args)) => status::run(context, args).await,
         Some(Command::Apps(command)) => apps::run(context, command).await,
+        Some(Command::Groups(command)) => groups::run(context, command).await,
         Some(Command::Jobs(command)) => jobs::run(context, command).await,
         Some(Command::Tasks(command)) => tasks::run(context, command).await,
         Some(Command::Top(args)) => top::run(context, args).await,

@@ -123,7 +123,7 @@ async fn find_app(client: &Client, text: &str, choice: Choice) -> Result<String,
     if path != "/" && client.find(routes::GetApp::at(&path)).await?.is_some_and(|found| found.json.get("app").is_some()) {
         return Ok(path);
     }
-    let all = client.call(routes::GetApps::at()).await?;
+    let all = client.call(routes::GetApps::at().with("embed", "apps.pods")).await?;
     choice("app", &path, &app_ids(&all)).map(str::to_owned)
 }
 
@@ -325,7 +325,7 @@ pub(crate) async fn any(context: &CommandContext, text: &str) -> Result<Target, 
         return job_or_run(context, text).await;
     }
     let (apps, jobs, tasks, nodes, frameworks) = tokio::try_join!(
-        client.call(routes::GetApps::at()),
+        client.call(routes::GetApps::at().with("embed", "apps.pods")),
         client.read(routes::ListJobs::at()),
         client.read(routes::ListTasks::at()),
         client.read(routes::ListNodes::at()),

@@ -8,7 +8,7 @@ use crate::exit::{Exit, Failure};
 use crate::screen::{Color, Style};
 use crate::sources::SourceArgs;
 use crate::warning::warn;
-use crate::{spelling, text};
+use crate::{project_guard, project_secrets, spelling, text};
 use drover_api::drover::{ChangeKind, FileChange, Plan, SubjectKind};
 use drover_api::routes;
 
@@ -22,6 +22,7 @@ Exit code: 0 if nothing would change, 1 if something would, 2 or more after an e
 Examples:
   drover plan -f shop/
   drover plan --owner shop -f shop/
+  drover plan -f compose.yaml
   drover plan --owner prod .#prod
   drover plan -f web.toml -o json | jq '.changes[].effect'")]
 pub(crate) struct PlanArgs {
@@ -38,7 +39,7 @@ pub(crate) struct PlanArgs {
 pub(crate) async fn run(context: &CommandContext, args: PlanArgs) -> Result<Exit, Failure> {
     let shown = async {
         let (documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
-        let plan = request(context, &documents, errors, args.force, &args.owner).await?;
+        let plan = request(context, &documents, errors, args.force, &args.owner.clone().or_of(&documents)).await?;
         show(context, &plan, &documents)?;
         Ok(if plan.changes.iter().all(|change| change.change == ChangeKind::None) { Exit::Ok } else { Exit::Changes })
     };
@@ -58,8 +59,11 @@ pub(crate) async fn request(
     force: bool,
     owner: &OwnerArgs,
 ) -> Result<Plan, Failure> {
+    let planned = project_secrets::without_missing(context, documents).await;
+    let documents = planned.as_ref().unwrap_or(documents);
     if errors.is_empty() {
         let plan = send(context, routes::Plan::at(), documents, &request_of(documents, force, owner)).await?;
+        project_guard::check(context, documents, &plan, owner.is_implied).await?;
         return owner.protected(documents).check(&plan).map(|()| plan);
     }
     // Without the owner: the definitions are incomplete, and the plan would delete the missing ones.
@@ -83,6 +87,7 @@ pub(crate) fn show(context: &CommandContext, plan: &Plan, documents: &Documents)
     let changing = plan.changes.iter().filter(|change| change.change != ChangeKind::None);
     let names: Vec<&str> = changing.map(|change| change.name.as_str()).collect();
     screen.object(&value, &names.join("\n"), || render(plan, documents, screen.out))?;
+    project_secrets::print_planned(context, documents);
     screen.hint("nothing was changed: this is a plan");
     Ok(())
 }

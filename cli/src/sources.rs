@@ -1,6 +1,6 @@
 //! The sources of definitions for `drover apply`, `plan` and `validate`: files, directories, and outputs of Nix flakes.
 
-use crate::documents::{self, Documents};
+use crate::documents::{self, ComposeArgs, Documents};
 use crate::exit::{Exit, Failure};
 use crate::nix_program::run_nix;
 use crate::screen::Screen;
@@ -18,6 +18,8 @@ pub(crate) struct SourceArgs {
     /// Read directories with their subdirectories
     #[arg(short = 'R', long)]
     recursive: bool,
+    #[command(flatten)]
+    compose: ComposeArgs,
 }
 
 impl SourceArgs {
@@ -27,7 +29,7 @@ impl SourceArgs {
         // A flake output without definitions is most likely a program's package, named by mistake.
         let may_be_empty = may_be_empty && !built.iter().any(|path| path.is_dir());
         let paths: Vec<PathBuf> = self.file.iter().cloned().chain(built).collect();
-        let (documents, errors) = documents::read(&paths, self.recursive, may_be_empty);
+        let (documents, errors) = documents::read_with(&paths, self.recursive, may_be_empty, &self.compose);
         documents.print_notices(screen);
         Ok((documents, errors))
     }

@@ -207,10 +207,15 @@ async fn stop(context: &CommandContext, names: &[String], scale: bool) -> Result
     for name in names {
         tasks.push(names::exact_task_of(&context.client, name).await?);
     }
-    let (of_apps, others): (Vec<&Task>, Vec<&Task>) = tasks.iter().partition(|task| task.app.is_some());
+    let (of_apps, others): (Vec<&Task>, Vec<&Task>) =
+        tasks.iter().partition(|task| task.app.is_some() && task.one_off.is_none());
     if scale && let Some(task) = others.first() {
-        let owner = if task.framework.is_some() { "framework" } else { "job" };
-        return Err(Failure::new(Exit::Usage, format!("{} belongs to a {owner}, and only apps can be scaled", task.id)));
+        let what = match (&task.one_off, &task.framework) {
+            (Some(_), _) => "is a one-off task",
+            (_, Some(_)) => "belongs to a framework",
+            _ => "belongs to a job",
+        };
+        return Err(Failure::new(Exit::Usage, format!("{} {what}, and only apps can be scaled", task.id)));
     }
     if !of_apps.is_empty() {
         let ids = of_apps.iter().map(|task| task.id.clone()).collect();

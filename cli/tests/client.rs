@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
 mod access;
+mod compose;
 mod copying;
 mod crontab;
 mod draining;

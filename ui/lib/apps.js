@@ -22,13 +22,16 @@ export function crumbsOf(id, isGroup) {
 
 /** The main facts of a definition: name, value and note. @param {Api["MarathonApp"]} app @returns {[string, string, string?][]} */
 export function factsOf(app) {
-  const { id, cmd, args, beforeDeploy, user, container, portDefinitions, unit, routes = [], reachableFrom = [] } = app;
+  const { id, cmd, args, beforeDeploy, user, container, portDefinitions, unit, routes = [], reachableFrom = [], init = [], sidecars = [] } = app;
+  const programOf = (/** @type {Api["Sidecar"]} */ one) => [one.container?.docker?.image, one.cmd || one.args?.map(shell).join(" ")].filter(Boolean).join(": ");
   const isOnCluster = networkOf(app) === "cluster", hasName = isOnCluster || portDefinitions?.length || container?.portMappings?.length;
   const group = id.match(/^\/[^/]+(?=\/)/)?.[0] ?? "the apps directly below /";
   const facts = [
     ["Image", container?.docker?.image],
     ["Command", cmd || args?.map(shell).join(" ")],
     ["Before deployment", beforeDeploy?.cmd || beforeDeploy?.args?.map(shell).join(" "), `once for each new version, for at most ${period(beforeDeploy?.timeout ?? "1h")}`],
+    ...init.map((one) => [`Init ${one.name}`, programOf(one), `before each instance starts, for at most ${period(one.timeout ?? "1h")}`]),
+    ...sidecars.map((one) => [`Sidecar ${one.name}`, programOf(one), `beside each instance, with ${one.cpus} CPUs and ${one.mem} MiB more`]),
     ["User", user],
     ...(container?.volumes ?? []).map((/** @type {{ containerPath: string, hostPath?: string, mode?: string }} */ { hostPath, containerPath, mode }) =>
       // A relative path is the name of one of Marathon's persistent volumes.
@@ -47,7 +50,7 @@ const DEPENDENTS_MAX = 1000;
 
 /** The definitions of all apps. If there are very many, only those of `id`. @param {string} id  of an app, or of a group with a slash at its end @returns {Promise<Api["MarathonApp"][]>} */
 export async function readRelated(id) {
-  if ((status.value?.apps.total ?? 0) <= DEPENDENTS_MAX) return (await request("GET", "/v2/apps")).apps;
+  if ((status.value?.apps.total ?? 0) <= DEPENDENTS_MAX) return (await request("GET", "/v2/apps", { query: { embed: "apps.pods" } })).apps;
   return id.endsWith("/") ? (await request("GET", pathTo("/v2/apps/{group}/*", { group: id })))["*"] : [(await request("GET", pathTo("/v2/apps/{id}", { id }))).app];
 }
 

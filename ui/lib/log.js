@@ -51,7 +51,7 @@ function toLine(item) {
   }
   if ("missing" in item) return { id, kind: "gap", at: item.missing.at, text: plain(`${item.missing.node}: lines are missing here: ${item.missing.because}`) };
   const text = plain(item.message), isSystemd = item.pid === 1, worded = isSystemd || item.priority !== 6 ? undefined : priorityByWords(text);
-  return { id, kind: "line", at: item.at, who: `${shortTask(item.task)} ${item.node}`, priority: item.priority, worded, isSystemd, text };
+  return { id, kind: "line", at: item.at, who: `${shortTask(item.task)}${item.sidecar ? `/${item.sidecar}` : ""} ${item.node}`, priority: item.priority, worded, isSystemd, text };
 }
 
 /** The number of last lines that may contain the cause of a failure, and how many characters of it are shown. */

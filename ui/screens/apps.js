@@ -12,7 +12,7 @@ import { Search, States, useStableRows, useHighlight } from "../lib/lists.js";
 import { Rows } from "../lib/rows.js";
 import { crumbsOf, isIn, parentOf } from "../lib/apps.js";
 import App from "./app.js";
-import { DeleteGroup, StopGroup } from "./group-changes.js";
+import { DeleteGroup, RollBackGroup, ScaleGroup, StopGroup } from "./group-changes.js";
 import { pathTo } from "../lib/api.js";
 
 /** The largest number of apps that are shown as a tree. */
@@ -85,10 +85,11 @@ function Headline({ group, total, states }) {
   const [asked, ask] = useState("");
   const close = () => ask("");
   const isChangeable = group !== "/" && total > 0 && mayWrite(group);
-  const end = isChangeable && html`<${Button} disabled=${states.suspended === total && "All apps are stopped already"} onClick=${() => ask("stop")}>Stop all<//><${Button} kind="danger" onClick=${() => ask("delete")}>Delete all<//>`;
+  const end = isChangeable && html`<${Button} onClick=${() => ask("scale")}>Scale all<//><${Button} onClick=${() => ask("roll back")}>Roll back<//><${Button} disabled=${states.suspended === total && "All apps are stopped already"} onClick=${() => ask("stop")}>Stop all<//><${Button} kind="danger" onClick=${() => ask("delete")}>Delete all<//>`;
   return html`<${Head} mark=${total ? MARKS.find((mark) => marks.includes(mark) && mark !== "off") ?? "ok" : "off"} title=${title} crumbs=${crumbs} command="drover apps list" end=${end}>
     ${found.length > 0 && `${list(found.map(([state, one, more]) => `${number(states[state])} ${states[state] === 1 ? one : more}`))}.`}
   <//>
+  ${asked === "scale" && html`<${ScaleGroup} group=${group} close=${close} />`}${asked === "roll back" && html`<${RollBackGroup} group=${group} close=${close} />`}
   ${asked === "stop" && html`<${StopGroup} group=${group} close=${close} />`}${asked === "delete" && html`<${DeleteGroup} group=${group} close=${close} />`}`;
 }
 

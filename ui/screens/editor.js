@@ -134,7 +134,9 @@ function Form({ id, version, definition, isDeployed = false, reload }) {
     try {
       const { body, isWhole } = changeOf(base, draft);
       // Marathon's API does not change the first two members, and reads no times such as 5min in the others.
-      const needsApply = ["notify", "notifyAfter", "rollout", "beforeDeploy"].some((member) => member in base || member in draft);
+      const needsApply = ["notify", "notifyAfter", "rollout", "beforeDeploy", "init", "sidecars"].some((member) => member in base || member in draft)
+        // It also drops the user of a Docker container.
+        || ("user" in draft && "container" in draft);
       const answer = needsApply ? await request("POST", "/drover/v1/apply", { body: { apps: [/** @type {Api["AppDefinition"]} */ (draft)], force: isDeployed }, ifMatch: baseVersion, isNew: !id })
         : id ? await request("PUT", pathTo("/v2/apps/{id}", { id }), { query: { force: isDeployed, partialUpdate: isWhole ? "false" : undefined }, body, ifMatch: baseVersion })
         : await request("POST", "/v2/apps", { body: draft, isNew: true });

@@ -3,7 +3,7 @@
 
 import { html, useEffect, useState } from "../lib/html.js";
 import { ConfirmDialog, State } from "../lib/parts.js";
-import { count } from "../lib/format.js";
+import { clock, count, day } from "../lib/format.js";
 import { pathTo, request, RETRY } from "../lib/api.js";
 import { go, href } from "../lib/router.js";
 import { isIn, consequencesOf, parentOf, readRelated } from "../lib/apps.js";
@@ -63,4 +63,66 @@ export function DeleteGroup({ group, close }) {
   };
   return html`<${Change} group=${group} close=${close} title=${`Delete ${group} and all apps in it?`} confirm="Delete all" command=${`drover apps delete ${group}/`}
     note="Their definitions and all versions are deleted permanently." send=${send} />`;
+}
+
+/** What the actions of a deployment do with an app. @type {Record<string, string>} */
+const ACTIONS = { StopApplication: "is deleted", ScaleApplication: "is scaled", RestartApplication: "is updated" };
+
+/**
+ * A dialog for a change that the master plans. It shows the steps first, and sends the change only for the version that they are for.
+ * @param {{ group: string, close: () => void, title: string, confirm: string, command: string, body: (versions: string[]) => Record<string, any> | string, children: (versions: string[]) => any }} props
+ *   body: the change, or why there is none; versions: those of the group, newest first
+ */
+function Planned({ group, close, title, confirm, command, body, children }) {
+  const path = pathTo("/v2/groups/{group}", { group });
+  const [versions, setVersions] = useState(/** @type {string[] | undefined} */ (undefined));
+  const [plan, setPlan] = useState(/** @type {{ key?: string, steps?: { actions: { action: string, app: string }[] }[], problem?: any }} */ ({}));
+  const look = () => void request("GET", pathTo("/v2/groups/{group}/versions", { group })).then(setVersions, (problem) => setPlan({ problem }));
+  useEffect(look, []);
+  const change = versions ? body(versions) : "Loading the versions", key = JSON.stringify([change, versions?.[0]]);
+  useEffect(() => {
+    let isCurrent = true;
+    if (typeof change !== "string") {
+      request("PUT", path, { query: { dryRun: true }, body: change })
+        .then((planned) => ({ key, steps: "steps" in planned ? planned.steps : [] }), (problem) => ({ key, problem }))
+        .then((found) => isCurrent && setPlan(found));
+    }
+    return () => void (isCurrent = false);
+  }, [key]);
+  const answer = async (/** @type {boolean} */ isYes) => {
+    try {
+      if (isYes && typeof change !== "string") await request("PUT", path, { body: change, ifMatch: versions?.[0] });
+    } catch (refused) {
+      look();
+      throw refused;
+    }
+    close();
+  };
+  const { steps, problem } = plan.key === key || !versions ? plan : {};
+  const wait = problem?.message ?? (typeof change === "string" ? change : !steps && "Planning the change");
+  const actions = (steps ?? []).flatMap((step) => step.actions), created = actions.filter(({ action }) => !ACTIONS[action]).map(({ app }) => app);
+  const shown = actions.filter(({ action }) => ACTIONS[action]);
+  return html`<${ConfirmDialog} title=${title} confirm=${confirm} danger=${shown.some(({ action }) => action === "StopApplication")} command=${command} disabled=${wait} onAnswer=${answer}>
+    ${children(versions ?? [])}
+    ${wait ? html`<p class="dim" role="status">${wait}</p>` : !shown.length ? html`<p>No app changes.</p>` : html`
+      <ul>${shown.slice(0, NAMED_MAX).map(({ action, app }) => html`<li>${app} <span class="dim">${created.includes(app) ? "is created" : ACTIONS[action]}</span></li>`)}
+        ${shown.length > NAMED_MAX && html`<li>and ${count(shown.length - NAMED_MAX, "more app")}</li>`}</ul>`}
+  <//>`;
+}
+
+/** @param {{ group: string, close: () => void }} props */
+export function ScaleGroup({ group, close }) {
+  const [factor, setFactor] = useState("2");
+  const body = () => (/^\d+(\.\d+)?$/.test(factor) ? { scaleBy: Number(factor) } : "Enter a number such as 2 or 0.5");
+  return html`<${Planned} group=${group} close=${close} title=${`Scale all apps in ${group}`} confirm="Scale all" command=${`drover groups scale ${group} ${Number(factor) || 0}`} body=${body}
+    children=${() => html`<p><label>Multiply the instances by <input type="text" inputmode="decimal" value=${factor} onInput=${(/** @type {any} */ event) => setFactor(event.target.value)} /></label></p>`} />`;
+}
+
+/** @param {{ group: string, close: () => void }} props */
+export function RollBackGroup({ group, close }) {
+  const [chosen, choose] = useState("");
+  const body = (/** @type {string[]} */ versions) => (versions.length > 1 ? { version: chosen || versions[1] } : "The group has no earlier version");
+  return html`<${Planned} group=${group} close=${close} title=${`Return ${group} to an earlier version`} confirm="Roll back" command=${`drover groups rollback ${group} ${chosen}`.trim()} body=${body}
+    children=${(/** @type {string[]} */ versions) => versions.length > 1 && html`<p><label>Version <select value=${chosen || versions[1]} onChange=${(/** @type {any} */ event) => choose(event.target.value)}>
+      ${versions.slice(1).map((version) => html`<option value=${version}>${day(version)} ${clock(version, true)}</option>`)}</select></label></p>`} />`;
 }

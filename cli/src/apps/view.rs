@@ -116,6 +116,9 @@ pub(super) fn page(
     for (label, text) in crate::resources::lines(app) {
         list.line(label, text);
     }
+    for (label, member) in [("Init", "init"), ("Sidecar", "sidecars")] {
+        app[member].as_array().into_iter().flatten().for_each(|one| list.line(label, sidecar(one)));
+    }
     list.line("Ports", ports(app, true));
     list.line("DNS name", dns_name(app).unwrap_or_default());
     list.line("Routes", crate::container::routes(app));
@@ -138,6 +141,7 @@ pub(super) fn page(
     let checks = |key: &str| app[key].as_array().into_iter().flatten().map(check_line).collect::<Vec<_>>().join("; ");
     list.line("Health", checks("healthChecks"));
     list.line("Readiness", checks("readinessChecks"));
+    list.line("Check", app.get("check").map(Value::to_string).unwrap_or_default());
     let upgrade = &app["upgradeStrategy"];
     // A viewer gets files and downloads that cannot be read again.
     let mut without_files = app.clone();
@@ -292,6 +296,15 @@ fn command(app: &Value) -> String {
     args.collect::<Vec<_>>().join(" ")
 }
 
+/// An entry of `init` or `sidecars`, with the resources that it adds.
+fn sidecar(one: &Value) -> String {
+    let image = one["container"]["docker"]["image"].as_str().map(|image| format!("image {image}"));
+    let cpus = one["cpus"].as_f64().map(|cpus| format!("cpu {}", text::number(cpus)));
+    let mem = one["mem"].as_f64().map(|mem| format!("mem {}", megabytes(mem)));
+    let parts = [Some(command(one)).filter(|command| !command.is_empty()), image, cpus, mem];
+    format!("{}: {}", one["name"].as_str().unwrap_or_default(), parts.into_iter().flatten().collect::<Vec<_>>().join(", "))
+}
+
 /// The ports that clients use: a fixed host port, or else the service port. `with_both` adds the service port to a fixed one.
 fn ports(app: &Value, with_both: bool) -> String {
     let defined = app["portDefinitions"].as_array().into_iter().flatten().filter_map(|port| port["port"].as_u64());
@@ -317,7 +330,7 @@ fn megabytes(amount: f64) -> String {
     text::size((amount * 1048576.0) as u64)
 }
 
-pub(super) fn parse_time(text: &str) -> Option<Time> {
+pub(crate) fn parse_time(text: &str) -> Option<Time> {
     text.parse::<Timestamp>().ok().map(|at| Time(at.as_microsecond()))
 }
 

@@ -14,7 +14,7 @@ use walkdir::WalkDir;
 const ENTRIES_MAX: usize = 16 * FILES_MAX;
 
 /// Definitions in it can come from a remote flake, and must not read the files of the user.
-const NIX_STORE: &str = "/nix/store";
+pub(super) const NIX_STORE: &str = "/nix/store";
 
 /// The sources that definitions name: each with the file of its definition, both as real paths.
 #[derive(Debug, Clone, Default)]

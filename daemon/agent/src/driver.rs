@@ -470,7 +470,8 @@ impl Driver {
     fn measure_usage(&mut self) {
         let now = since_boot();
         // Reads a few cgroup files per task, for which the kernel sums up its counters.
-        background::block_in_place(|| self.usage.measure(self.state.units(), now));
+        let ledger = self.state.ledger();
+        background::block_in_place(|| self.usage.measure(self.state.units(), ledger, now));
         if self.state.has_leader()
             && self.usage.is_report_due(now)
             && let Ok(permit) = self.session.to_leader.try_reserve()
@@ -601,7 +602,7 @@ impl Driver {
             true => self.session.membership_status.borrow().clone(),
             false => MembershipStatus::Waiting("systemd does not respond".to_owned()),
         };
-        let tasks = self.state.ledger().tasks.values().filter(|task| !task.is_terminal()).count();
+        let tasks = self.state.ledger().tasks.values().filter(|task| !task.is_terminal() && !task.is_step()).count();
         let noun = if tasks == 1 { "task" } else { "tasks" };
         report_status("agent", &format!("{membership_status}; {tasks} {noun}"));
     }

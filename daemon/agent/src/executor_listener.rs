@@ -1,11 +1,11 @@
-//! Serves Mesos' executor API to the executors on this node.
+//! Serves Mesos' executor API to the executors on this node, and what they read about their agent.
 //!
 //! ```text
 //! executor ── HTTP, 127.0.0.1:7073 ──▶ listener ── ExecutorRequest ──▶ driver
 //!          ◀──────────────────────── events ────────────────────────── driver
 //! ```
 //! Executors need no credentials: existing ones send none. Instead, the kernel knows the user of each connection, which must be
-//! that of the executor's unit. Every task has a user of its own, unless its framework has chosen an account.
+//! that of the executor's unit. Every task has a user of its own, unless its framework has chosen an account or an image.
 
 use crate::background;
 use crate::listening::{Responder, accept, serve};
@@ -13,10 +13,13 @@ use crate::socket_owner::owners;
 use bytes::Bytes;
 use drover_api::mesos::Encoding;
 use drover_api::mesos::executor::{Request as ExecutorCall, decode_call, request as read_request};
+use drover_api::mesos::operator::MESOS_VERSION;
 use drover_core::ids::TaskId;
 use drover_core::unit::unit_name;
 use drover_pki::batch::batched;
 use drover_pki::client::{Body, error_chain, full};
+use drover_pki::records::one_per_chunk;
+use drover_systemd::cgroup::Tree;
 use drover_systemd::{Systemd, kept_sockets};
 use futures_util::FutureExt;
 use http_body_util::{BodyExt, Limited};
@@ -69,7 +72,8 @@ pub(crate) enum ExecutorRequest {
     Find {
         /// The framework's id, and its id of the executor.
         name: Name,
-        reply: oneshot::Sender<Option<(TaskId, Systemd)>>,
+        /// Gets the task that is the executor, and whether it has an image.
+        reply: oneshot::Sender<Option<((TaskId, bool), Systemd)>>,
     },
     /// Handle the call of an executor.
     Handle {
@@ -122,8 +126,13 @@ pub(crate) async fn open(kept: Option<std::net::TcpListener>) -> Option<TcpListe
     Some(listener)
 }
 
-/// Serves executors until `shutdown`.
-pub(crate) async fn run(listener: TcpListener, driver: mpsc::Sender<ExecutorRequest>, shutdown: CancellationToken) {
+/// Serves executors until `shutdown`. `state`: the response to `/state`.
+pub(crate) async fn run(
+    listener: TcpListener,
+    state: Bytes,
+    driver: mpsc::Sender<ExecutorRequest>,
+    shutdown: CancellationToken,
+) {
     let Ok(SocketAddr::V4(server)) = listener.local_addr() else { return };
     let (bodies, mut open) = (Arc::new(Semaphore::new(BODIES_BYTES_MAX)), Connections::default());
     while let Some(first) = shutdown.run_until_cancelled(accept(&listener)).await {
@@ -141,7 +150,8 @@ pub(crate) async fn run(listener: TcpListener, driver: mpsc::Sender<ExecutorRequ
                 continue;
             };
             let (driver, bodies) = (driver.clone(), Arc::clone(&bodies));
-            let connection = Connection { uid, driver, bodies, closed: closed.clone(), executor: OnceLock::new() };
+            let connection =
+                Connection { uid, state: state.clone(), driver, bodies, closed: closed.clone(), executor: OnceLock::new() };
             background::spawn(async move {
                 closed.run_until_cancelled(connection.serve(client)).await;
                 closed.cancel();
@@ -200,6 +210,8 @@ async fn with_users(server: SocketAddrV4, clients: Vec<TcpStream>) -> Vec<(TcpSt
 struct Connection {
     /// The user of the client.
     uid: u32,
+    /// The response to `/state`.
+    state: Bytes,
     driver: mpsc::Sender<ExecutorRequest>,
     /// One permit for each byte of large calls.
     bodies: Arc<Semaphore>,
@@ -246,8 +258,15 @@ impl Connection {
 
     async fn handle(&self, request: Request<Incoming>) -> Result<Response<Body>, CallError> {
         let (head, body) = request.into_parts();
-        if head.uri.path().trim_end_matches('/') != PATH {
-            return Err((StatusCode::NOT_FOUND, format!("an agent only serves {PATH}")));
+        let path = head.uri.path().trim_end_matches('/');
+        // The name of an agent's process in Mesos may precede each path.
+        let path = ["/slave(1)", "/slave%281%29"].iter().find_map(|name| path.strip_prefix(*name)).unwrap_or(path);
+        match path {
+            PATH => {}
+            "/state" | "/state.json" => return Ok(json(self.state.clone())),
+            "/version" => return Ok(json(serde_json::json!({ "version": MESOS_VERSION }).to_string().into())),
+            "/health" => return Ok(Response::new(full(Bytes::new()))),
+            _ => return Err((StatusCode::NOT_FOUND, format!("an agent only serves {PATH}, /state, /version and /health"))),
         }
         if head.method != Method::POST {
             return Err((StatusCode::METHOD_NOT_ALLOWED, "calls are sent with POST".to_owned()));
@@ -274,7 +293,7 @@ impl Connection {
             }
             Reply::Subscribed(events) => {
                 let write = |(record, _permit): UnreadRecord, to: &mut Vec<u8>| to.extend_from_slice(&record);
-                let mut response = Response::new(batched(events, write));
+                let mut response = Response::new(one_per_chunk(batched(events, write)));
                 response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(accepted.media_type()));
                 Ok(response)
             }
@@ -314,18 +333,29 @@ impl Connection {
         self.driver.send(ExecutorRequest::Find { name: name.clone(), reply }).await.map_err(stopping)?;
         // The same response for an unknown executor, so that it does not tell which there are.
         let forbidden = || (StatusCode::FORBIDDEN, "this user runs no such executor on this node".to_owned());
-        let (executor, systemd) = found.await.map_err(stopping)?.ok_or_else(forbidden)?;
-        let uid = systemd.uid_of(&unit_name(&executor)).await.map_err(|error| {
+        let ((executor, has_image), systemd) = found.await.map_err(stopping)?.ok_or_else(forbidden)?;
+        let is_own = runs_as(&systemd, &unit_name(&executor), has_image, self.uid).await.map_err(|error| {
             let message = format!("systemd does not report the user of the executor: {}", error_chain(&error));
             (StatusCode::SERVICE_UNAVAILABLE, message)
         })?;
-        // Without a user of its own, a unit runs as the user of systemd, which is also that of the agent.
-        if uid.unwrap_or_else(|| nix::unistd::geteuid().as_raw()) != self.uid {
+        if !is_own {
             return Err(forbidden());
         }
         self.executor.get_or_init(|| (name, executor.clone()));
         Ok(executor)
     }
+}
+
+/// Whether the executor with this unit runs as this user.
+async fn runs_as(systemd: &Systemd, unit: &str, has_image: bool, uid: u32) -> Result<bool, drover_systemd::Error> {
+    if !has_image {
+        // Without a user of its own, a unit runs as the user of systemd, which is also that of the agent.
+        return Ok(systemd.uid_of(unit).await?.unwrap_or_else(|| nix::unistd::geteuid().as_raw()) == uid);
+    }
+    // The image chooses the user, and its entry point may change to another one.
+    let group = systemd.describe(unit).await?.map(|details| details.control_group).filter(|group| !group.is_empty());
+    let has_user = move || group.zip(Tree::find()).is_some_and(|(group, tree)| tree.has_user(&group, uid));
+    Ok(background::blocking(has_user).await.unwrap_or(false))
 }
 
 /// The encodings of a call and of the events for its client.
@@ -338,6 +368,12 @@ fn encodings(headers: &HeaderMap) -> Result<(Encoding, Encoding), CallError> {
     let accepted = [Encoding::Json, Encoding::Protobuf].into_iter().find(|encoding| encoding.is_accepted(accept()));
     let accepted = accepted.ok_or_else(|| (StatusCode::NOT_ACCEPTABLE, format!("the client must accept {both}")))?;
     Ok((content_type, accepted))
+}
+
+fn json(body: Bytes) -> Response<Body> {
+    let mut response = Response::new(full(body));
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(Encoding::Json.media_type()));
+    response
 }
 
 fn bad_request(message: String) -> CallError {
@@ -373,7 +409,8 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (driver, mut requests) = mpsc::channel(4);
-        tokio::spawn(run(listener, driver, CancellationToken::new()));
+        let state = drover_api::mesos::operator::state_of_agent(&crate::session::tests::info());
+        tokio::spawn(run(listener, state.into(), driver, CancellationToken::new()));
         tokio::spawn(async move {
             while let Some(ExecutorRequest::Find { name, reply }) = requests.recv().await {
                 assert_eq!(name, ("f".to_owned(), "e".to_owned()));
@@ -392,6 +429,11 @@ mod tests {
             (api, &large, "", 413),
             (api, json, "{", 400),
             (api, json, call, 403),
+            ("POST /slave(1)/api/v1/executor", json, call, 403),
+            ("GET /state", "", "", 200),
+            ("POST /slave(1)/state.json", "", "", 200),
+            ("GET /version", "", "", 200),
+            ("GET /health", "", "", 200),
         ] {
             let length = if headers.contains("Length") { String::new() } else { format!("Content-Length: {}\r\n", body.len()) };
             let request = format!("{request} HTTP/1.1\r\nHost: a\r\nConnection: close\r\n{headers}{length}\r\n{body}");
@@ -400,6 +442,10 @@ mod tests {
             let mut response = String::new();
             client.read_to_string(&mut response).await.unwrap();
             assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{request}: {response}");
+            if request.contains("/state") {
+                let state: serde_json::Value = serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
+                assert_eq!(state["id"], crate::session::tests::info().id.as_str());
+            }
         }
     }
 }

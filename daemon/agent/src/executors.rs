@@ -118,8 +118,9 @@ impl Executors {
     ) -> Vec<Input> {
         let (executor, call, (encoding, connection), reply) = match request {
             ExecutorRequest::Find { name, reply } => {
+                let found = find(ledger, &name).map(|id| (id.clone(), ledger.tasks[id].spec.image.is_some()));
                 // An error means that the client has disconnected.
-                reply.send(find(ledger, &name).cloned().zip(self.systemd.clone())).ok();
+                reply.send(found.zip(self.systemd.clone())).ok();
                 return Vec::new();
             }
             ExecutorRequest::Handle { executor, call, encoding, connection, reply } => {
@@ -317,7 +318,7 @@ fn remove_excess_data(updates: &mut [ExecutorStatus], ledger: &Ledger) {
     for ExecutorStatus { update, .. } in updates {
         match rest.checked_sub(update.data_bytes()) {
             Some(after) => rest = after,
-            None => update.data = None,
+            None => (update.data, update.details) = (None, None),
         }
     }
 }
@@ -410,7 +411,7 @@ mod tests {
     }
 
     fn update() -> Request {
-        let update = ExecutorUpdate { id: "AA==".into(), data: None, healthy: None };
+        let update = ExecutorUpdate { id: "AA==".into(), data: None, healthy: None, details: None };
         let task = FrameworkTaskId::parse("t1").unwrap();
         Request::Update(Box::new(drover_core::node::ExecutorStatus {
             task,

@@ -238,6 +238,7 @@ pub fn run(
         };
         info.abilities.retain(|name| config.allows_exec || name != Ability::Exec.as_str());
         info.abilities.extend(config.upgrade.abilities());
+        let mesos_state = drover_api::mesos::operator::state_of_agent(&info);
         // All log lines of the driver carry the agent's id, as the master's lines about this agent do.
         let span = info_span!("agent", agent_id = %info.id);
         let known = ledger.1.tasks.len();
@@ -261,7 +262,7 @@ pub fn run(
         if let Some(listener) = executor_socket {
             let (to_driver, requests) = mpsc::channel(64);
             driver.serve_executors(requests);
-            background::spawn(executor_listener::run(listener, to_driver, stop_helpers.clone()));
+            background::spawn(executor_listener::run(listener, mesos_state.into(), to_driver, stop_helpers.clone()));
         }
         let result = driver.run(shutdown).instrument(span).await;
         drop(helpers_guard);

@@ -206,6 +206,7 @@ pub fn to_line(entry: Entry, node: &str) -> LogLine {
         at_us: u32::try_from(entry.at_us % 1000).unwrap_or(0),
         node: node.to_owned(),
         task: entry.task,
+        sidecar: entry.sidecar,
         app: entry.app,
         job: entry.job,
         run: entry.run,

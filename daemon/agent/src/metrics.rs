@@ -68,7 +68,7 @@ pub(crate) fn observe(ledger: &Ledger, bytes: u64, outbox: usize, has_bus: bool)
     let mut tasks = HashMap::from(["assigned", "starting", "running", "killing"].map(|label| (label, 0_i64)));
     let mut ended = 0;
     let mut unacknowledged = 0;
-    for task in ledger.tasks.values() {
+    for task in ledger.tasks.values().filter(|task| !task.is_step()) {
         unacknowledged += i64::from(task.unacknowledged().is_some());
         match &task.status {
             None => *tasks.entry("assigned").or_default() += 1,

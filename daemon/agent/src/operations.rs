@@ -18,6 +18,7 @@ use drover_core::ordered::Collect;
 use drover_core::reservation::VolumeKey;
 use drover_core::resources::Scalars;
 use drover_core::sandbox::Manager;
+use drover_core::sidecar::StepKind;
 use drover_core::task::{TaskSpec, Workload};
 use drover_core::unit::{
     ContentsPlan, DownloadPlan, FetchPlan, Ledger, ListedUnit, NodeFacts, ObservedUnit, PropertyValue, PullPlan, StartError,
@@ -230,7 +231,9 @@ impl Operations {
             let _guard = metrics::STARTING.inc_until_dropped([]);
             let started = Instant::now();
             let unit = plan.name.clone();
-            if let Some((images, image)) = images.as_ref().zip(spec.as_ref().and_then(|spec| spec.image.as_ref())) {
+            if let Some((images, image)) = images.as_ref().zip(spec.as_ref().and_then(|spec| spec.image.as_ref()))
+                && spec.as_ref().is_some_and(|spec| spec.step_kind() != Some(StepKind::Network))
+            {
                 let secret = spec.as_ref().and_then(|spec| spec.options.pull_secret.as_ref());
                 images.add_stop_signal(&image.source.reference, secret, &mut plan).await;
             }

@@ -119,7 +119,7 @@ impl Prober {
     /// changed.
     pub(crate) fn update(&mut self, ledger: &Ledger, units: &BTreeMap<String, ObservedUnit>) {
         self.schedule.update(ledger, now());
-        let checked = ledger.tasks.iter().filter(|(_, task)| !task.spec.checks.is_empty());
+        let checked = ledger.tasks.iter().filter(|(_, task)| task.spec.is_probed());
         self.own_addresses = checked.filter_map(|(id, task)| Some((id.clone(), task.spec.cluster_address()?.into()))).collect();
         self.command_contexts.retain(|id, _| ledger.tasks.get(id).is_some_and(|task| !task.is_terminal()));
         for (id, task) in ledger.tasks.iter().filter(|(_, task)| has_command(task)) {
@@ -233,7 +233,8 @@ impl Drop for RunningProbe {
 }
 
 fn has_command(task: &LedgerTask) -> bool {
-    !task.is_terminal() && task.spec.checks.health.iter().any(|check| matches!(check.probe, Probe::Command(_)))
+    let mut checks = task.spec.checks.health.iter().chain(task.spec.options.status_check.as_deref());
+    !task.is_terminal() && checks.any(|check| matches!(check.probe, Probe::Command(_)))
 }
 
 /// Label value for metrics.

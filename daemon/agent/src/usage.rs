@@ -13,7 +13,7 @@ use drover_api::agent::{CgroupUsage, NodeReply, TaskCounters, UsageReport};
 use drover_api::drover::UsageSeries;
 use drover_core::ids::TaskId;
 use drover_core::time::{Millis, Now};
-use drover_core::unit::ObservedUnit;
+use drover_core::unit::{Ledger, ObservedUnit};
 use drover_systemd::cgroup::{Counters, Tree, group_of_slice};
 use ring::{History, Ring};
 use std::collections::BTreeMap;
@@ -82,14 +82,18 @@ impl UsageMeter {
     }
 
     /// Reads the cgroups that are due. Called about once a second.
-    pub(crate) fn measure(&mut self, units: &BTreeMap<String, ObservedUnit>, now: Duration) {
+    /// An instance with steps is measured as a whole.
+    pub(crate) fn measure(&mut self, units: &BTreeMap<String, ObservedUnit>, ledger: &Ledger, now: Duration) {
         let Ok(tree) = &self.tree else { return };
         self.round += 1;
         self.node.measure(tree, self.interval, self.interval / PARTS, now);
         for unit in units.values().filter(|unit| unit.is_loaded && !unit.has_exited() && !unit.slice.is_empty()) {
             let Some(task) = &unit.task else { continue };
+            let of_several = ledger.tasks.get(task).map(|known| &known.spec).filter(|spec| spec.is_one_of_several());
+            let task = of_several.map_or(task, |spec| spec.assigned_task(task));
             if !self.tasks.contains_key(task) {
-                let path = format!("{}{}/{}", self.manager, group_of_slice(&unit.slice), unit.name);
+                let slice = format!("{}{}", self.manager, group_of_slice(&unit.slice));
+                let path = if of_several.is_some() { slice } else { format!("{slice}/{}", unit.name) };
                 self.tasks.insert(task.clone(), CgroupMeter::new(path, self.interval));
             }
             let part = self.tasks.len() as u32 % PARTS + 1;
@@ -314,7 +318,7 @@ mod tests {
         fn pass(&mut self, seconds: u32) {
             for _ in 0..seconds {
                 self.now += SECOND;
-                self.meter.measure(&self.units, self.now);
+                self.meter.measure(&self.units, &Ledger::default(), self.now);
             }
         }
 

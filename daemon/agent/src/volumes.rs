@@ -28,8 +28,8 @@ use drover_core::sandbox::Manager;
 use drover_core::task::TaskSpec;
 use drover_core::unit::{
     Ledger, NodeFacts, PlannedVolume, PropertyValue, StartError, UnitPlan, VIEWS, VolumeRecord, container_name, disk_limit,
-    exec, is_volume_id, planned_volumes, real_sandbox, views_directory, volume_path, volume_unit_names, volumes_directory,
-    wait_for_input,
+    exec, is_volume_id, planned_scratch, planned_volumes, real_sandbox, views_directory, volume_path, volume_unit_names,
+    volumes_directory, wait_for_input,
 };
 use drover_images::Digest;
 use drover_pki::client::error_chain;
@@ -118,6 +118,7 @@ impl Volumes {
         plan: &mut UnitPlan,
         systemd: &Systemd,
     ) -> Result<Result<StartResult, drover_systemd::Error>, StartError> {
+        self.make_scratch(task, spec, systemd).await?;
         let volumes = planned_volumes(spec, &self.0.facts);
         if self.has_dynamic_user(spec) {
             plan.properties.push(user_of(&volume_unit_names(task, spec).0));
@@ -145,6 +146,19 @@ impl Volumes {
         Ok(systemd.start(plan).await)
     }
 
+    async fn make_scratch(&self, task: &TaskId, spec: &TaskSpec, systemd: &Systemd) -> Result<(), StartError> {
+        let planned = planned_scratch(task, spec, &self.0.facts);
+        let directories: Vec<PathBuf> = planned.into_iter().map(|(directory, _)| directory.into()).collect();
+        // Its mode is the last thing that a directory gets.
+        let is_made = |path: &PathBuf| path.metadata().is_ok_and(|found| found.mode() & 0o777 == 0o777);
+        if directories.is_empty() || background::block_in_place(|| directories.iter().all(is_made)) {
+            return Ok(());
+        }
+        let unit = format!("droverd-scratch-{:.20}.service", Digest::of(task.as_str().as_bytes()).hex());
+        let order = VolumeOrder::Scratch { directories, disk_limit: disk_limit(spec) };
+        self.run(&unit, &order, systemd).await.map(drop).map_err(StartError::Missing)
+    }
+
     /// Whether the unit of a task needs nothing of the preparation, and that has no files to change. Makes the directories of new
     /// volumes for this, if the agent may.
     fn can_prepare_beside(&self, spec: &TaskSpec, volumes: &[PlannedVolume]) -> bool {
@@ -156,6 +170,8 @@ impl Volumes {
         let is_made = |volume: &PlannedVolume| background::block_in_place(|| make_directory(volume.directory.as_ref())).is_ok();
         // systemd would prefer the id of the user that has made the downloads.
         let is_plain = spec.image.is_none() && spec.options.downloads.is_empty() && disk_limit(spec).is_none();
+        // The user must be held before the first step exits.
+        let is_plain = is_plain && !spec.is_one_of_several();
         // The waiting shell fails if the agent stops. An app gets another task, but a job would lose an attempt that never ran.
         (is_plain && !spec.workload.is_run() && self.0.facts.manager == Manager::System && !volumes.is_empty())
             && volumes.iter().all(|volume| volume.is_own && (is_unchanged(volume) || (volume.is_new && is_made(volume))))
@@ -165,7 +181,7 @@ impl Volumes {
         self.0.facts.manager == Manager::System
             && spec.image.is_none()
             && spec.user.is_none()
-            && !spec.options.volumes.is_empty()
+            && (!spec.options.volumes.is_empty() || spec.is_one_of_several())
     }
 
     /// `uid`: that of the task's dynamic user, if its own unit has it already.

@@ -387,6 +387,9 @@ pub struct LogLine {
     /// journald split a long line here; the next entry of this process continues it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub continues: bool,
+    /// The entry of `init` or `sidecars` that wrote it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sidecar: Option<String>,
     /// journald's cursor of the entry: identifies the entry permanently, so that a reader can continue after it and recognise
     /// duplicates.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -1,6 +1,7 @@
 //! Reads a type from parsed JSON: the calls of Mesos' APIs, and the responses that the client gets.
 //!
-//! An error names its member, and numbers and booleans may be quoted. Unlike the readers of `serde_json`, this one does not take a list for a
+//! An error names its member, numbers and booleans may be quoted, and one item may stand for a list.
+//! Unlike the readers of `serde_json`, this one does not take a list for a
 //! struct, which would be half of the code that is compiled for each type.
 
 use serde::de::value::StrDeserializer;
@@ -65,7 +66,9 @@ impl<'de> Deserializer<'de> for Reader<'de> {
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self.0 {
             Value::Array(items) => visitor.visit_seq(Items(items.iter())),
-            _ => Err(self.wrong_type(&visitor)),
+            Value::Null => Err(self.wrong_type(&visitor)),
+            // As in Mesos.
+            item => visitor.visit_seq(Items(std::slice::from_ref(item).iter())),
         }
     }
 
@@ -204,6 +207,8 @@ mod tests {
             value["inner"] = inner;
             assert_eq!(read::<Outer>(&value).unwrap(), Outer::deserialize(&value).unwrap());
         }
+        assert_eq!(read::<Vec<Inner>>(&json!({ "count": 1 })).unwrap(), [Inner { count: 1 }]);
+        assert_eq!(read::<Vec<String>>(&json!("role")).unwrap(), ["role"]);
         for (inner, expect) in [
             (json!([1]), "inner: invalid type: sequence, expected struct Inner"),
             (json!(7), "inner: invalid type: integer `7`, expected struct Inner"),

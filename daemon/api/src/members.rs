@@ -9,7 +9,7 @@ use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// An unknown member.
+/// An unknown member, or a known one without effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unknown {
     /// Path, `/upgradeStrategy/minimumHealth`.
@@ -18,14 +18,17 @@ pub struct Unknown {
     pub near: Option<&'static str>,
     /// Whether it is an error in every API.
     pub(crate) is_rejected: bool,
+    /// Why a known member has no effect.
+    pub(crate) reason: Option<String>,
 }
 
 impl Unknown {
     /// Error message, without the path.
     pub fn why(&self) -> String {
-        match self.near {
-            Some(near) => format!("is unknown; did you mean '{near}'?"),
-            None => "is unknown".to_owned(),
+        match (&self.reason, self.near) {
+            (Some(reason), _) => reason.clone(),
+            (None, Some(near)) => format!("is unknown; did you mean '{near}'?"),
+            (None, None) => "is unknown".to_owned(),
         }
     }
 }
@@ -78,6 +81,27 @@ impl Asked {
         let Some(members) = object.as_object() else { return false };
         let names = self.of(members);
         members.iter().any(|(name, value)| name != except && !value.is_null() && names.read.contains(&name.as_str()))
+    }
+
+    /// A copy of `value` without the members that were not asked for, at any depth. An object of which none was asked for is a map, and
+    /// keeps them. What means nothing is left out too, so that equal definitions have equal copies: `null`, `[]`, `{}` and a fraction of 0.
+    pub(crate) fn known(&self, value: &Value) -> Value {
+        match value {
+            Value::Array(items) => items.iter().map(|item| self.known(item)).collect(),
+            Value::Object(members) => {
+                let asked = self.0.borrow();
+                let names = asked.get(&address(members));
+                let known = members.iter().filter(|(name, _)| names.is_none_or(|names| names.read.contains(&name.as_str())));
+                let is_empty =
+                    |value: &Value| value.as_array().is_some_and(Vec::is_empty) || value.as_object().is_some_and(Map::is_empty);
+                let copies = known.map(|(name, value)| (name.clone(), self.known(value)));
+                Value::Object(copies.filter(|(_, value)| !(value.is_null() || names.is_some() && is_empty(value))).collect())
+            }
+            _ => match value.as_f64() {
+                Some(number) if value.is_f64() && number.fract() == 0.0 && number.abs() < 1e15 => (number as i64).into(),
+                _ => value.clone(),
+            },
+        }
     }
 
     /// All members of `object` that were asked for or ignored.
@@ -141,7 +165,7 @@ impl Search {
                 match value {
                     _ if !names.read.contains(&name.as_str()) => {
                         let near = self.suggest(name, &names.read);
-                        found.push(Unknown { path: path(), near, is_rejected: names.rejects_others });
+                        found.push(Unknown { path: path(), near, is_rejected: names.rejects_others, reason: None });
                     }
                     Value::Object(_) => objects.push_back((path(), value)),
                     Value::Array(items) if items.len() <= crate::validation::ITEMS_MAX => {
@@ -168,17 +192,25 @@ impl Search {
     }
 }
 
-/// Number of unknown members in a warning, and characters of a path: a header must stay short enough for clients.
+/// Number of members in a warning, characters of a path and of a reason, and bytes of them all in a header: proxies accept 4 KiB of headers.
 const NAMED_MAX: usize = 10;
 const NAMED_CHARS_MAX: usize = 100;
+const REASON_CHARS_MAX: usize = 300;
+const WARNING_BYTES_MAX: usize = 3000;
 
 /// Warning about ignored members; `None` if there are none.
 pub fn ignored(unknown: &[Unknown]) -> Option<String> {
-    let mut named: Vec<String> = Vec::new();
+    let cut =
+        |text: &str, max: usize| -> String { text.chars().take(max).chain(text.chars().nth(max).map(|_| '…')).collect() };
+    let (mut named, mut bytes) = (Vec::new(), 0);
     for one in unknown.iter().take(NAMED_MAX) {
-        let is_long = one.path.chars().nth(NAMED_CHARS_MAX).is_some();
-        let path = if is_long { one.path.chars().take(NAMED_CHARS_MAX).chain(['…']).collect() } else { one.path.clone() };
-        named.push(Unknown { path, ..*one }.to_string());
+        let text = format!("{} {}", cut(&one.path, NAMED_CHARS_MAX), cut(&one.why(), REASON_CHARS_MAX));
+        // The header escapes these characters.
+        bytes += text.len() + text.matches(['"', '\\']).count();
+        if bytes > WARNING_BYTES_MAX {
+            break;
+        }
+        named.push(text);
     }
     let more = unknown.len() - named.len();
     if more > 0 {
@@ -281,10 +313,13 @@ mod tests {
 
     #[test]
     fn a_warning_fits_into_a_header() {
-        let unknown = |member: &str| Unknown { path: format!("/{member}"), near: None, is_rejected: false };
+        let unknown = |member: &str| Unknown { path: format!("/{member}"), near: None, is_rejected: false, reason: None };
         assert_eq!(ignored(&[]), None);
         assert_eq!(ignored(&[unknown("a")]).as_deref(), Some("ignored: /a is unknown"));
         let warning = ignored(&vec![unknown(&"ü".repeat(1 << 20)); 1000]).unwrap();
         assert!(warning.len() < 4096 && warning.ends_with("; and 990 more"), "{warning}");
+        let long = Unknown { reason: Some("𝄞".repeat(1 << 20)), ..unknown(&"𝄞".repeat(1000)) };
+        let warning = ignored(&vec![long; 10]).unwrap();
+        assert!(warning.len() < WARNING_BYTES_MAX && warning.ends_with("𝄞…; and 9 more"), "{warning}");
     }
 }

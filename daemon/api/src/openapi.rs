@@ -104,7 +104,7 @@ fn add<C: Call<Request: JsonSchema, Response: JsonSchema>>(names: &[&str], schem
     let Some((_, dialect)) = PREFIXES.iter().find(|(prefix, _)| path.starts_with(prefix)) else { return };
     // The table has `Value` where clients do not decode the type.
     let response = match C::NAME {
-        "GetGroup" => schemas.response::<Group<'static>>(),
+        "GetGroup" | "GetGroupVersion" => schemas.response::<Group<'static>>(),
         "GetJob" => schemas.response::<JobView<'static>>(),
         "GetJobs" => schemas.response::<Vec<JobView<'static>>>(),
         _ => schemas.response::<C::Response>(),

@@ -9,7 +9,7 @@ use drover_core::ordered::Collect;
 use drover_core::schedule;
 use drover_core::time::Millis;
 use serde_json::Value;
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -43,6 +43,10 @@ pub(crate) struct Reading {
     has_cluster_network: bool,
     pub(crate) asked: Asked,
     secret_scope: OnceCell<SecretScope>,
+    /// The members without effect, with paths within the definition.
+    tolerated: RefCell<Vec<Unknown>>,
+    /// Length of the path of the definition.
+    root_bytes: Cell<usize>,
 }
 
 /// What the names of secrets mean in one definition.
@@ -57,7 +61,15 @@ pub(crate) struct SecretScope {
 impl Reading {
     /// For the API of Marathon or Chronos.
     pub(crate) fn original(dialect: Dialect) -> Self {
-        Self { dialect, is_own: false, has_cluster_network: true, asked: Asked::default(), secret_scope: OnceCell::new() }
+        Self {
+            dialect,
+            is_own: false,
+            has_cluster_network: true,
+            asked: Asked::default(),
+            secret_scope: OnceCell::new(),
+            tolerated: RefCell::default(),
+            root_bytes: Cell::new(0),
+        }
     }
 
     /// For drover's own API.
@@ -72,12 +84,15 @@ impl Reading {
 
     /// The definition, at a given path.
     pub(crate) fn root<'a>(&'a self, value: &'a Value, path: String) -> JsonField<'a> {
+        self.root_bytes.set(path.len());
         JsonField { path, value, reading: self }
     }
 
-    /// The members of the definition that were not asked for.
+    /// The members of the definition that have no effect, and then those that were not asked for.
     pub(crate) fn unknown_in(&self, document: &Value, search: &mut Search) -> Vec<Unknown> {
-        search.unknown_in(document, &self.asked, &|path, index| self.dialect.item_path(path, index))
+        let mut found = self.tolerated.take();
+        found.append(&mut search.unknown_in(document, &self.asked, &|path, index| self.dialect.item_path(path, index)));
+        found
     }
 }
 
@@ -147,6 +162,11 @@ impl<'a> JsonField<'a> {
         self.reading.asked.has_any(self.value, except)
     }
 
+    /// A copy without the members that were not asked for so far; see [`Asked::known`].
+    pub(crate) fn known(&self) -> Value {
+        self.reading.asked.known(self.value)
+    }
+
     pub(crate) fn is_object(&self, errors: &mut ValidationErrors) -> bool {
         self.expect_type(self.value.as_object(), errors, "an object").is_some()
     }
@@ -207,6 +227,10 @@ impl<'a> JsonField<'a> {
 
     /// A period of ISO 8601; in drover's own API also a duration such as `90s`. An empty text is none.
     pub(crate) fn period(&self, errors: &mut ValidationErrors) -> Option<Millis> {
+        if self.is_own() && self.value.is_number() {
+            self.error(errors, format!("must be a duration with its unit, such as \"{}s\"", self.value));
+            return None;
+        }
         let text = self.text(errors).filter(|text| !text.is_empty())?;
         let span = match units::duration(text) {
             _ if !self.is_own() || text.trim_start().starts_with('P') => schedule::parse_duration(text),
@@ -215,6 +239,15 @@ impl<'a> JsonField<'a> {
             None => Err("must be a duration such as \"90s\", \"5min\" or \"PT5M\"".to_owned()),
         };
         span.map_err(|why| self.error(errors, why)).ok()
+    }
+
+    /// A period after which something is given up or done.
+    pub(crate) fn timeout(&self, errors: &mut ValidationErrors) -> Option<Millis> {
+        let time = self.period(errors)?;
+        if !(Millis::from_secs(1)..=Millis::from_secs(30 * 86_400)).contains(&time) {
+            self.error(errors, "must be from 1 second to 30 days");
+        }
+        Some(time)
     }
 
     /// An integer.
@@ -275,6 +308,20 @@ impl<'a> JsonField<'a> {
 
     pub(crate) fn error(&self, errors: &mut ValidationErrors, why: impl Into<String>) {
         errors.push(&self.path, why);
+    }
+
+    /// Reports a member that the original system accepts, and that has no effect: a warning in its API, and an error in drover's own.
+    pub(crate) fn tolerate(&self, errors: &mut ValidationErrors, why: impl Into<String>) {
+        self.tolerate_below("", errors, why.into());
+    }
+
+    /// As [`Self::tolerate`], for the member at the path `below` this one.
+    pub(crate) fn tolerate_below(&self, below: &str, errors: &mut ValidationErrors, why: String) {
+        if self.is_own() {
+            return errors.push(&[self.path.as_str(), below].concat(), why);
+        }
+        let path = [self.path.get(self.reading.root_bytes.get()..).unwrap_or_default(), below].concat();
+        self.reading.tolerated.borrow_mut().push(Unknown { path, near: None, is_rejected: false, reason: Some(why) });
     }
 
     fn member(&self, name: &str, value: &'a Value) -> Self {

@@ -564,22 +564,54 @@ table! {
         NotInQueue DELETE "/v2/queue/{path+}" WriteApps { kind: Kind::Rejecting };
         /// The apps below a group, as a list.
         GetGroupApps GET "/v2/groups/{group*}/apps" Read { query: &[EMBED] };
-        /// The current version of a group, as a list.
-        GetGroupVersions GET "/v2/groups/{group*}/versions" Read;
-        /// A group in its current version.
-        GetGroupVersion GET "/v2/groups/{group*}/versions/{version}" Read { query: &[EMBED] };
+        /// The versions of a group, newest first.
+        GetGroupVersions GET "/v2/groups/{group*}/versions" Read, (group) () => Vec<String>;
+        /// A group in one of its versions.
+        GetGroupVersion GET "/v2/groups/{group*}/versions/{version}" Read, (group, version) () => Value { query: &[EMBED] };
+        /// Restores a version of a group.
+        RestoreGroup PUT "/v2/groups/{group*}/versions/{version}" WriteApps { query: &[FORCE, DRY_RUN] };
         /// A group.
         GetGroup GET "/v2/groups/{group*}" Read, (group) () => Value { query: &[EMBED] };
-        /// Removes all apps below a group.
-        DeleteGroup DELETE "/v2/groups/{group*}" WriteApps, (group) () => DeploymentResult { query: &[FORCE] };
-        /// Groups follow from the ids of apps, and cannot be written.
-        NotOnGroup POST|PUT|PATCH "/v2/groups/{group*}" WriteApps { kind: Kind::Rejecting };
+        /// Creates a group with its apps and subgroups.
+        CreateGroup POST "/v2/groups/{group*}" WriteApps, (group) Value => v2::group::GroupResult<'static> {
+            statuses: &[201, 200], query: &[FORCE, DRY_RUN]
+        };
+        /// Changes, scales, restores or creates a group.
+        PutGroup PUT "/v2/groups/{group*}" WriteApps, (group) Value => v2::group::GroupResult<'static> { query: &[FORCE, DRY_RUN] };
+        /// Removes a group with everything below it.
+        DeleteGroup DELETE "/v2/groups/{group*}" WriteApps, (group) () => v2::group::GroupResult<'static> { query: &[FORCE, DRY_RUN] };
+        /// A group has no other methods.
+        NotOnGroup PATCH "/v2/groups/{group*}" WriteApps { kind: Kind::Rejecting };
+        /// The pods.
+        GetPods GET "/v2/pods" Read, () () => Vec<Value>;
+        /// Creates a pod.
+        CreatePod POST "/v2/pods" WriteApps, () Value => Value { statuses: &[201], query: &[FORCE] };
+        /// The pods with their instances.
+        GetPodStatuses GET "/v2/pods/::status" Read;
+        /// A pod with its instances. In all paths of pods, the slash before `::` may be left out.
+        GetPodStatus GET "/v2/pods/{id+}/::status" Read;
+        /// The versions of a pod, newest first.
+        GetPodVersions GET "/v2/pods/{id+}/::versions" Read, (id) () => Vec<String>;
+        /// A pod in one of its versions.
+        GetPodVersion GET "/v2/pods/{id+}/::versions/{version}" Read, (id, version) () => Value;
+        /// Kills the listed instances of a pod.
+        KillPodInstances DELETE "/v2/pods/{id+}/::instances" WriteApps, (id) Vec<String> => Vec<Value> { query: &[WIPE] };
+        /// Kills an instance of a pod.
+        KillPodInstance DELETE "/v2/pods/{id+}/::instances/{instance}" WriteApps, (id, instance) () => Value { query: &[WIPE] };
+        /// A pod.
+        GetPod GET "/v2/pods/{id+}" Read, (id) () => Value;
+        /// Replaces or creates a pod.
+        PutPod PUT "/v2/pods/{id+}" WriteApps, (id) Value => Value { query: &[FORCE] };
+        /// Removes a pod.
+        DeletePod DELETE "/v2/pods/{id+}" WriteApps, (id) () => () { statuses: &[202], query: &[FORCE] };
         /// The version and the settings of the server.
         GetInfo GET "/v2/info" Read, () () => Value;
         /// An empty list.
         GetPlugins GET "/v2/plugins" Read;
         /// The address of the leader.
         GetLeader GET "/v2/leader" Read, () () => Value;
+        /// Makes the leader step down, so that another master is elected.
+        DeleteLeader DELETE "/v2/leader" WriteCluster, () () => Value;
     }
 
     /// Chronos' API: version 3 with the prefix, version 2 without.
@@ -631,20 +663,21 @@ table! {
         // As in Mesos, all other paths below `/api/v1` have the same meaning; pymesos uses `/api/v1/operator`.
         /// A call of an operator. Calls that change something also need the right to change the cluster.
         Operator POST "/api/v1/{path*}" Read;
+        // Mesos ignores the method of a reading endpoint, and the path below it. The master handles such a `POST` as `GET`.
         /// The agents, frameworks and tasks.
-        State GET "/state" Read { kind: Kind::Shared };
+        State GET|POST "/state"|"/state/{below+}" Read { kind: Kind::Shared };
         /// The older name of `/state`.
-        StateJson GET "/state.json" Read;
+        StateJson GET|POST "/state.json"|"/state.json/{below+}" Read;
         /// The agents and frameworks, with counts of tasks.
-        StateSummary GET "/state-summary" Read;
+        StateSummary GET|POST "/state-summary"|"/state-summary/{below+}" Read;
         /// The frameworks.
-        Frameworks GET "/frameworks" Read;
+        Frameworks GET|POST "/frameworks"|"/frameworks/{below+}" Read;
         /// The agents.
-        Agents GET "/slaves" Read;
+        Agents GET|POST "/slaves"|"/slaves/{below+}" Read;
         /// The tasks.
-        Tasks GET "/tasks" Read;
+        Tasks GET|POST "/tasks"|"/tasks/{below+}" Read;
         /// The roles.
-        Roles GET "/roles" Read;
+        Roles GET|POST "/roles"|"/roles/{below+}" Read;
         /// The weights of roles.
         Weights GET "/weights" Read;
         /// Changes weights.
@@ -656,15 +689,15 @@ table! {
         /// Removes the quota of a role.
         RemoveQuota DELETE "/quota/{role+}" WriteCluster;
         /// The settings of this master.
-        Flags GET "/flags" Read { kind: Kind::Local };
+        Flags GET|POST "/flags"|"/flags/{below+}" Read { kind: Kind::Local };
         /// Succeeds while this master runs.
-        Health GET "/health" Read { kind: Kind::Local };
+        Health GET|POST "/health"|"/health/{below+}" Read { kind: Kind::Local };
         /// Redirects to the leader.
-        Redirect GET "/redirect" Read { kind: Kind::Local, statuses: &[307] };
+        Redirect GET|POST "/redirect"|"/redirect/{below+}" Read { kind: Kind::Local, statuses: &[307] };
         /// The version of Mesos whose APIs drover has.
         Version GET "/master/version" Read { prefix: "" };
         /// The metrics of this master, with Mesos' names.
-        Metrics GET "/metrics/snapshot" Read { prefix: "", kind: Kind::Local };
+        Metrics GET|POST "/metrics/snapshot"|"/metrics/snapshot/{below+}" Read { prefix: "", kind: Kind::Local };
         /// Removes a framework.
         Teardown POST "/teardown" WriteCluster;
         /// Reserves resources.
@@ -684,14 +717,14 @@ table! {
         /// The level of logging cannot be changed here.
         ToggleLogging POST "/logging/toggle" WriteCluster { prefix: "", kind: Kind::Rejecting };
         /// The resources that the tasks of an agent use.
-        Statistics GET "/monitor/statistics"|"/monitor/statistics.json" Read { prefix: "" };
+        Statistics GET|POST "/monitor/statistics"|"/monitor/statistics.json" Read { prefix: "" };
         // For files, the caller must also be allowed to write what the task belongs to.
         /// A directory in the sandbox of a task.
-        BrowseFiles GET "/files/browse"|"/files/browse.json" ReadSecrets, () () => Value { prefix: "" };
+        BrowseFiles GET|POST "/files/browse"|"/files/browse.json" ReadSecrets, () () => Value { prefix: "" };
         /// A part of a file in the sandbox of a task.
-        ReadFile GET "/files/read"|"/files/read.json" ReadSecrets { prefix: "" };
+        ReadFile GET|POST "/files/read"|"/files/read.json" ReadSecrets { prefix: "" };
         /// A file in the sandbox of a task.
-        DownloadFile GET "/files/download"|"/files/download.json" ReadSecrets, () () => String {
+        DownloadFile GET|POST "/files/download"|"/files/download.json" ReadSecrets, () () => String {
             prefix: "", kind: Kind::Stream, content_type: BYTES
         };
     }

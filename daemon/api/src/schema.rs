@@ -81,12 +81,17 @@ pub fn app() -> Value {
         ("routes", list(route()), "Host names and paths under which edges serve it. A change replaces no instance."),
         ("healthChecks", list(health_check()), "An instance gets traffic while it passes all, and is replaced if it fails too often."),
         ("readinessChecks", list(readiness_check()), "A request that must succeed once before an instance counts as up."),
+        ("check", status_check(), "A probe whose result is only shown, as checkResult of each task."),
+        ("tty", boolean(), "Whether the input and the output of an app with an image are a terminal."),
         ("settlingSeconds", duration(), "How long an instance must have been running to count as up."),
         ("backoffSeconds", duration(), "The delay after the first failure. Default: 1 s."),
         ("backoffFactor", json!({ "type": "number", "minimum": 1 }), "How the delay grows with each failure. Default: 1.15."),
         ("maxLaunchDelaySeconds", duration(), "The longest delay after failures. Default: 5 min."),
         ("killSelection", words("YOUNGEST_FIRST OLDEST_FIRST"), "Which instances are stopped first. Default: YOUNGEST_FIRST."),
         ("beforeDeploy", before_deploy, "A command that runs once for each new version, before any instance is replaced."),
+        ("init", list(sidecar(("timeout", duration(), "It fails if it runs longer. Default: 1h."))), "Programs that run to success before each instance starts, one after the other."),
+        ("sidecars", list(sidecar(("mayFinish", boolean(), "Whether the instance continues when it has exited with success."))), "Programs that run beside that of each instance, in its network. They start before it, and stop after it."),
+        ("scratch", list(mount()), "Directories that are empty at the start of an instance, and that its init and its sidecars can mount too."),
         ("rollout", rollout, "Canaries, and when a change has failed."),
         ("upgradeStrategy", upgrade, "How many instances run during a change of version."),
         ("unreachableStrategy", json!({ "anyOf": [words("disabled"), unreachable] }), "What happens to instances on an unreachable node."),
@@ -215,6 +220,44 @@ fn template() -> [Member; 21] {
         ("taskKillGracePeriodSeconds", duration(), "The time between SIGTERM and SIGKILL. Default: 10 s."),
         ("unit", map(word()), "Properties of the systemd unit, by name."),
     ]
+}
+
+/// An entry of `init` or of `sidecars`. `own` is the member that only its list has.
+#[rustfmt::skip]
+fn sidecar(own: Member) -> Value {
+    let never = v2::container::UNSUPPORTED.map(|(name, _)| name);
+    let docker = [("privileged", boolean(), "Whether root in the container is root of the node."), pull_config()];
+    let docker = object(image().into_iter().filter(|(name, ..)| *name != "network").chain(docker));
+    let container = object([
+        ("type", words("DOCKER MESOS"), "Both run in the same way."),
+        ("docker", unsupported(docker, &never), "The image and how it runs."),
+        volumes(&["external", "persistent", "secret"]),
+    ]);
+    let shared = ["cmd", "args", "env", "fetch", "uris", "resourceLimits", "unit"];
+    let members = [
+        ("name", text(), "Lower-case letters, digits and '-'. Logs, units and messages have it."),
+        ("image", text(), "Its own image. Default: that of the app. Empty: it runs on the node, even if the app has an image."),
+        ("container", unsupported(unsupported(container, &never), &["pullConfig"]), "The options of its own image."),
+        ("user", text(), "The account on the node, or in the image. Default: that of the app, unless it has another image."),
+        ("cpus", amount("^\\s*[0-9.]+m?\\s*$"), "The CPUs that it adds to the instance. Default: 0.1; an init uses those of the app."),
+        ("mem", size(), "The memory that it adds to the instance, and its limit. Default: 64 MiB; an init uses that of the app."),
+        ("inheritEnv", boolean(), "Whether it also gets the env of the app. Default: true."),
+        ("volumes", list(mount()), "The volumes of the app that it mounts. Default: all, at the same paths."),
+        ("scratch", list(mount()), "The scratch directories that it mounts, besides the one in $DROVER_SCRATCH."),
+        ("taskKillGracePeriodSeconds", duration(), "The time between SIGTERM and SIGKILL. Default: that of the app."),
+        own,
+    ];
+    required(object(template().into_iter().filter(|(name, ..)| shared.contains(name)).chain(members)), "name")
+}
+
+fn mount() -> Value {
+    let mut mount = object([
+        ("name", text(), "The name of the volume or directory."),
+        ("path", text(), "Where the program sees it. A relative path is in the program's directory."),
+        ("readOnly", boolean(), "Whether the program may only read it."),
+    ]);
+    mount["required"] = json!(["name", "path"]);
+    mount
 }
 
 #[rustfmt::skip]
@@ -387,6 +430,24 @@ fn health_check() -> Value {
         ("maxConsecutiveFailures", whole(), "How many failures in a row are tolerated. Default: 3."),
         ("ignoreHttp1xx", boolean(), "Whether status codes from 100 to 199 are ignored."),
         ("ipProtocol", words("IPv4 IPv6"), "Only for MESOS_. Default: IPv4."),
+    ])
+}
+
+#[rustfmt::skip]
+fn status_check() -> Value {
+    let port = || [
+        ("port", whole(), "A port number, in place of portIndex."),
+        ("portIndex", whole(), "The index of one of the app's ports. Default: 0."),
+    ];
+    let request = [("path", text(), "The path of the request."), ("scheme", words("HTTP HTTPS"), "Default: HTTP.")];
+    let command = object([("shell", text(), "A command line for /bin/sh -c.")]);
+    object([
+        ("http", object(port().into_iter().chain(request)), "The result is a status code."),
+        ("tcp", object(port()), "The result is whether a connection succeeds."),
+        ("exec", object([("command", command, "The command.")]), "The result is an exit status."),
+        ("intervalSeconds", duration(), "The time from the end of one probe to the start of the next. Default: 1 min."),
+        ("timeoutSeconds", duration(), "A probe that takes longer has an empty result. Default: 20 s."),
+        ("delaySeconds", duration(), "The time before the first probe. Default: 15 s."),
     ])
 }
 

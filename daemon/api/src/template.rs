@@ -9,7 +9,7 @@ pub(crate) mod files;
 pub(crate) mod network;
 pub(crate) mod one_off;
 pub(crate) mod options;
-mod program;
+pub(crate) mod program;
 pub(crate) mod resources;
 pub(crate) mod secrets;
 #[cfg(test)]
@@ -173,7 +173,7 @@ fn read_amount(at: &JsonField<'_>, unit: f64, max: f64, errors: &mut ValidationE
     if at.is_job() { (at.as_number() != Some(0.0)).then_some(amount.max(1)) } else { Some(amount) }
 }
 
-fn read_cpus(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u64> {
+pub(crate) fn read_cpus(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u64> {
     let milli = read_amount(at, 1000.0, CPUS_MAX, errors)?;
     if milli == 0 && at.as_number() != Some(0.0) {
         at.error(errors, "must be 0 or at least 0.001");
@@ -201,7 +201,7 @@ fn read_environment(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option
 }
 
 /// Reads `{NAME: VALUE}`, where a value may be `{secret: NAME}`.
-fn read_env(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Environment> {
+pub(crate) fn read_env(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Environment> {
     let (mut plain, mut secret) = Environment::default();
     for (name, value) in at.entries(errors)? {
         match value.value.is_object() {

@@ -1,5 +1,6 @@
 //! [`Consensus`], the handle that the rest of the master uses. Other modules add methods: members, versions, backups.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -62,6 +63,8 @@ pub(crate) struct Inner {
     pub(crate) proposer: Proposer,
     pub(crate) read_index: ReadIndex,
     pub(crate) leadership: watch::Receiver<Leadership>,
+    /// The term in which this master is to stop leading; 0 is none.
+    pub(crate) abdication: Arc<AtomicU64>,
     pub(crate) fatal: watch::Receiver<Option<String>>,
     /// Held while the membership or the cluster's version is changed.
     pub(crate) membership_lock: tokio::sync::Mutex<()>,
@@ -127,6 +130,17 @@ impl Consensus {
     /// The leader that this master knows of.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.leadership.clone()
+    }
+
+    /// Makes this master stop leading within a heartbeat interval, so that the others elect a leader. Returns false, and does nothing, if
+    /// it does not lead or no other master has a vote.
+    pub fn abdicate(&self) -> bool {
+        let Leadership { term, is_me, .. } = *self.inner.leadership.borrow();
+        let has_successor = is_me && self.inner.raft.server_metrics().borrow().membership_config.voter_ids().count() > 1;
+        if has_successor {
+            self.inner.abdication.store(term, Ordering::Relaxed);
+        }
+        has_successor
     }
 
     /// Waits for a leader until `deadline`. A request is forwarded at most once: two masters that each believe the other leads would

@@ -1,6 +1,8 @@
 //! Watches which master is the leader.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -13,6 +15,9 @@ use crate::tasks;
 use crate::types::{Master, MasterNode, Raft};
 
 type ServerMetrics = openraft::metrics::RaftServerMetrics<u64, MasterNode>;
+
+/// How many election timeouts a leader that abdicates waits for a successor.
+const ABDICATION_TIMEOUTS: u32 = 4;
 
 /// The current leader, as far as this master knows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -34,17 +39,18 @@ pub enum Leader {
     Other(Master),
 }
 
-/// Starts the task that watches the leader.
+/// Starts the task that watches the leader. `abdication` gets the term in which this master is to stop leading; 0 is none.
 pub(crate) fn watch(
     raft: &Raft,
     network: &Network,
     settings: &Settings,
     resumed: Option<ResumedTerm>,
+    abdication: Arc<AtomicU64>,
     tracker: &TaskTracker,
     stop: CancellationToken,
 ) -> watch::Receiver<Leadership> {
     let (sender, receiver) = watch::channel(Leadership::default());
-    let watcher = Watcher { raft: raft.clone(), network: network.clone(), settings: *settings, resumed, sender };
+    let watcher = Watcher { raft: raft.clone(), network: network.clone(), settings: *settings, resumed, abdication, sender };
     tasks::spawn_in(tracker, async move {
         tokio::select! {
             () = watcher.run() => {}
@@ -68,6 +74,7 @@ struct Watcher {
     network: Network,
     settings: Settings,
     resumed: Option<ResumedTerm>,
+    abdication: Arc<AtomicU64>,
     sender: watch::Sender<Leadership>,
 }
 
@@ -90,6 +97,10 @@ impl Watcher {
                 }
                 continue;
             }
+            if is_me && self.abdication.swap(0, Ordering::Relaxed) == term {
+                self.abdicate(term).await;
+                continue;
+            }
             if is_me && !self.is_confirmed(&known) {
                 publish(&self.sender, Leadership { term, leader: None, is_me: false });
                 tokio::select! {
@@ -106,6 +117,19 @@ impl Watcher {
                 () = tokio::time::sleep(self.settings.heartbeat_interval), if is_me => {}
             }
         }
+    }
+
+    /// openraft 0.9 cannot transfer the leadership. So this master stops working as the leader and sends no heartbeats, until a follower
+    /// starts an election. If none does, it leads again.
+    async fn abdicate(&self, term: u64) {
+        publish(&self.sender, Leadership { term, leader: None, is_me: false });
+        self.raft.runtime_config().heartbeat(false);
+        let mut metrics = self.raft.server_metrics();
+        let election = metrics.wait_for(|known| known.vote.leader_id().term != term);
+        if tokio::time::timeout(self.settings.election_timeout * ABDICATION_TIMEOUTS, election).await.is_err() {
+            tracing::warn!(term, "no other master has become the leader");
+        }
+        self.raft.runtime_config().heartbeat(true);
     }
 
     fn is_confirmed(&self, known: &ServerMetrics) -> bool {

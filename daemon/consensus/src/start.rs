@@ -107,7 +107,9 @@ impl Consensus {
         let read_index = ReadIndex::start(raft.clone(), resumed, settings.election_timeout * 2, &tracker, stop.clone());
         let marker = VoterMarker::new(dir, log_identity);
         tasks::spawn_in(&tracker, removal::watch(raft.clone(), network.clone(), marker, stop.clone()));
-        let leadership = leadership::watch(&raft, &network, &settings, resumed, &tracker, stop.clone());
+        let abdication = Arc::default();
+        let leadership =
+            leadership::watch(&raft, &network, &settings, resumed, Arc::clone(&abdication), &tracker, stop.clone());
         let unsupported_entry = watch::Sender::new(None);
         let fatal = fatal::watch(&raft, unsupported_entry.subscribe(), &tracker, stop.clone());
         removal::retire(raft.clone(), network.removed(), &tracker, stop.clone());
@@ -122,6 +124,7 @@ impl Consensus {
             proposer,
             read_index,
             leadership,
+            abdication,
             fatal,
             membership_lock: tokio::sync::Mutex::new(()),
             no_vote_reason: Mutex::default(),

@@ -12,6 +12,8 @@ pub enum Ability {
     HealthChecks,
     /// It runs images.
     Images,
+    /// It reads images from files of its Nix store.
+    ImageArchives,
     /// It supports the [options of containers](crate::container).
     ContainerOptions,
     /// It connects containers to a bridge.
@@ -30,8 +32,16 @@ pub enum Ability {
     Devices,
     /// It makes, mounts and copies the volumes of apps and jobs.
     Volumes,
+    /// It mounts shared directories for tasks without an image.
+    SharedDirectories,
+    /// It runs executors in images.
+    ExecutorImages,
     /// It downloads files for tasks.
     Downloads,
+    /// It runs the `check` of apps.
+    StatusChecks,
+    /// It gives containers a terminal.
+    Terminals,
     /// It gives tasks their secrets.
     Secrets,
     /// It gives tasks the files of their definition.
@@ -40,6 +50,8 @@ pub enum Ability {
     Exec,
     /// It runs the `beforeDeploy` of apps.
     OneOffs,
+    /// It runs the `init` and the `sidecars` of apps, and makes scratch directories.
+    Sidecars,
     /// It connects tasks to the [cluster network](crate::network).
     ClusterNetwork,
 }
@@ -68,7 +80,7 @@ macro_rules! named {
     };
 }
 
-named!(Init "init", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Files "files");
+named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Sidecars "sidecars", Files "files");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -86,7 +98,7 @@ impl AgentInfo {
     /// Those of `needed` that the agent lacks, without those that build on another one that it lacks.
     pub fn lacks(&self, needed: &[Ability]) -> impl Iterator<Item = Ability> {
         let has_base = |ability: &Ability| match ability {
-            Ability::ContainerOptions => self.runs_images,
+            Ability::ContainerOptions | Ability::ImageArchives => self.runs_images,
             Ability::Bridge | Ability::Init => self.runs_images && self.supports_container_options,
             _ => true,
         };
@@ -105,12 +117,18 @@ impl fmt::Display for Ability {
             Self::Restarts => ("restarts without masters", "them"),
             Self::Devices => ("devices", "them"),
             Self::Volumes => ("volumes", "them"),
+            Self::SharedDirectories => ("volumes without an image", "them"),
+            Self::ExecutorImages => ("executors in images", "them"),
             Self::Downloads => ("downloads", "them"),
+            Self::StatusChecks => ("check", "it"),
+            Self::Terminals => ("tty", "it"),
             Self::Secrets => ("secrets", "them"),
             Self::Exec => return f.write_str("commands in tasks: it has `exec = false` in [agent], or its drover is too old"),
             Self::OneOffs => ("beforeDeploy", "it"),
+            Self::Sidecars => ("init, sidecars and scratch", "them"),
             Self::Files => ("files", "them"),
             Self::ContainerOptions => ("container", "networks, volumes and parameters"),
+            Self::ImageArchives => ("image", "images from the Nix store"),
             Self::Init => ("container", "the parameter init"),
             Self::Images => {
                 return f.write_str(

@@ -3,7 +3,7 @@
 //! | grant      | reads                            | writes                                            |
 //! |------------|----------------------------------|---------------------------------------------------|
 //! | `viewer`   | all but environments             | nothing                                           |
-//! | `deployer` | all                              | apps and the jobs of groups at or below its path; other jobs and frameworks only if that is `/` |
+//! | `deployer` | all                              | apps, groups and the jobs of groups at or below its path; other jobs and frameworks only if that is `/` |
 //! | `admin`    | all, including principals        | everything                                        |
 //!
 //! A deployer can have resource roles. Then it also writes frameworks, whatever its path is. But everything that it writes must
@@ -58,6 +58,8 @@ pub enum Object<'a> {
     AnyApp,
     /// An app with its tasks and deployments.
     App(&'a AppId),
+    /// The record of a group: its existence and its dependencies. Its apps are objects of their own.
+    Group(&'a GroupId),
     /// The volumes of the group of an app, which it can mount with `of`.
     Neighbours(&'a AppId),
     /// Jobs that are only known once the request's body has been read.
@@ -103,6 +105,9 @@ pub enum RequiredGrant {
     /// A path that contains the app.
     #[error("this takes a path that the app is in")]
     Path,
+    /// A path that contains the group.
+    #[error("this takes the path of the group, or one above it")]
+    GroupPath,
     /// A path that contains the group of the job.
     #[error("this takes a path that the job's `group` is in, or the path / for a job without one")]
     Group,
@@ -136,6 +141,9 @@ pub fn check(grant: &Grant, verb: Verb, object: Object<'_>) -> Result<(), Requir
         (Grant::Deployer { .. }, Verb::Read, _) | (Grant::Deployer { .. }, Verb::Write, Object::AnyApp) => Ok(()),
         (Grant::Deployer { path, .. }, Verb::Write, Object::App(app)) => {
             if path.as_str() == app.as_str() || path.contains(app) { Ok(()) } else { Err(RequiredGrant::Path) }
+        }
+        (Grant::Deployer { path, .. }, Verb::Write, Object::Group(group)) => {
+            is_within(group.as_str(), path.as_str()).then_some(()).ok_or(RequiredGrant::GroupPath)
         }
         // The path of a token can be that of a single app.
         (Grant::Deployer { path, .. }, Verb::Write, Object::Neighbours(app)) => {
@@ -248,6 +256,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                 apps.into_iter().map(Object::App).chain(roles).chain(borrowing.map(|app| Object::Neighbours(&app.id)));
             objects.chain(notifying).chain(redefined.flat_map(|app| secrets(&app.options))).collect()
         }
+        Command::ChangeGroups { changes, .. } => changes.keys().map(Object::Group).collect(),
         // They only stay if a definition in the same list names them.
         Command::PutContents { .. } => Vec::new(),
         Command::CancelDeployment { id, .. } => {
@@ -369,6 +378,7 @@ impl fmt::Display for Object<'_> {
             Self::Environments => f.write_str("environments"),
             Self::AnyApp => f.write_str("apps"),
             Self::App(app) => write!(f, "app {app}"),
+            Self::Group(group) => write!(f, "group {group}"),
             Self::Neighbours(app) => write!(f, "the volumes of group {}", app.group()),
             Self::AnyJob => f.write_str("jobs"),
             Self::Job(job, _) => write!(f, "job {job}"),
@@ -383,4 +393,4 @@ impl fmt::Display for Object<'_> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

@@ -225,6 +225,10 @@ pub struct App {
     /// The host names and paths under which edges serve it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<Route>,
+    /// Set if it was defined as one of Marathon's pods: that definition as JSON, without its id, version and number of instances. Only
+    /// the API reads it, to return the pod as it was written.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod: Option<String>,
     /// The version of the definition.
     pub version: Timestamp,
     /// When `instances` last changed.
@@ -267,6 +271,7 @@ impl App {
             secret_notation: SecretNotation::default(),
             notify: Notify::default(),
             routes: Vec::new(),
+            pod: None,
             version: Timestamp::default(),
             last_scaling_at: Timestamp::default(),
             last_config_change_at: Timestamp::default(),
@@ -276,12 +281,6 @@ impl App {
     /// The role to which the resources of its tasks are charged; `apps` if it has the role `*`.
     pub fn charged_role(&self) -> Role {
         if self.role.is_any() { Role::apps() } else { self.role.clone() }
-    }
-
-    /// Whether one of its dependencies is the app with this path, or a group of it.
-    pub fn depends_on(&self, path: &str) -> bool {
-        let mut rests = self.dependencies.iter().filter_map(|dependency| path.strip_prefix(dependency.trim_end_matches('/')));
-        rests.any(|rest| rest.is_empty() || rest.starts_with('/'))
     }
 
     /// The network of its container; the default if it has none, or is on the [cluster network](TaskOptions::network).
@@ -363,9 +362,13 @@ impl App {
             network.reachable_from.clone_from(&own.reachable_from);
         }
         copy.secret_notation.clone_from(&self.secret_notation);
+        // The other fields have everything of a pod that reaches instances, except the variables of its endpoints.
+        if copy.pod.is_some() == self.pod.is_some() {
+            copy.pod.clone_from(&self.pod);
+        }
         for (port, own) in copy.ports.iter_mut().zip(&self.ports) {
             port.labels.clone_from(&own.labels);
-            // Instances do not get their service ports, unless these are also the host ports.
+            // Instances do not listen on their service ports, unless these are also the host ports.
             if !self.require_ports {
                 port.port = own.port;
             }

@@ -17,6 +17,8 @@ const LABEL_BYTES_MAX: usize = 512;
 /// Describes the instance `task` of `app` on `host`. `ports`: its host ports, in the order of the app's definition.
 pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpec {
     let mut spec = app.template().spec(Workload::App { app: app.id.clone(), version: app.version }, Variables::default());
+    // Its port is resolved like those of the health checks.
+    spec.checks.health.extend(app.options.status_check.as_deref().cloned());
     if let Some(network) = spec.image.as_mut().map(|image| &mut image.options.network) {
         network.assign(ports);
         network.map_checks(&mut spec.checks);
@@ -36,6 +38,9 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         announced = mappings.iter().map(|to| if to.host_port == 0 { to.container_port } else { to.host_port }).collect();
     }
     port_variables(app, &announced, mappings, &mut env);
+    if app.pod.is_some() {
+        endpoint_variables(app, &announced, mappings, &mut env);
+    }
     app_variables(app, &mut env);
     // Many programs listen on it, which they cannot on the cluster network. There it is only of use together with a published port.
     if spec.options.network.is_none() || !ports.is_empty() {
@@ -50,7 +55,11 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         Some(paths) => env.insert(SHARED_VARIABLE.into(), paths.into()),
         None => env.remove(SHARED_VARIABLE),
     };
-    TaskSpec { env: env.into(), checks: spec.checks.of_instance(&checked), ..spec }
+    let mut spec = TaskSpec { env: env.into(), checks: spec.checks.of_instance(&checked), ..spec };
+    if app.options.status_check.is_some() {
+        spec.options.status_check = spec.checks.health.pop().map(Box::new);
+    }
+    spec
 }
 
 /// Whether a label is part of the environment.
@@ -84,6 +93,25 @@ fn port_variables(app: &App, ports: &[u16], mappings: &[PortMapping], env: &mut 
             // a second one with `_`.
             set(format!("PORT_{}", name.to_ascii_uppercase()));
             set(format!("PORT_{}", variable_part(name)));
+        }
+    }
+    // Last, because a service port may have the number of another port's host port.
+    for (definition, port) in app.ports.iter().zip(ports).filter(|(definition, _)| mappings.is_empty() && definition.port != 0)
+    {
+        env.insert(format!("PORT_{}", definition.port).into(), port.to_string().into());
+    }
+}
+
+/// The names of ports in Marathon's pods. `ENDPOINT_` has the one on which the program listens.
+fn endpoint_variables(app: &App, ports: &[u16], mappings: &[PortMapping], env: &mut NamedValues<'_>) {
+    for (index, (definition, port)) in app.ports.iter().zip(ports).enumerate() {
+        let name = definition.name.as_deref().unwrap_or_default().to_ascii_uppercase().replace('-', "_");
+        let own = mappings.get(index).map(|mapping| mapping.container_port);
+        let of_node = app.has_host_port(index).then_some(*port);
+        for (prefix, port) in [("ENDPOINT", own.or(of_node)), ("EP_HOST", of_node), ("EP_CONTAINER", own)] {
+            if let Some(port) = port {
+                env.insert(format!("{prefix}_{name}").into(), port.to_string().into());
+            }
         }
     }
 }
@@ -161,6 +189,25 @@ mod tests {
     }
 
     #[test]
+    fn a_pod_gets_the_variables_of_its_endpoints() {
+        let mut pod = App { pod: Some("{}".into()), ports: vec![port(1, Some("web-ui")), port(2, Some("db"))], ..app("/p") };
+        let variables = |app: &App, ports: &[u16]| {
+            let spec = task_spec(app, &TaskId::new("p.1"), ports, "n1");
+            let own = spec.env.iter().filter(|(name, _)| name.starts_with('E'));
+            own.map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(variables(&pod, &[7, 8]), "ENDPOINT_DB=8 ENDPOINT_WEB_UI=7 EP_HOST_DB=8 EP_HOST_WEB_UI=7");
+        let mappings = [80, 5432].map(|container_port| PortMapping { host_port: 0, container_port, protocol: "tcp".into() });
+        pod.options.network =
+            Some(crate::network::ClusterNetwork { mappings: mappings.into(), unpublished: vec![1], ..Default::default() });
+        assert_eq!(
+            variables(&pod, &[7]),
+            "ENDPOINT_DB=5432 ENDPOINT_WEB_UI=80 EP_CONTAINER_DB=5432 EP_CONTAINER_WEB_UI=80 EP_HOST_WEB_UI=7"
+        );
+        assert_eq!(variables(&App { pod: None, ..pod }, &[7]), "");
+    }
+
+    #[test]
     fn an_instance_gets_the_same_environment_as_in_marathon() {
         let mut web = app("/prod/web");
         web.version = Timestamp(1_704_103_200_000);
@@ -190,6 +237,8 @@ mod tests {
                 "PORT0=31005",
                 "PORT1=31002",
                 "PORTS=31005,31002",
+                "PORT_10000=31005",
+                "PORT_10001=31002",
                 "PORT_31002=31002",
                 "PORT_31005=31005",
                 "PORT_HTTP-API=31005",
@@ -235,6 +284,20 @@ mod tests {
         assert_eq!(spec.env.get("HOST"), Some("n1"));
         web.options.network.as_mut().unwrap().unpublished = vec![0, 1, 2];
         assert_eq!(task_spec(&web, &TaskId::new("web.1"), &[], "n1").env.get("HOST"), None);
+    }
+
+    #[test]
+    fn a_status_check_gets_its_port_and_is_no_health_check() {
+        use crate::health::{AddressKind, Endpoint, HealthCheck, PortRef, Probe};
+        let [grace, interval, timeout, delay] = [crate::time::Millis(1); 4];
+        let check = |port| {
+            let probe = Probe::Tcp(Endpoint { port, address: AddressKind::Loopback });
+            Some(Box::new(HealthCheck { probe, grace, interval, timeout, max_failures: 0, delay }))
+        };
+        let mut web = App { ports: vec![port(10000, None); 2], ..app("/web") };
+        web.options.status_check = check(PortRef::Index(1));
+        let spec = task_spec(&web, &TaskId::new("web.1"), &[31005, 31002], "n1");
+        assert_eq!((&spec.options.status_check, spec.checks.is_empty()), (&check(PortRef::Number(31002)), true));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 
 use crate::app::App;
 use crate::deployment::{Action, ActionKind, Deployment};
-use crate::ids::{AppId, DeploymentId, TaskId};
+use crate::ids::{AppId, DeploymentId, GroupId, TaskId};
 use crate::ordered::Collect;
 use crate::secret::SecretError;
 use crate::services::{RoutingError, kept_service_ports, labels};
@@ -92,6 +92,9 @@ pub enum ChangeError {
         /// An app below it.
         below: AppId,
     },
+    /// The path of a new app is that of a group without apps.
+    #[error("Groups and Applications may not have the same identifier: '{0}' is a group. Delete the group first.")]
+    EmptyGroup(AppId),
     /// Every service port is in use.
     #[error("no service port is left between {} and {}", SERVICE_PORTS.start(), SERVICE_PORTS.end())]
     NoServicePort(AppId),
@@ -168,10 +171,25 @@ impl Plan {
         self.continue_actions(state, &mut cancelled.into_values().flat_map(Deployment::remaining_actions));
     }
 
+    /// Checks that the dependencies of the apps below these groups have no cycle after the change.
+    pub(crate) fn check_order(
+        &self,
+        state: &ClusterState,
+        groups: &mut dyn Iterator<Item = &GroupId>,
+    ) -> Result<(), ChangeError> {
+        let after = self.after();
+        let apps = Overlay { state, after: &after };
+        let below: Vec<&AppId> = groups.flat_map(|group| apps.below(group.as_str())).map(|app| &app.id).collect();
+        layers(&apps, below.iter().copied()).map(drop)
+    }
+
+    fn after(&self) -> BTreeMap<AppId, Option<App>> {
+        self.changes.iter().map(|change| (change.id.clone(), change.to.clone())).collect_map()
+    }
+
     /// Adds these actions, for apps that the plan does not change.
     pub(crate) fn continue_actions(&mut self, state: &ClusterState, actions: &mut dyn Iterator<Item = &Action>) {
-        let after: BTreeMap<AppId, Option<App>> =
-            self.changes.iter().map(|change| (change.id.clone(), change.to.clone())).collect_map();
+        let after = self.after();
         let unchanged = actions.filter(|action| !after.contains_key(&action.app));
         let remaining: BTreeMap<&AppId, ActionKind> = unchanged.map(|action| (&action.app, action.kind)).collect_map();
         // A cycle of dependencies has no order.
@@ -192,7 +210,7 @@ impl Plan {
 /// # Errors
 /// The first problem found.
 pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError> {
-    let version = request.now.max(state.definitions_changed_at + Millis(1));
+    let version = next_version(state, request.now);
     let mut after: BTreeMap<AppId, Option<App>> = BTreeMap::new();
     let mut ports = ServicePorts::new(state, &request.edits);
     let mut bad_secrets = Vec::new();
@@ -281,6 +299,11 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
         AppChange { id, based_on: before.map(|app| app.version), to, ownership: None, notifies_rollback }
     });
     Ok(Plan { changes: changes.collect(), deployment, joined, force: request.force, at: request.now })
+}
+
+/// The version of a change that is planned now.
+pub(crate) fn next_version(state: &ClusterState, now: Timestamp) -> Timestamp {
+    now.max(state.definitions_changed_at + Millis(1))
 }
 
 /// The edits that revert a deployment. Apps that have changed again since then are left out.
@@ -394,6 +417,9 @@ fn check_paths(apps: &Overlay<'_>) -> Result<(), ChangeError> {
         if let Some(below) = apps.below(id.as_str()).next() {
             return Err(ChangeError::AppAndGroup { app: id.clone(), taken: id.clone(), below: below.id.clone() });
         }
+        if apps.state.groups_within(id.as_str()).next().is_some() {
+            return Err(ChangeError::EmptyGroup(id.clone()));
+        }
         let mut group = id.group();
         while group != group.parent() {
             if let Some(above) = apps.get(group.as_str()) {
@@ -456,7 +482,7 @@ fn layers<'a>(
     }
     let frame = |path: &'a str| match apps.get(path) {
         Some(app) => {
-            let dependencies = app.dependencies.iter().map(String::as_str).collect();
+            let dependencies = apps.state.dependencies_of(app).collect();
             Frame { path, is_app: true, dependencies, layer: Some(0) }
         }
         None => Frame { path, is_app: false, dependencies: apps.below(path).map(|app| app.id.as_str()).collect(), layer: None },

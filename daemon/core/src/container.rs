@@ -7,7 +7,7 @@ mod paths;
 pub use parameters::{Parameter, RunOptions};
 
 use crate::health::{AddressKind, Checks, PortRef};
-use crate::permissions::Privilege;
+use crate::permissions::{Privilege, is_within};
 use paths::{check_path, check_target};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -132,6 +132,11 @@ impl PortMapping {
 }
 
 impl HostVolume {
+    /// Whether one of the two is mounted at or in the other.
+    pub fn overlaps(&self, other: &Self) -> bool {
+        is_within(&self.container_path, &other.container_path) || is_within(&other.container_path, &self.container_path)
+    }
+
     /// The permission that it needs from the node; `None`: it is in the sandbox. `workload` is the
     /// [scope](crate::template::Template::scope) of the task.
     pub fn privilege(&self, workload: &str) -> Option<Privilege> {

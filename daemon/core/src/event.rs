@@ -58,7 +58,7 @@ fn app_bytes(app: &App) -> u64 {
         Program::Shell(line) => line.len() as u64,
         Program::Argv(words) => json_bytes(words),
     };
-    let texts = (&app.user, &app.env, &app.labels, &app.properties, &app.dependencies, &app.accepted_roles);
+    let texts = (&app.user, &app.env, &app.labels, &app.properties, &app.dependencies, &app.accepted_roles, &app.pod);
     let others = (&app.container, &app.ports, &app.constraints, &app.checks, &app.options, &app.secret_notation, &app.notify);
     APP_BYTES + program + json_bytes(&(texts, others))
 }

@@ -66,12 +66,20 @@ pub enum Feature {
     Executors,
     /// After a recovery, the assignments of new agents start with a higher generation.
     FirstGeneration,
+    /// Status updates for frameworks have the container of their task, and all that an executor has sent.
+    WholeStatuses,
+    /// Executors in images.
+    ExecutorImages,
+    /// The directories that nodes share with roles, as volumes of tasks without an image.
+    SharedDirectories,
     /// Task groups of frameworks.
     TaskGroups,
     /// Tokens that are restricted to resource roles.
     ResourceRoles,
     /// Apps and jobs in images.
     Images,
+    /// Images from files of the Nix store.
+    ImageArchives,
     /// Custom resources.
     CustomResources,
     /// Task groups that an executor runs.
@@ -128,12 +136,22 @@ pub enum Feature {
     Rollouts,
     /// One-off tasks of apps.
     OneOffs,
+    /// The `init` and the `sidecars` of apps, and scratch directories.
+    Sidecars,
     /// The routes of apps.
     Routes,
     /// Apps with one instance on each node.
     EveryNode,
+    /// Apps that were defined as Marathon's pods.
+    Pods,
+    /// Groups that were written as groups.
+    Groups,
     /// Instances are moved to other nodes on request.
     Rebalancing,
+    /// Marathon's `check`, and its result.
+    StatusChecks,
+    /// Containers with a terminal.
+    Terminals,
     /// Certificates from an ACME authority.
     Certificates,
 }
@@ -155,10 +173,13 @@ impl Feature {
             TaskGroups | ResourceRoles => 9,
             Images | CustomResources | ExecutorGroups => 10,
             ContainerOptions | FrameworkImages => 11,
-            NodeUpgrades => 12,
+            ImageArchives => 12,
+            NodeUpgrades | StatusChecks | Terminals => 12,
+            WholeStatuses | ExecutorImages | SharedDirectories => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
             Resizes | Restarts | Rollouts | OneOffs => 12,
-            EveryNode | Rebalancing => 12,
+            Sidecars => 12,
+            EveryNode | Groups | Rebalancing | Pods => 12,
             Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,

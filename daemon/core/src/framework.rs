@@ -15,12 +15,13 @@ use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, Role, TaskId};
 use crate::image::TaskImage;
 use crate::reservation::{NamedResources, ReservationAction};
 use crate::resources::{Allocation, Scalars};
-use crate::task::{Program, Reason, TaskSpec, TaskState};
+use crate::task::{Program, Reason, Task, TaskSpec, TaskState};
 use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
 use crate::variables::Variables;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// A registered framework.
@@ -140,10 +141,39 @@ pub struct StatusUpdate {
     /// Data of the task's executor, in base64.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<String>,
+    /// See [`ExecutorUpdate::details`](crate::task::ExecutorUpdate::details).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub details: Option<String>,
+    /// Where the task ran at that time. The last update outlives the task.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub container: Option<TaskContainer>,
+}
+
+/// Where a task runs (Mesos `ContainerStatus`).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskContainer {
+    /// The invocation of its unit, or of that of its executor. `None`: it has not started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<Box<str>>,
+    /// Its own address on the cluster network, or else that of its node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub address: Option<IpAddr>,
+    /// Whether the address is its own.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub is_on_cluster_network: bool,
+}
+
+impl TaskContainer {
+    /// That of a task.
+    pub fn of(task: &Task) -> Self {
+        let own = task.spec.cluster_address();
+        let address = own.map(IpAddr::V4).or(task.address).or_else(|| task.host.parse().ok());
+        Self { id: task.invocation.clone(), address, is_on_cluster_network: own.is_some() }
+    }
 }
 
 /// Maximum size of what an executor and its framework exchange, in bytes: the descriptions of the executor and of a task, the
-/// data of a status update, and a message. All but messages are replicated.
+/// data and the details of a status update, and a message. All but messages are replicated.
 pub const EXECUTOR_DATA_BYTES_MAX: usize = 256 << 10;
 
 /// Maximum number of tasks in a group. One command launches all of them.

@@ -228,7 +228,7 @@ pub struct CheckResult {
     pub last_failure_cause: Option<String>,
 }
 
-/// The health of a task. It is part of the task's status, which is replicated when [`Health::has_same_verdicts`] returns `false`.
+/// The health of a task. It is part of the task's status, which is replicated when [`Health::has_same_results`] returns `false`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Health {
@@ -241,9 +241,36 @@ pub struct Health {
     /// The last response to the readiness check, if the check preserves it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub response: Option<Box<Response>>,
+    /// The last result of [Marathon's `check`](crate::task_options::TaskOptions::status_check). No decision depends on it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status_check: Option<CheckStatus>,
     /// The program's `STATUS=` text (sd_notify(3)). A change of it alone is rarely replicated: see [`crate::node`].
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub status_text: String,
+}
+
+/// The result of a probe, without a verdict. `None`: it had no response or exit status.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum CheckStatus {
+    /// The status code.
+    Http(Option<u16>),
+    /// Whether the connection was established.
+    Tcp(bool),
+    /// The exit status.
+    Command(Option<i32>),
+}
+
+impl CheckStatus {
+    pub(crate) fn of(probe: &Probe, result: &ProbeResult) -> Self {
+        match (probe, result) {
+            (Probe::Http { .. }, ProbeResult::Response(response)) => Self::Http(Some(response.status)),
+            (Probe::Http { .. }, _) => Self::Http(None),
+            (Probe::Tcp(_), result) => Self::Tcp(*result == ProbeResult::Connected),
+            (Probe::Command(_), ProbeResult::Exited(status)) => Self::Command(Some(*status)),
+            (Probe::Command(_), _) => Self::Command(None),
+        }
+    }
 }
 
 impl Checks {
@@ -264,7 +291,8 @@ impl Checks {
         self
     }
 
-    pub(crate) fn endpoints_mut(&mut self) -> impl Iterator<Item = &mut Endpoint> {
+    /// Where its checks over the network reach an instance.
+    pub fn endpoints_mut(&mut self) -> impl Iterator<Item = &mut Endpoint> {
         let health = self.health.iter_mut().filter_map(|check| match &mut check.probe {
             Probe::Http { request, .. } => Some(&mut request.endpoint),
             Probe::Tcp(endpoint) => Some(endpoint),
@@ -403,6 +431,11 @@ impl Health {
 
     /// Whether the masters do not need to know the difference. Changes of times, counts and texts alone are not
     /// replicated.
+    pub fn has_same_results(&self, other: &Self) -> bool {
+        self.has_same_verdicts(other) && self.status_check == other.status_check
+    }
+
+    /// Whether the health checks and the readiness check say the same.
     pub fn has_same_verdicts(&self, other: &Self) -> bool {
         // The first failure of a starting instance is also replicated, because it explains why the start takes long.
         let essence = |check: &CheckResult| (check.verdict, check.verdict == Verdict::Unknown && check.last_failure.is_some());

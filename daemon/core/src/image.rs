@@ -5,6 +5,7 @@ mod name;
 pub use name::{DOCKER_HUB, ImageName, is_registry};
 
 use crate::container::ContainerOptions;
+use crate::nix_path::StorePath;
 use serde::{Deserialize, Serialize};
 
 /// Where a task with an image sees its directory, as in Mesos.
@@ -13,11 +14,19 @@ pub const SANDBOX: &str = "/mnt/mesos/sandbox";
 /// An image, and when a node asks its registry for it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ImageSource {
-    /// Its reference, as in the definition: `nginx:1.27`, `registry.example:5000/shop/web@sha256:…`.
+    /// Its reference, as in the definition: `nginx:1.27`, `registry.example:5000/shop/web@sha256:…`, or the store path of an
+    /// [archive](Self::archive).
     pub reference: String,
     /// Whether the registry is asked before each start, and not only if the node lacks the image.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force_pull: bool,
+}
+
+impl ImageSource {
+    /// The file of the Nix store that contains the image, if it comes from no registry.
+    pub fn archive(&self) -> Option<StorePath> {
+        StorePath::parse(&self.reference)
+    }
 }
 
 /// The `container` of an app or a job.
@@ -69,6 +78,10 @@ pub fn check_reference(reference: &str) -> Result<(), String> {
     let form = "must be [REGISTRY/]NAME[:TAG][@DIGEST], such as nginx:1.27 or registry.example/shop/web:3";
     match reference.parse::<ImageName>() {
         Ok(_) => Ok(()),
+        Err(_) if StorePath::parse(reference).is_some() => Ok(()),
+        Err(_) if reference.starts_with('/') => {
+            Err(format!("{form}, or an archive that is a whole path of the Nix store: /nix/store/HASH-web.tar.gz"))
+        }
         Err(_) if reference.is_empty() => Err(form.to_owned()),
         Err(faults) => Err(format!("{form}: {faults}")),
     }

@@ -28,6 +28,7 @@ pub mod exec;
 pub mod failures_by_agent;
 pub mod file;
 pub mod framework;
+pub mod group;
 pub mod health;
 pub mod image;
 pub mod instance;
@@ -43,6 +44,7 @@ pub mod one_off;
 pub mod ownership;
 pub mod permissions;
 pub mod principal;
+mod program;
 pub mod quota;
 pub mod repair;
 pub mod reservation;
@@ -51,6 +53,7 @@ pub mod restarts;
 pub mod rollout;
 pub mod route;
 pub mod secret;
+pub mod sidecar;
 pub mod task;
 pub mod task_options;
 pub mod variables;
@@ -62,6 +65,7 @@ pub mod graph_layout;
 pub mod kernel_limits;
 pub mod sandbox;
 pub mod secret_variables;
+mod sidecar_spec;
 mod task_address;
 pub mod template;
 pub mod unit;
@@ -87,6 +91,7 @@ pub mod definition_change;
 pub mod draining;
 pub mod every_node;
 pub mod framework_spec;
+pub mod group_change;
 pub mod job_change;
 pub mod liveness;
 pub mod matcher;
@@ -109,6 +114,7 @@ pub mod volume_places;
 
 pub mod leader;
 
+mod nix_path;
 pub mod node;
 
 /// Whether serde may omit a field that has its default value.

@@ -89,7 +89,8 @@ impl Requirements {
             released_ports,
             constraints: template.constraints.iter().map(CompiledConstraint::new).collect(),
             accepted_roles: BTreeSet::new(),
-            systemd_min: sandbox::systemd_needed(template.properties),
+            systemd_min: (template.options.all_sidecars().map(|one| sandbox::systemd_needed(&one.properties)))
+                .fold(sandbox::systemd_needed(template.properties), Ord::max),
             privileges: template.privileges(),
             abilities: template.abilities(),
             store_paths,

@@ -15,12 +15,14 @@ impl App {
         own.map(|command| &command.program) == others.map(|command| &command.program) && self.runs_same_program(other)
     }
 
-    /// The definition of a one-off task: no ports, no checks, and no second writer of what the instances write. `has_volume`: whether
+    /// The definition of a one-off task: no ports, no checks, no sidecars, and no second writer of what the instances write. `has_volume`: whether
     /// the first instance has made its volume with this name.
     pub fn for_one_off(&self, kind: OneOffKind, program: &Program, has_volume: &dyn Fn(&str) -> bool) -> App {
         let mut app =
             App { program: program.clone(), every_node: false, ports: Vec::new(), checks: Checks::default(), ..self.clone() };
         app.options.one_off = Some(kind);
+        (app.options.init, app.options.sidecars) = Default::default();
+        (app.options.status_check, app.options.has_terminal) = (None, false);
         let names_value =
             |rule: &Constraint| rule.operator == Operator::Cluster && rule.value.as_ref().is_some_and(|it| !it.is_empty());
         app.constraints.retain(|rule| !rule.operator.counts_tasks() || names_value(rule));

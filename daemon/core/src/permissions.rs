@@ -4,6 +4,7 @@
 //! A [`Privilege`] gives a task the rights of an account of the node or access beyond its unit.
 //! [`crate::sandbox::privileges`] returns those that a task needs.
 
+use crate::ids::Role;
 use crate::ordered::Collect;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,6 +44,9 @@ pub struct Permissions {
     /// The apps, groups and jobs that may have a device, by its name. A device that is not listed is for all.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub devices: BTreeMap<String, BTreeSet<String>>,
+    /// Directories that all tasks of frameworks with a role may write. Only the agent has them: frameworks place their tasks themselves.
+    #[serde(skip)]
+    pub shared: BTreeMap<Role, BTreeSet<String>>,
 }
 
 /// Paths of a node, by the id of the app or group, or the name of the job, that may use them.
@@ -107,7 +111,14 @@ impl Permissions {
             writable_volumes: everything(),
             privileged: only(EVERYTHING),
             devices: BTreeMap::new(),
+            shared: BTreeMap::new(),
         }
+    }
+
+    /// The directories that are shared with a role, or with one that contains it.
+    pub fn shared_with(&self, role: &Role) -> BTreeSet<&str> {
+        let own = self.shared.iter().filter(|(granted, _)| role.is_within(granted));
+        own.flat_map(|(_, paths)| paths).map(String::as_str).collect_set()
     }
 
     /// Whether a task may have the privilege.
@@ -205,6 +216,7 @@ mod tests {
             writable_volumes: [("/shop".into(), ["/srv/shop".into()].into())].into(),
             privileged: ["/infra".into()].into(),
             devices: [("gpus".into(), ["/ml".into()].into())].into(),
+            shared: BTreeMap::new(),
         };
         let volume = |workload: &str, path: &str, is_writable| Privilege::Volume {
             path: path.into(),

@@ -75,7 +75,7 @@ pub struct Held {
     pub old: u32,
 }
 
-/// The outcome of a failed rollout. It stays until the app is changed again, except by its rollback.
+/// The outcome of a failed rollout. It stays until the app is changed again, except by its rollback and by later scalings and restarts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RolloutFailure {
     /// The version that has failed.

@@ -279,7 +279,7 @@ fn dependents<'a>(state: &'a ClusterState, deployment: &Deployment, app: &AppId)
     let mut found: BTreeSet<&str> = BTreeSet::new();
     let mut unvisited = vec![app.as_str()];
     while let Some(path) = unvisited.pop().filter(|_| !waiting.is_empty()) {
-        let direct = state.apps.values().filter(|record| record.app.depends_on(path));
+        let direct = state.apps.values().filter(|record| state.depends_on(&record.app, path));
         unvisited.extend(direct.map(|record| record.app.id.as_str()).filter(|id| found.insert(id)));
     }
     let stopped = waiting.into_iter().filter(|id| *id != app && found.contains(id.as_str()));

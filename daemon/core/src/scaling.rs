@@ -366,7 +366,8 @@ impl<'a> Instances<'a> {
                 // also raise `seq`, but only tasks that name one of these have a fetch time.
                 let has_slow_fetch = instance.task().seq > u64::from(instance.state() == TaskState::Starting);
                 let fetches = if has_slow_fetch { store_paths::fetch_time(&instance.task().spec) } else { Millis(0) };
-                let due = instance.staged_at() + LAUNCH_TIMEOUT + own + fetches;
+                let due =
+                    instance.staged_at() + LAUNCH_TIMEOUT + own + fetches + store_paths::steps_time(&instance.task().spec);
                 if due <= now {
                     grouped.overdue.push(instance);
                     *(if is_new { &mut grouped.new_killed } else { &mut grouped.old_killed }) += 1;

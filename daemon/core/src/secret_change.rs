@@ -59,7 +59,7 @@ pub fn plan(
     let apps: Vec<_> = apps.into_iter().filter(|app| app.options.secrets().any(|secret| secret.name == *name)).collect();
     let of_apps = apps.iter().map(|app| (app.id.as_str(), &app.options));
     let mut users = of_apps.chain(jobs.iter().map(|job| (job.name.as_str(), &*job.options))).filter(|_| value.is_binary);
-    if let Some((user, _)) = users.find(|(_, options)| options.secret_env.values().any(|secret| secret.name == *name)) {
+    if let Some((user, _)) = users.find(|(_, options)| options.secret_variables().any(|secret| secret.name == *name)) {
         return Err(Error::Binary(user.to_owned()));
     }
     let (version, key_before) = (state.next_secret_version(name), state.secret_key.clone());

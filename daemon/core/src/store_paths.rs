@@ -8,72 +8,24 @@
 use crate::app::App;
 use crate::app_spec;
 use crate::download::Source;
-use crate::health::{Checks, Probe};
+use crate::health::Probe;
 use crate::job::Job;
+use crate::nix_path::{HASH_BYTES, STORE};
+use crate::ordered::Collect;
+use crate::sandbox;
+use crate::sidecar::INIT_TIMEOUT_DEFAULT;
 use crate::task::{Program, TaskSpec};
 use crate::template::Template;
 use crate::time::Millis;
 use std::collections::BTreeSet;
-use std::fmt;
 
-/// Location of the store. Another location would mean another store with other paths.
-const STORE: &str = "/nix/store/";
-
-/// Length of the hash at the start of a path, and its alphabet, which lacks `e`, `o`, `t` and `u`.
-const HASH_BYTES: usize = 32;
-const HASH_ALPHABET: &[u8] = b"0123456789abcdfghijklmnpqrsvwxyz";
-
-/// Maximum length of the name after the hash.
-const NAME_BYTES_MAX: usize = 211;
+pub use crate::nix_path::{StorePath, in_text, is_whole_path};
 
 /// Maximum number of paths that a task may name. Their references do not count.
 pub const PATHS_MAX: usize = 256;
 
 /// How long a node may take to fetch the paths of a task with all references.
 pub const FETCH_TIMEOUT: Millis = Millis::from_secs(3600);
-
-/// A path directly below `/nix/store`. Its format is always valid, so it is safe on a command line.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct StorePath(String);
-
-impl StorePath {
-    /// The last component: `<hash>-<name>`.
-    pub fn name(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Display for StorePath {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{STORE}{}", self.0)
-    }
-}
-
-/// Returns the store paths in a text, including those that are followed by more components
-/// (`/nix/store/…-hello/bin/hello`).
-pub fn in_text(text: &str) -> impl Iterator<Item = StorePath> {
-    text.match_indices(STORE).filter_map(|(at, _)| {
-        let rest = &text[at + STORE.len()..];
-        let end = rest.bytes().position(|byte| !is_of_a_name(byte)).unwrap_or(rest.len());
-        let name = &rest[..end];
-        is_path(name).then(|| StorePath(name.to_owned()))
-    })
-}
-
-/// Whether a text is one store path, and nothing else.
-pub fn is_whole_path(text: &str) -> bool {
-    in_text(text).next().is_some_and(|path| path.to_string() == text)
-}
-
-fn is_of_a_name(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || b"+-._?=".contains(&byte)
-}
-
-fn is_path(name: &str) -> bool {
-    let Some((hash, name)) = name.as_bytes().split_at_checked(HASH_BYTES) else { return false };
-    let is_hash = hash.iter().all(|byte| HASH_ALPHABET.contains(byte));
-    is_hash && (2..=NAME_BYTES_MAX + 1).contains(&name.len()) && name[0] == b'-' && !name.ends_with(b".drv")
-}
 
 /// Returns the store paths that a task names.
 pub fn of_task(spec: &TaskSpec) -> BTreeSet<StorePath> {
@@ -91,15 +43,20 @@ pub fn of_run(job: &Job, arguments: &[String]) -> BTreeSet<StorePath> {
     of(job.template(), &mut job.env.values().chain(arguments).chain([&job.contact]).map(String::as_str))
 }
 
-/// The paths in a template and in `more` texts. A task with an image has none: its paths are those of the image.
+/// The paths in a template and in `more` texts. A program in an image only has the archive of that, if any: its other paths are
+/// in the image.
 fn of<'a>(template: Template<'a>, more: &mut dyn Iterator<Item = &'a str>) -> BTreeSet<StorePath> {
-    if template.image.is_some() {
-        return BTreeSet::new();
+    let mut paths = template.images().filter_map(|source| source.archive()).collect_set();
+    let has_image = template.image.is_some();
+    let on_node = || template.options.all_sidecars().filter(|one| !one.has_image(has_image));
+    if has_image && on_node().next().is_none() {
+        return paths;
     }
-    let own = of_program(template.program).chain(of_checks(template.checks)).chain(template.properties.values());
+    let own = of_program(template.program).chain(of_checks(template)).chain(template.properties.values());
+    let of_sidecars = on_node().flat_map(|one| of_program(&one.program).chain(one.env.values()).chain(one.properties.values()));
+    let own = own.filter(|_| !has_image).chain(of_sidecars);
     let sources = template.options.downloads.iter().filter_map(|download| download.source().ok());
     let copied = sources.filter_map(|source| if let Source::Node(path) = source { Some(path) } else { None });
-    let mut paths = BTreeSet::new();
     // Most texts are shorter than any path, and a search takes time to prepare.
     for text in own.map(String::as_str).chain(copied).chain(more).filter(|text| text.len() > STORE.len() + HASH_BYTES) {
         paths.extend(in_text(text));
@@ -107,10 +64,19 @@ fn of<'a>(template: Template<'a>, more: &mut dyn Iterator<Item = &'a str>) -> BT
     paths
 }
 
-/// Additional time that a task may take to start, to fetch its store paths or to pull its image, and for its downloads.
+/// Additional time that a task may take to start, to fetch its store paths, to pull its image, and for its downloads.
 pub fn fetch_time(spec: &TaskSpec) -> Millis {
-    let has_paths_or_image = spec.image.is_some() || !of_task(spec).is_empty();
-    Millis(FETCH_TIMEOUT.0 * (u64::from(has_paths_or_image) + u64::from(!spec.options.downloads.is_empty())))
+    let steps = [!of_task(spec).is_empty(), spec.image.is_some(), !spec.options.downloads.is_empty()];
+    Millis(FETCH_TIMEOUT.0 * steps.into_iter().map(u64::from).sum::<u64>())
+}
+
+/// Additional time that an instance may take for its `init` and its `sidecars`. Its node enforces each of these timeouts itself.
+pub fn steps_time(spec: &TaskSpec) -> Millis {
+    let init = spec.options.init.iter().map(|one| one.timeout.unwrap_or(INIT_TIMEOUT_DEFAULT));
+    let starts = spec.options.all_sidecars().filter_map(|one| sandbox::start_timeout(&one.properties));
+    // They fetch together: images or store paths, and then downloads.
+    let fetches = [FETCH_TIMEOUT; 2].into_iter().filter(|_| spec.options.has_steps());
+    Millis(init.chain(starts).chain(fetches).fold(0, |sum, time| u64::saturating_add(sum, time.0)))
 }
 
 /// Returns an error if a task names too many paths.
@@ -127,8 +93,8 @@ fn of_program(program: &Program) -> impl Iterator<Item = &String> {
     .iter()
 }
 
-fn of_checks(checks: &Checks) -> impl Iterator<Item = &String> {
-    checks.health.iter().filter_map(|check| match &check.probe {
+fn of_checks(template: Template<'_>) -> impl Iterator<Item = &String> {
+    template.checks.health.iter().chain(template.options.status_check.as_deref()).filter_map(|check| match &check.probe {
         Probe::Command(line) => Some(line),
         Probe::Http { .. } | Probe::Tcp(_) => None,
     })
@@ -139,6 +105,7 @@ pub(crate) mod tests {
     use super::*;
     use crate::health::HealthCheck;
     use crate::ids::AppId;
+    use crate::nix_path::NAME_BYTES_MAX;
 
     /// Returns a path whose hash consists of one character.
     pub(crate) fn path(hash: char, name: &str) -> String {
@@ -199,6 +166,17 @@ pub(crate) mod tests {
         let found = of_app(&app);
         assert_eq!(names(&found), ["command", "variable", "label", "property", "check"]);
         assert_eq!(of_task(&app_spec::largest_spec(&app)), found);
+    }
+
+    #[test]
+    fn only_a_whole_store_path_is_an_archive() {
+        let archive = path('a', "web.tar.gz");
+        assert_eq!(crate::image::check_reference(&archive), Ok(()));
+        for text in
+            ["/etc/shadow", "/nix/store/web.tar", &format!("{archive}/x"), &format!("{archive}/../../x"), &path('a', "web.drv")]
+        {
+            assert!(crate::image::check_reference(text).unwrap_err().contains("a whole path of the Nix store"), "{text}");
+        }
     }
 
     #[test]

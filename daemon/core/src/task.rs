@@ -23,6 +23,8 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
+pub use crate::program::Program;
+
 /// The state of a task (Mesos `TaskState`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
@@ -213,12 +215,15 @@ pub struct ExecutorUpdate {
     /// Whether the task is healthy, if the executor checks it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healthy: Option<bool>,
+    /// The fields that drover does not read, such as labels, in protobuf and base64.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub details: Option<String>,
 }
 
 impl ExecutorUpdate {
-    /// The length of the data.
+    /// The length of the data and the details.
     pub fn data_bytes(&self) -> usize {
-        self.data.as_ref().map_or(0, String::len)
+        self.data.iter().chain(&self.details).map(String::len).sum()
     }
 }
 
@@ -305,17 +310,6 @@ impl Workload {
             Workload::Framework { framework, .. } => framework.clone(),
         }
     }
-}
-
-/// The program of a task.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Program {
-    /// A command line for `/bin/sh -c`.
-    Shell(String),
-    /// A program and its arguments, started without a shell. Only empty with an [image](crate::image), or if an
-    /// [executor](ExecutorPart::Task) runs the task.
-    Argv(Vec<String>),
 }
 
 /// Everything that an agent needs to create the unit of a task. Created at launch; only a resize changes its resources and limits.
@@ -420,6 +414,11 @@ impl TaskSpec {
             image: None,
             options: Sparse::default(),
         }
+    }
+
+    /// Whether its agent runs any check for it.
+    pub fn is_probed(&self) -> bool {
+        !self.checks.is_empty() || self.options.status_check.is_some()
     }
 
     /// The app of which it is an instance. A [one-off task](crate::one_off) is none.
@@ -568,6 +567,11 @@ impl Task {
     /// Whether its node has reported that it fetches its store paths, pulls its image or waits for another task. The message says which.
     pub fn is_fetching(&self) -> bool {
         self.state == TaskState::Staging && !self.message.is_empty()
+    }
+
+    /// Whether its message names the entry of `init` or `sidecars` that it waits for.
+    pub fn waits_for_step(&self) -> bool {
+        self.state == TaskState::Starting && self.spec.options.has_steps() && !self.message.is_empty()
     }
 
     /// The version of its app that it is an instance of; `None` for other tasks.

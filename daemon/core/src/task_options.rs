@@ -2,13 +2,16 @@
 //! once. The compiler then asks for its cluster version and for what its agent must support.
 
 use crate::ability::Ability;
+use crate::container::HostVolume;
 use crate::download::Download;
 use crate::feature::Feature;
 use crate::file::{FileContent, TaskFile};
-use crate::ids::{ContentHash, GroupId};
+use crate::health::HealthCheck;
+use crate::ids::{ContentHash, GroupId, TaskId};
 use crate::network::ClusterNetwork;
 use crate::resource_limits::ResourceLimits;
 use crate::secret::SecretRef;
+use crate::sidecar::{Mount, Sidecar, StepOf};
 use crate::volume::VolumeRequest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -29,6 +32,9 @@ pub struct TaskOptions {
     /// The volumes that it mounts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<VolumeRequest>,
+    /// The shared directories of its node that a framework's task without an image names as volumes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub host_volumes: Vec<HostVolume>,
     /// Whether its `disk` is also the limit of what it writes outside its volumes.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub is_disk_enforced: bool,
@@ -44,6 +50,12 @@ pub struct TaskOptions {
     /// What is put into its directory before it starts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub downloads: Vec<Download>,
+    /// Marathon's `check`: a probe whose result is only [reported](crate::health::Health::status_check).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status_check: Option<Box<HealthCheck>>,
+    /// Whether the input and the output of its container are a terminal.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub has_terminal: bool,
     /// Set if it is on the cluster network. The network of its container, if it has one, is then the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<ClusterNetwork>,
@@ -53,6 +65,21 @@ pub struct TaskOptions {
     /// Set if it is a [one-off task](crate::one_off) of its app. The leader sets it at the launch; a definition never has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub one_off: Option<OneOffKind>,
+    /// What runs to success before its program, one after the other.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub init: Vec<Sidecar>,
+    /// What runs beside its program, in the order of their starts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sidecars: Vec<Sidecar>,
+    /// The scratch directories that it mounts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scratch: Vec<Mount>,
+    /// Set if it shares these with all tasks of its node that name the same task here. That need not exist any more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scratch_of: Option<TaskId>,
+    /// Set if a node has made it as a [step](crate::task::TaskSpec::steps) of an instance. Only ledgers have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step_of: Option<Box<StepOf>>,
 }
 
 /// Why a one-off task runs.
@@ -73,28 +100,66 @@ impl TaskOptions {
             limits,
             devices,
             volumes,
+            host_volumes,
             is_disk_enforced,
             secret_env: _,
             pull_secret: _,
             files,
             downloads,
+            status_check,
+            has_terminal,
             network,
             has_cluster_names,
             one_off,
+            init: _,
+            sidecars: _,
+            scratch,
+            scratch_of,
+            step_of,
         } = self;
         let fields = [
             (group.is_some(), Feature::JobGroups, Ability::JobGroups),
             (!crate::is_default(limits), Feature::ResourceLimits, Ability::ResourceLimits),
             (!devices.is_empty(), Feature::Devices, Ability::Devices),
             (!volumes.is_empty() || *is_disk_enforced, Feature::Volumes, Ability::Volumes),
+            (!host_volumes.is_empty(), Feature::SharedDirectories, Ability::SharedDirectories),
             (self.secrets().next().is_some(), Feature::Secrets, Ability::Secrets),
             (!files.is_empty(), Feature::Files, Ability::Files),
             (!downloads.is_empty(), Feature::Downloads, Ability::Downloads),
+            (status_check.is_some(), Feature::StatusChecks, Ability::StatusChecks),
+            (*has_terminal, Feature::Terminals, Ability::Terminals),
             (network.is_some() || *has_cluster_names, Feature::ClusterNetwork, Ability::ClusterNetwork),
             (*one_off == Some(OneOffKind::BeforeDeploy), Feature::OneOffs, Ability::OneOffs),
             (*one_off == Some(OneOffKind::Requested), Feature::OneOffs, Ability::Exec),
+            (self.has_steps() || step_of.is_some(), Feature::Sidecars, Ability::Sidecars),
+            (!self.has_steps() && (!scratch.is_empty() || scratch_of.is_some()), Feature::Sidecars, Ability::Sidecars),
         ];
         fields.into_iter().filter(|(is_set, ..)| *is_set).map(|(_, feature, ability)| (feature, ability))
+    }
+
+    /// Whether it has `init` or `sidecars`.
+    pub fn has_steps(&self) -> bool {
+        !self.init.is_empty() || !self.sidecars.is_empty()
+    }
+
+    /// Its `init`, and then its `sidecars`.
+    pub fn all_sidecars(&self) -> impl Iterator<Item = &Sidecar> {
+        self.init.iter().chain(&self.sidecars)
+    }
+
+    /// The volume that these mean by a name: its own, or else one of another app or job.
+    pub fn volume_named(&self, name: &str) -> Option<&VolumeRequest> {
+        self.volumes.iter().filter(|request| request.name == name).min_by_key(|request| !request.is_own())
+    }
+
+    /// The secrets that are variables of any of its programs.
+    pub fn secret_variables(&self) -> impl Iterator<Item = &SecretRef> {
+        self.secret_env.values().chain(self.all_sidecars().flat_map(|one| one.secret_env.values()))
+    }
+
+    /// The secrets with the credentials for all its images.
+    pub fn pull_secrets(&self) -> impl Iterator<Item = &SecretRef> {
+        self.pull_secret.iter().chain(self.all_sidecars().flat_map(|one| &one.pull_secret))
     }
 
     /// The stored contents that it names, with repetitions.
@@ -111,6 +176,6 @@ impl TaskOptions {
             FileContent::Secret(secret) => Some(secret),
             FileContent::Stored(_) => None,
         });
-        self.secret_env.values().chain(&self.pull_secret).chain(in_files)
+        self.secret_variables().chain(self.pull_secrets()).chain(in_files)
     }
 }

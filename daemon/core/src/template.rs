@@ -10,7 +10,7 @@ use crate::device;
 use crate::feature::{Feature, Newest};
 use crate::framework::TaskInfo;
 use crate::health::Checks;
-use crate::image::{Container, TaskImage};
+use crate::image::{Container, ImageSource, TaskImage};
 use crate::job::Job;
 use crate::permissions::Privilege;
 use crate::resources::Scalars;
@@ -66,6 +66,16 @@ pub enum Image<'a> {
     },
     /// It has its own program and user, and the template has none.
     Complete(&'a TaskImage),
+}
+
+impl<'a> Image<'a> {
+    /// Where it comes from.
+    pub fn source(self) -> &'a ImageSource {
+        match self {
+            Self::Around { container, .. } => &container.source,
+            Self::Complete(image) => &image.source,
+        }
+    }
 }
 
 static NO_PROPERTIES: BTreeMap<String, String> = BTreeMap::new();
@@ -153,6 +163,12 @@ impl TaskSpec {
 }
 
 impl<'a> Template<'a> {
+    /// The images of all its programs.
+    pub fn images(&self) -> impl Iterator<Item = &'a ImageSource> + use<'a> {
+        let of_sidecars = self.options.all_sidecars().filter_map(|one| Some(&one.container.as_ref()?.source));
+        self.image.map(|image| image.source()).into_iter().chain(of_sidecars)
+    }
+
     /// The options of its container, if it has an image.
     pub fn container_options(&self) -> Option<&'a ContainerOptions> {
         self.image.map(|image| match image {
@@ -178,6 +194,18 @@ impl<'a> Template<'a> {
             Some(options) => options.privileges(&scope),
             None => sandbox::privileges(&scope, self.user, self.properties),
         };
+        for one in self.options.all_sidecars() {
+            let more = match &one.container {
+                Some(container) => container.options.privileges(&scope),
+                None if one.has_image(self.image.is_some()) => continue,
+                None => {
+                    let of_app = self.user.filter(|_| self.image.is_none());
+                    sandbox::privileges(&scope, one.user.as_deref().or(of_app), &one.properties)
+                }
+            };
+            let new: Vec<Privilege> = more.into_iter().filter(|privilege| !needed.contains(privilege)).collect();
+            needed.extend(new);
+        }
         let devices = device::wanted(&self.options.devices, self.resources);
         needed.extend(devices.map(|(name, _)| Privilege::Device { name: name.to_owned(), workload: scope.to_string() }));
         needed
@@ -201,7 +229,8 @@ impl<'a> Template<'a> {
         let container = |has: fn(&ContainerOptions) -> bool| self.container_options().is_some_and(has);
         let parts = [
             (!self.checks.is_empty() || self.reports_status, Feature::HealthChecks, Ability::HealthChecks),
-            (self.image.is_some(), Feature::Images, Ability::Images),
+            (self.images().next().is_some(), Feature::Images, Ability::Images),
+            (self.images().any(|source| source.archive().is_some()), Feature::ImageArchives, Ability::ImageArchives),
             (container(|options| !options.is_default()), Feature::ContainerOptions, Ability::ContainerOptions),
             (container(|options| matches!(options.network, Network::Bridge(_))), Feature::ContainerOptions, Ability::Bridge),
             (container(|options| options.parameters.iter().any(|one| one.key == "init")), Feature::Init, Ability::Init),
@@ -217,10 +246,7 @@ impl<'a> Template<'a> {
             Image::Complete(image) => image.clone(),
             Image::Around { container: Container { source, options, .. }, is_shell } => TaskImage {
                 source: source.clone(),
-                arguments: match std::mem::replace(&mut program, Program::Argv(Vec::new())) {
-                    Program::Shell(line) => vec!["/bin/sh".to_owned(), "-c".to_owned(), line],
-                    Program::Argv(words) => words,
-                },
+                arguments: std::mem::replace(&mut program, Program::Argv(Vec::new())).into_arguments(),
                 replaces_entrypoint: is_shell,
                 user: user.take(),
                 options: options.clone(),

@@ -34,6 +34,8 @@ mod output;
 mod plan;
 mod predecessors;
 mod reconcile;
+mod scratch;
+mod shared;
 mod status;
 mod volumes;
 
@@ -62,7 +64,8 @@ pub use missing_program::{EXIT_NOT_FOUND, missing_program_hint};
 pub(crate) use name::fetch_unit_name;
 pub use name::{
     DOWNLOAD_UNITS, EXEC_UNITS, check_unit_name, container_name, devices_unit_name, download_unit_name, exec_unit_name,
-    is_fetch_unit, is_unit_of_a_task, pull_unit_name, sandbox_directory, slice_of, slices_for_one, unit_name, volume_directory,
+    held_network, is_fetch_unit, is_unit_of_a_task, pull_unit_name, sandbox_directory, slice_of, slices_for_one, unit_name,
+    volume_directory,
 };
 pub use network::{NAMES, NAMES_FILES, NETWORK_TARGET, RESOLV_CONF, mounted_resolv_conf, names_directory};
 pub use observed::{ActiveState, JournalResult, LEFTOVER_PROCESSES_GRACE, ListedUnit, ObservedUnit, UnitPatch};
@@ -73,6 +76,8 @@ pub use plan::{
 };
 pub use predecessors::user_of_volume;
 pub use reconcile::{ReconcileInput, UnitAction, reconcile};
+pub use scratch::planned_scratch;
+pub use shared::{check_host_volume, check_shared_directory};
 pub use status::{DerivedStatus, EXIT_CREDENTIALS, StartError, status_of, status_of_rejected_start};
 pub use volumes::{
     PlannedVolume, VIEWS, VolumeRecord, check_volume_path, disk_limit, is_volume_id, planned_volumes, real_sandbox,
@@ -83,6 +88,8 @@ pub use crate::sandbox::PropertyValue;
 
 /// Journal field with the task's id. It also marks a unit as drover's.
 pub const FIELD_TASK: &str = "DROVER_TASK";
+/// Journal field of a [step](crate::task::TaskSpec::steps) with the task of its instance.
+pub const FIELD_STEP_OF: &str = "DROVER_STEP_OF";
 /// Journal field with the app of a task.
 pub const FIELD_APP: &str = "DROVER_APP";
 /// Journal field with the job of a task.

@@ -38,15 +38,22 @@ impl TaskSpec {
 }
 
 impl Template<'_> {
-    /// What one task takes of its agent: its resources, its devices, and the sizes of its own volumes as disk.
+    /// What one task takes of its agent: its resources with those of its sidecars, its devices, and the sizes of its own volumes as disk.
     pub fn room(&self) -> Scalars {
-        if self.options.volumes.is_empty() && self.options.devices.is_empty() {
+        if self.options.volumes.is_empty() && self.options.devices.is_empty() && !self.options.has_steps() {
             return self.resources.clone();
         }
         let sizes = self.options.volumes.iter().filter(|request| request.is_own()).filter_map(|request| request.size);
         let devices =
             crate::device::as_resources(self.options.devices.iter().map(|(name, count)| (name.as_str(), (*count).into())));
-        self.resources.plus(&Scalars { disk_bytes: sizes.fold(0, u64::saturating_add), ..devices })
+        self.summed_resources().plus(&Scalars { disk_bytes: sizes.fold(0, u64::saturating_add), ..devices })
+    }
+
+    /// Its resources, with the CPUs and the memory that its `init` and its `sidecars` add.
+    pub fn summed_resources(&self) -> Scalars {
+        self.options.all_sidecars().fold(self.resources.clone(), |sum, one| {
+            sum.plus(&Scalars { cpus_milli: one.cpus_milli, mem_bytes: one.mem_bytes, ..Scalars::default() })
+        })
     }
 }
 

@@ -9,6 +9,7 @@ use crate::container::ContainerOptions;
 use crate::ordered::Collect;
 use crate::sandbox::{SERVICES, plain_path};
 use crate::task::TaskSpec;
+use crate::task_options::TaskOptions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -30,26 +31,33 @@ impl WrittenPaths {
     /// Those of each instance of an app.
     pub fn of_app(app: &App) -> Self {
         let options = app.container.as_ref().map(|container| &container.options);
-        Self::new(&app.properties, options, &|| app.labels.get(SHARED_LABEL).map(String::as_str))
+        Self::new(&app.properties, options, &app.options, &|| app.labels.get(SHARED_LABEL).map(String::as_str))
     }
 
     /// Those of a task.
     pub fn of_task(spec: &TaskSpec) -> Self {
-        Self::new(&spec.properties, spec.image.as_ref().map(|image| &image.options), &|| spec.env.get(SHARED_VARIABLE))
+        Self::new(&spec.properties, spec.image.as_ref().map(|image| &image.options), &spec.options, &|| {
+            spec.env.get(SHARED_VARIABLE)
+        })
     }
 
     fn new<'a>(
         properties: &BTreeMap<String, String>,
         options: Option<&ContainerOptions>,
+        task: &TaskOptions,
         shared: &dyn Fn() -> Option<&'a str>,
     ) -> Self {
-        if properties.is_empty() && options.is_none() {
+        if properties.is_empty() && options.is_none() && !task.has_steps() {
             return Self::default();
         }
-        let volumes = options.into_iter().flat_map(|options| &options.volumes).filter(|volume| volume.is_writable);
+        let of_sidecars = task.all_sidecars().filter_map(|one| Some(&one.container.as_ref()?.options));
+        let volumes =
+            options.into_iter().chain(of_sidecars).flat_map(|options| &options.volumes).filter(|volume| volume.is_writable);
         // A relative one is in the sandbox.
         let volumes = volumes.map(|volume| volume.host_path.as_str()).filter(|path| path.starts_with('/'));
-        let opened = properties.get("ReadWritePaths").into_iter().flat_map(|text| text.split_whitespace());
+        let properties = [properties].into_iter().chain(task.all_sidecars().map(|one| &one.properties));
+        let opened =
+            properties.filter_map(|properties| properties.get("ReadWritePaths")).flat_map(|text| text.split_whitespace());
         let mut paths: BTreeSet<String> = volumes.chain(opened).map(plain_path).collect_set();
         if !paths.is_empty() {
             let shared = shared().unwrap_or_default().split_whitespace().filter(|path| path.starts_with('/')).map(plain_path);

@@ -172,6 +172,8 @@ struct Edge {
     reload: Option<Reload>,
     /// Digest of the configuration that HAProxy last rejected.
     failed_digest: Option<String>,
+    /// The ports of other programs, as they were last logged.
+    logged_ports: BTreeSet<u16>,
     /// `None` if HAProxy uses the newest services, or has just been reloaded.
     behind: Option<Behind>,
 }
@@ -237,6 +239,7 @@ impl Edge {
             reload_at: Instant::now(),
             reload: None,
             failed_digest: None,
+            logged_ports: BTreeSet::new(),
             behind: None,
         }
     }
@@ -339,6 +342,11 @@ impl Edge {
         self.workers.retain(|known, _| *known == pid || processes.old.contains(known));
         let own_ports = self.worker(pid).await?.ports.clone();
         let configuration = self.configuration(&current.services, &own_ports)?;
+        // Only here are they known to be taken: an HAProxy that is starting listens before it accepts commands.
+        let taken = &self.conditions.taken_ports;
+        if std::mem::replace(&mut self.logged_ports, taken.clone()) != *taken && !taken.is_empty() {
+            warn!(ports = ?taken, "other programs use ports of apps, which are therefore not served");
+        }
         self.worker(pid).await?.refresh_servers().await?;
         let addresses: BTreeSet<SocketAddr> = draining(&current.services, &self.workers).into_values().flatten().collect_set();
         let worker = self.worker(pid).await?;
@@ -494,9 +502,6 @@ impl Edge {
         };
         if taken == self.conditions.taken_ports {
             return Ok(configuration);
-        }
-        if !taken.is_empty() {
-            warn!(ports = ?taken, "other programs use ports of apps, which are therefore not served");
         }
         self.conditions.taken_ports = taken;
         Ok(self.render(services))

@@ -7,6 +7,7 @@ mod container;
 mod contents;
 mod exec;
 mod files;
+mod held_network;
 mod names;
 mod oci;
 mod own_volumes;

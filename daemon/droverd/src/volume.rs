@@ -31,6 +31,10 @@ pub(crate) fn main(Options { order }: Options) -> ExitCode {
         Ok(VolumeOrder::Prepare { volumes, user, views, sandbox, disk_limit }) => {
             prepare(&volumes, &user, &views, &sandbox, disk_limit)
         }
+        Ok(VolumeOrder::Scratch { directories, disk_limit }) => {
+            let create = |directory: &PathBuf| create_scratch(directory, disk_limit);
+            directories.iter().try_for_each(create).context("its scratch directories cannot be made")
+        }
         Ok(VolumeOrder::Release(all)) => all.iter().map(|views| release(views)).fold(Ok(()), Result::and),
         Ok(VolumeOrder::Delete { directory, rm }) => delete(&directory, &rm),
         Err(error) => Err(error).context("the order is of another release of drover"),
@@ -142,6 +146,25 @@ fn create_sandbox(sandbox: &Path) -> io::Result<()> {
     let directories = [(private, 0o700), (sandbox.parent(), 0o755), (Some(sandbox), 0o750)];
     let mut directories = directories.into_iter().filter_map(|(path, mode)| Some((path?, mode)));
     directories.try_for_each(|(path, mode)| DirBuilder::new().recursive(true).mode(mode).create(path))
+}
+
+/// The directory above it has the link that systemd makes for the directory of a dynamic user, so that systemd removes it in the same way.
+fn create_scratch(directory: &Path, disk_limit: Option<u64>) -> io::Result<()> {
+    let holder = directory.parent().unwrap_or(directory);
+    if !holder.exists() {
+        create_sandbox(holder)?;
+        if disk_limit.is_some() {
+            quota::limit(&[holder], disk_limit)?;
+        }
+    }
+    if let Ok(relative) = holder.strip_prefix("/var/lib/private") {
+        let link = Path::new("/var/lib").join(relative);
+        DirBuilder::new().recursive(true).mode(0o755).create(link.parent().unwrap_or(&link))?;
+        // Another task of a group may have been faster.
+        symlink(Path::new("../private").join(relative), &link).or_else(|error| link.is_symlink().then_some(()).ok_or(error))?;
+    }
+    fs::create_dir_all(directory)?;
+    fs::set_permissions(directory, std::os::unix::fs::PermissionsExt::from_mode(0o777))
 }
 
 /// It only removes empty directories, so nothing of a volume that is still mounted.

@@ -4,6 +4,8 @@
 
 #[path = "access/exec.rs"]
 mod exec;
+#[path = "access/pods.rs"]
+mod pods;
 #[path = "access/secrets.rs"]
 mod secrets;
 mod support;
@@ -26,7 +28,7 @@ async fn token(master: &Master, name: &str, role: &str, path: Option<&str>) -> S
     format!("Authorization: Bearer {}", made.json()["token"].as_str().unwrap())
 }
 
-/// Every route, as `METHOD /path` (`*` is one segment, `**` one or more), with who may ask for it:
+/// Every route, as `METHOD|METHOD /path` (`*` is one segment, `**` one or more), with who may ask for it:
 /// `v`iewer, `d`eployer of /shop, `r`oot's deployer, `a`dmin.
 const MATRIX: &[(&str, &str)] = &[
     ("GET /metrics", "vdra"),
@@ -56,9 +58,15 @@ const MATRIX: &[(&str, &str)] = &[
     ("PUT /v2/groups/**", " dra"),
     ("PATCH /v2/groups/**", " dra"),
     ("DELETE /v2/groups/**", " dra"),
+    ("GET /v2/pods", "vdra"),
+    ("POST /v2/pods", " dra"),
+    ("GET /v2/pods/**", "vdra"),
+    ("PUT /v2/pods/**", " dra"),
+    ("DELETE /v2/pods/**", " dra"),
     ("GET /v2/info", "vdra"),
     ("GET /v2/plugins", "vdra"),
     ("GET /v2/leader", "vdra"),
+    ("DELETE /v2/leader", "   a"),
     ("GET /v2/events", "vdra"),
     ("POST /scheduler/iso8601", " dra"),
     ("PUT /scheduler/iso8601", " dra"),
@@ -86,20 +94,34 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /master/api/v1", "vdra"),
     ("POST /api/v1/**", "vdra"),
     ("POST /master/api/v1/**", "vdra"),
-    ("GET /state", "vdra"),
-    ("GET /master/state", "vdra"),
-    ("GET /state.json", "vdra"),
-    ("GET /master/state.json", "vdra"),
-    ("GET /state-summary", "vdra"),
-    ("GET /master/state-summary", "vdra"),
-    ("GET /frameworks", "vdra"),
-    ("GET /master/frameworks", "vdra"),
-    ("GET /slaves", "vdra"),
-    ("GET /master/slaves", "vdra"),
-    ("GET /tasks", "vdra"),
-    ("GET /master/tasks", "vdra"),
-    ("GET /roles", "vdra"),
-    ("GET /master/roles", "vdra"),
+    ("GET|POST /state", "vdra"),
+    ("GET|POST /state/**", "vdra"),
+    ("GET|POST /master/state", "vdra"),
+    ("GET|POST /master/state/**", "vdra"),
+    ("GET|POST /state.json", "vdra"),
+    ("GET|POST /state.json/**", "vdra"),
+    ("GET|POST /master/state.json", "vdra"),
+    ("GET|POST /master/state.json/**", "vdra"),
+    ("GET|POST /state-summary", "vdra"),
+    ("GET|POST /state-summary/**", "vdra"),
+    ("GET|POST /master/state-summary", "vdra"),
+    ("GET|POST /master/state-summary/**", "vdra"),
+    ("GET|POST /frameworks", "vdra"),
+    ("GET|POST /frameworks/**", "vdra"),
+    ("GET|POST /master/frameworks", "vdra"),
+    ("GET|POST /master/frameworks/**", "vdra"),
+    ("GET|POST /slaves", "vdra"),
+    ("GET|POST /slaves/**", "vdra"),
+    ("GET|POST /master/slaves", "vdra"),
+    ("GET|POST /master/slaves/**", "vdra"),
+    ("GET|POST /tasks", "vdra"),
+    ("GET|POST /tasks/**", "vdra"),
+    ("GET|POST /master/tasks", "vdra"),
+    ("GET|POST /master/tasks/**", "vdra"),
+    ("GET|POST /roles", "vdra"),
+    ("GET|POST /roles/**", "vdra"),
+    ("GET|POST /master/roles", "vdra"),
+    ("GET|POST /master/roles/**", "vdra"),
     ("GET /weights", "vdra"),
     ("GET /master/weights", "vdra"),
     ("PUT /weights", "   a"),
@@ -110,14 +132,21 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /master/quota", "   a"),
     ("DELETE /quota/**", "   a"),
     ("DELETE /master/quota/**", "   a"),
-    ("GET /flags", "vdra"),
-    ("GET /master/flags", "vdra"),
-    ("GET /health", "vdra"),
-    ("GET /master/health", "vdra"),
-    ("GET /redirect", "vdra"),
-    ("GET /master/redirect", "vdra"),
+    ("GET|POST /flags", "vdra"),
+    ("GET|POST /flags/**", "vdra"),
+    ("GET|POST /master/flags", "vdra"),
+    ("GET|POST /master/flags/**", "vdra"),
+    ("GET|POST /health", "vdra"),
+    ("GET|POST /health/**", "vdra"),
+    ("GET|POST /master/health", "vdra"),
+    ("GET|POST /master/health/**", "vdra"),
+    ("GET|POST /redirect", "vdra"),
+    ("GET|POST /redirect/**", "vdra"),
+    ("GET|POST /master/redirect", "vdra"),
+    ("GET|POST /master/redirect/**", "vdra"),
     ("GET /master/version", "vdra"),
-    ("GET /metrics/snapshot", "vdra"),
+    ("GET|POST /metrics/snapshot", "vdra"),
+    ("GET|POST /metrics/snapshot/**", "vdra"),
     ("POST /teardown", "   a"),
     ("POST /master/teardown", "   a"),
     ("POST /reserve", "   a"),
@@ -137,14 +166,14 @@ const MATRIX: &[(&str, &str)] = &[
     ("POST /machine/*", "   a"),
     ("POST /master/machine/*", "   a"),
     ("POST /logging/toggle", "   a"),
-    ("GET /monitor/statistics", "vdra"),
-    ("GET /monitor/statistics.json", "vdra"),
-    ("GET /files/browse", " dra"),
-    ("GET /files/browse.json", " dra"),
-    ("GET /files/read", " dra"),
-    ("GET /files/read.json", " dra"),
-    ("GET /files/download", " dra"),
-    ("GET /files/download.json", " dra"),
+    ("GET|POST /monitor/statistics", "vdra"),
+    ("GET|POST /monitor/statistics.json", "vdra"),
+    ("GET|POST /files/browse", " dra"),
+    ("GET|POST /files/browse.json", " dra"),
+    ("GET|POST /files/read", " dra"),
+    ("GET|POST /files/read.json", " dra"),
+    ("GET|POST /files/download", " dra"),
+    ("GET|POST /files/download.json", " dra"),
     ("GET /drover/v1/status", "vdra"),
     ("GET /drover/v1/apps", "vdra"),
     ("GET /drover/v1/apps/**", "vdra"),
@@ -258,8 +287,10 @@ fn requests() -> BTreeSet<String> {
 fn entry_of(line: &str) -> &'static (&'static str, &'static str) {
     let line = line.replace(" /v1/scheduler", " /scheduler");
     let describes = |pattern: &str| {
-        let mut parts = line.split('/');
-        pattern.split('/').all(|wanted| parts.next().is_some_and(|part| wanted == part || wanted.starts_with('*')))
+        let ((methods, pattern), (method, path)) = (pattern.split_once(' ').unwrap(), line.split_once(' ').unwrap());
+        let mut parts = path.split('/');
+        methods.split('|').any(|wanted| wanted == method)
+            && pattern.split('/').all(|wanted| parts.next().is_some_and(|part| wanted == part || wanted.starts_with('*')))
             && (pattern.ends_with("**") || parts.next().is_none())
     };
     MATRIX.iter().find(|(pattern, _)| describes(pattern)).unwrap_or_else(|| panic!("MATRIX has no line for {line}"))

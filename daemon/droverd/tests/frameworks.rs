@@ -85,7 +85,6 @@ async fn read_head(stream: &mut BufReader<TcpStream>) -> Reply {
 struct Events {
     stream: BufReader<TcpStream>,
     stream_id: String,
-    unread: Vec<u8>,
 }
 
 impl Events {
@@ -97,25 +96,20 @@ impl Events {
         stream.write_all(&request(SCHEDULER_API, &[PROTOBUF[0], PROTOBUF[1], token], &call.0)).await.unwrap();
         let head = read_head(&mut stream).await;
         let stream_id = head.header("mesos-stream-id").ok_or(head.status)?.to_owned();
-        Ok(Self { stream, stream_id, unread: Vec::new() })
+        Ok(Self { stream, stream_id })
     }
 
-    /// The next record. `None`: the stream has ended.
+    /// The next record, which must be one chunk. `None`: the stream has ended.
     async fn next(&mut self) -> Option<Message> {
-        loop {
-            if let Some(end) = self.unread.iter().position(|byte| *byte == b'\n') {
-                let length: usize = str::from_utf8(&self.unread[..end]).unwrap().parse().unwrap();
-                if self.unread.len() > end + length {
-                    return Some(Message(self.unread.drain(..=end + length).skip(end + 1).collect()));
-                }
-            }
-            let mut line = String::new();
-            self.stream.read_line(&mut line).await.unwrap();
-            let length = usize::from_str_radix(line.trim(), 16).ok().filter(|length| *length > 0)?;
-            let mut chunk = vec![0; length + 2];
-            self.stream.read_exact(&mut chunk).await.unwrap();
-            self.unread.extend(&chunk[..length]);
-        }
+        let mut line = String::new();
+        self.stream.read_line(&mut line).await.unwrap();
+        let length = usize::from_str_radix(line.trim(), 16).ok().filter(|length| *length > 0)?;
+        let mut chunk = vec![0; length + 2];
+        self.stream.read_exact(&mut chunk).await.unwrap();
+        let end = chunk.iter().position(|byte| *byte == b'\n').unwrap();
+        let record = chunk[end + 1..length].to_vec();
+        assert_eq!(str::from_utf8(&chunk[..end]).unwrap(), record.len().to_string(), "a chunk is one record");
+        Some(Message(record))
     }
 
     /// Skips events until one has this type. Returns its content.
@@ -233,6 +227,24 @@ async fn a_framework_that_uses_protobuf_loses_nothing_from_its_subscription_to_i
     wait_for_running_tasks(&master, 0).await;
     let mut removed = Events::open(master.connect().await, &token, "eng", Some(&id)).await.unwrap();
     assert_eq!(removed.error().await, "Framework has been removed");
+}
+
+#[tokio::test]
+async fn a_framework_finds_its_master_and_its_tasks_as_in_mesos() {
+    let master = cluster("1h", "").await;
+    let mut scheduler = Scheduler::new(&master, "eng").await;
+    let status = &scheduler.launch(&master, 2).await["t1"];
+    assert_eq!((status.get(7).get(1).as_text(), status.all(13).len()), ("t1".to_owned(), 1), "its executor and its container");
+    let ask = async |line: &str| master.ask(line, &[&scheduler.token], b"").await.json();
+    let tasks = ask("POST /tasks/?task_id=t1").await;
+    assert_eq!((tasks["tasks"].as_array().unwrap().len(), &tasks["tasks"][0]["id"]), (1, &json!("t1")));
+    let agent = status.get(5).get(1).as_text();
+    assert_eq!(ask(&format!("GET /master/slaves/{agent}")).await["slaves"][0]["id"], agent);
+
+    let mut events = Events::open(master.connect().await, &scheduler.token, "eng", None).await.unwrap();
+    let info = events.wait_for(SUBSCRIBED).await.get(3);
+    assert_eq!(ask("POST /state").await["leader"], info.get(4).as_text());
+    assert_ne!(info.get(2).as_number(), 0, "it has an address");
 }
 
 #[tokio::test]

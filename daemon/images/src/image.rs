@@ -101,27 +101,7 @@ impl Image {
     /// Where `path` leads for a process whose root is the image. The result is below [`Image::root`], exists, and contains no
     /// symbolic link. `None` if there is no such file.
     pub fn locate(&self, path: &Path) -> Option<PathBuf> {
-        let reversed = |path: &Path| path.iter().rev().map(ToOwned::to_owned).collect::<Vec<_>>();
-        let (mut inside, mut pending, mut links) = (PathBuf::new(), reversed(path), 0);
-        while let Some(name) = pending.pop() {
-            match name.as_encoded_bytes() {
-                b"/" => inside.clear(),
-                b"." => {}
-                b".." => _ = inside.pop(),
-                _ => {
-                    let candidate = self.root.join(&inside).join(&name);
-                    if !candidate.symlink_metadata().ok()?.is_symlink() {
-                        inside.push(name);
-                    } else if links < MAX_LINKS {
-                        links += 1;
-                        pending.extend(reversed(&fs::read_link(candidate).ok()?));
-                    } else {
-                        return None;
-                    }
-                }
-            }
-        }
-        Some(self.root.join(inside))
+        locate(&self.root, path)
     }
 
     /// The text of a file, which is empty unless it is a regular file: opening a FIFO would block.
@@ -132,6 +112,31 @@ impl Image {
         }
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
+}
+
+/// [`Image::locate`] for any tree.
+pub(crate) fn locate(root: &Path, path: &Path) -> Option<PathBuf> {
+    let reversed = |path: &Path| path.iter().rev().map(ToOwned::to_owned).collect::<Vec<_>>();
+    let (mut inside, mut pending, mut links) = (PathBuf::new(), reversed(path), 0);
+    while let Some(name) = pending.pop() {
+        match name.as_encoded_bytes() {
+            b"/" => inside.clear(),
+            b"." => {}
+            b".." => _ = inside.pop(),
+            _ => {
+                let candidate = root.join(&inside).join(&name);
+                if !candidate.symlink_metadata().ok()?.is_symlink() {
+                    inside.push(name);
+                } else if links < MAX_LINKS {
+                    links += 1;
+                    pending.extend(reversed(&fs::read_link(candidate).ok()?));
+                } else {
+                    return None;
+                }
+            }
+        }
+    }
+    Some(root.join(inside))
 }
 
 /// The name, the id and the remaining fields of each well-formed line of `/etc/passwd` or `/etc/group`.

@@ -1,4 +1,5 @@
-//! OCI images on a node: [`pull`] fetches one from its registry and unpacks it, and the [`Store`] finds and removes them.
+//! OCI images on a node: [`pull`] fetches one from its registry, or reads it from the Nix store, and unpacks it,
+//! and the [`Store`] finds and removes them.
 //! docs/image-store.md describes the layout on disk and the limits. A [`DownloadOrder`] uses the same client and unpacker for the
 //! downloads of a task.
 //!
@@ -8,6 +9,7 @@
 //! A pull needs the network, write access to [`Settings::directory`], and `CAP_CHOWN`, `CAP_FOWNER`, `CAP_FSETID` and
 //! `CAP_DAC_OVERRIDE`. It sets the setgid bit of directories, which systemd's `RestrictSUIDSGID=` forbids.
 
+mod archive;
 mod client;
 mod connection;
 mod downloads;

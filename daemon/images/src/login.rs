@@ -12,6 +12,9 @@ use crate::Reference;
 /// What the secret lacks, as the end of a sentence that does not quote it.
 pub fn login_for(reference: &str, secret: &[u8]) -> Result<String, String> {
     let reference: Reference = reference.parse().map_err(|_| "is for an image with an invalid name")?;
+    if reference.archive().is_some() {
+        return Err("is for a registry, but the image is in the Nix store; remove `pullConfig`".to_owned());
+    }
     let registry = reference.registry();
     let text = std::str::from_utf8(secret).unwrap_or_default().trim_end_matches(['\r', '\n']);
     let login = match serde_json::from_slice::<Value>(text.as_bytes()) {

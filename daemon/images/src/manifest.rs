@@ -173,7 +173,7 @@ fn digest(text: &str) -> Result<Digest, Error> {
     text.parse().map_err(|error: Error| malformed("manifest", error))
 }
 
-fn parse<T: DeserializeOwned>(bytes: &[u8], what: &str) -> Result<T, Error> {
+pub(crate) fn parse<T: DeserializeOwned>(bytes: &[u8], what: &str) -> Result<T, Error> {
     serde_json::from_slice(bytes).map_err(|error| malformed(what, error))
 }
 

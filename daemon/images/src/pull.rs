@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
+use drover_core::store_paths::StorePath;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -17,7 +18,7 @@ use crate::error::{At, printable, within};
 use crate::layer::Unpacker;
 use crate::manifest::{self, Descriptor, Manifest};
 use crate::store::{Origin, Work, check_room};
-use crate::{Config, Digest, Error, Image, Reference, Settings, Store};
+use crate::{Config, Digest, Error, Image, Reference, Settings, Store, archive};
 
 pub(crate) const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
 /// How often a pull looks whether another pull of the same image has ended.
@@ -41,6 +42,12 @@ struct Resolved {
     has_platform: bool,
 }
 
+/// An image that the store has, or the right to add it.
+enum Claim {
+    Present(Box<Image>),
+    Missing(Work),
+}
+
 struct Pull<'a> {
     settings: &'a Settings,
     reference: &'a Reference,
@@ -50,7 +57,7 @@ struct Pull<'a> {
 }
 
 /// Asks the registry which image `reference` names, and downloads and unpacks it unless the store has it. A reference with a
-/// digest that was pulled before needs no registry.
+/// digest that was pulled before needs no registry. An archive is read from the node's Nix store, which must have it.
 ///
 /// `progress` is called when the download has advanced, about four times a second. If another pull is fetching the same image,
 /// this one waits for it. Dropping the future stops the pull; its files are then removed in the background.
@@ -83,6 +90,9 @@ pub async fn pull(settings: &Settings, reference: &Reference, mut progress: impl
 
 impl Pull<'_> {
     async fn try_sources(&self) -> Result<Image, Error> {
+        if let Some(path) = self.reference.archive() {
+            return self.read_archive(path).await;
+        }
         let registry = self.reference.registry();
         let mirrors = self.settings.registries.get(registry).map(|registry| registry.mirrors.as_slice()).unwrap_or_default();
         let mut earlier = String::new();
@@ -107,17 +117,9 @@ impl Pull<'_> {
         let (config, layers) = manifest::parts(manifest)?;
         let total_bytes = layers.iter().map(|layer| layer.size).fold(0, u64::saturating_add);
         loop {
-            // The store is asked second: while this pull has the directory, no other one can add the image.
-            let work = self.store.try_work(&digest)?;
-            let (store, reference, wanted) = (self.store.clone(), self.reference.clone(), digest.clone());
-            let origin = origin.clone();
-            if let Some(image) = joined(spawn_blocking(move || store.name(&reference, &wanted, origin)).await)? {
-                return Ok(image);
-            }
-            let Some(work) = work else {
-                on_time(self.settings, self.deadline)?;
-                sleep(LOCK_INTERVAL).await;
-                continue;
+            let work = match self.claim(&digest, &origin).await? {
+                Claim::Present(image) => return Ok(*image),
+                Claim::Missing(work) => work,
             };
             within(config.size, limits.max_manifest_bytes, "max_manifest_bytes", "the image's configuration is too large")?;
             within(layers.len() as u64, limits.max_layers, "max_layers", &format!("the image has {} layers", layers.len()))?;
@@ -130,6 +132,46 @@ impl Pull<'_> {
             self.progress.send_replace(Progress { downloaded_bytes: 0, total_bytes });
             self.fetch(&client, work, &digest, config, &layers).await?;
         }
+    }
+
+    async fn read_archive(&self, path: &StorePath) -> Result<Image, Error> {
+        let origin = Origin { digest: archive::digest(path), architecture: self.settings.architecture.clone() };
+        loop {
+            let work = match self.claim(&origin.digest, &origin).await? {
+                Claim::Present(image) => return Ok(*image),
+                Claim::Missing(work) => work,
+            };
+            let (_wanted, go_on) = self.while_wanted();
+            let (settings, store, path, progress) =
+                (self.settings.clone(), self.store.clone(), path.clone(), self.progress.clone());
+            let read = move |bytes: u64, total_bytes: u64| {
+                progress.send_modify(|now| *now = Progress { downloaded_bytes: now.downloaded_bytes + bytes, total_bytes });
+            };
+            joined(spawn_blocking(move || archive::add(&settings, &store, work, &path, &go_on, &read)).await)?;
+        }
+    }
+
+    /// Waits until no other pull is adding the image. If the store has it, the reference names it from now on.
+    async fn claim(&self, digest: &Digest, origin: &Origin) -> Result<Claim, Error> {
+        loop {
+            // The store is asked second: while this pull has the directory, no other one can add the image.
+            let work = self.store.try_work(digest)?;
+            let (store, reference, wanted, origin) =
+                (self.store.clone(), self.reference.clone(), digest.clone(), origin.clone());
+            match (joined(spawn_blocking(move || store.name(&reference, &wanted, origin)).await)?, work) {
+                (Some(image), _) => return Ok(Claim::Present(Box::new(image))),
+                (None, Some(work)) => return Ok(Claim::Missing(work)),
+                (None, None) => on_time(self.settings, self.deadline)?,
+            }
+            sleep(LOCK_INTERVAL).await;
+        }
+    }
+
+    /// For a thread: a function that fails after the deadline, or when the first value was dropped.
+    fn while_wanted(&self) -> (Arc<()>, impl Fn() -> Result<(), Error> + Send + use<>) {
+        let (wanted, settings, deadline) = (Arc::new(()), self.settings.clone(), self.deadline);
+        let still_wanted = Arc::downgrade(&wanted);
+        (wanted, move || if still_wanted.strong_count() == 0 { Err(stopped()) } else { on_time(&settings, deadline) })
     }
 
     /// The image in the store, if its tag has not moved since the last pull.
@@ -167,14 +209,10 @@ impl Pull<'_> {
         layers: &[Descriptor],
     ) -> Result<(), Error> {
         let (sender, receiver) = mpsc::channel::<File>();
-        // The thread stops when this is dropped.
-        let wanted = Arc::new(());
-        let still_wanted = Arc::downgrade(&wanted);
+        let (wanted, go_on) = self.while_wanted();
         let (settings, store, digest) = (self.settings.clone(), self.store.clone(), digest.clone());
-        let (deadline, count) = (self.deadline, layers.len());
+        let count = layers.len();
         let mut unpacking = spawn_blocking(move || {
-            let stopped = || Error::Store("the pull was stopped".to_owned());
-            let go_on = || if still_wanted.strong_count() == 0 { Err(stopped()) } else { on_time(&settings, deadline) };
             let mut unpacker = Unpacker::new(&settings, &work.path, &go_on)?;
             for _ in 0..count {
                 unpacker.add(receiver.recv().map_err(|_| stopped())?)?;
@@ -227,6 +265,10 @@ fn fault_of_source(result: &mut Result<Image, Error>) -> Option<&mut String> {
 
 fn on_time(settings: &Settings, deadline: Instant) -> Result<(), Error> {
     if Instant::now() < deadline { Ok(()) } else { Err(too_slow(settings)) }
+}
+
+fn stopped() -> Error {
+    Error::Store("the pull was stopped".to_owned())
 }
 
 fn too_slow(settings: &Settings) -> Error {

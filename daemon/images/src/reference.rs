@@ -5,16 +5,23 @@ use std::str::FromStr;
 
 use data_encoding::HEXLOWER;
 use drover_core::image::ImageName;
+use drover_core::store_paths::StorePath;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, printable};
 
-/// The [name](ImageName) of an image, with its digest parsed.
+/// The [name](ImageName) of an image, with its digest parsed, or the store path of its archive.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Reference {
-    name: ImageName,
+    source: Source,
     digest: Option<Digest>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+enum Source {
+    Registry(ImageName),
+    Archive(StorePath),
 }
 
 /// A SHA-256 sum, written as `sha256:` and 64 hexadecimal digits.
@@ -23,24 +30,32 @@ pub struct Reference {
 pub struct Digest(String);
 
 impl Reference {
-    /// The host, with the port if the reference has one.
+    /// The host, with the port if the reference has one. Empty for an archive.
     pub fn registry(&self) -> &str {
-        &self.name.registry
+        self.name().map_or("", |name| name.registry.as_str())
     }
 
-    /// The path in the registry, such as `library/nginx`.
+    /// The path in the registry, such as `library/nginx`. Empty for an archive.
     pub fn repository(&self) -> &str {
-        &self.name.repository
+        self.name().map_or("", |name| name.repository.as_str())
     }
 
-    /// The tag. Only a reference with a digest may have none.
+    /// The tag. Only an archive and a reference with a digest may have none.
     pub fn tag(&self) -> Option<&str> {
-        self.name.tag.as_deref()
+        self.name()?.tag.as_deref()
     }
 
     /// The digest of the manifest or of the index, if the reference has one.
     pub fn digest(&self) -> Option<&Digest> {
         self.digest.as_ref()
+    }
+
+    pub(crate) fn archive(&self) -> Option<&StorePath> {
+        if let Source::Archive(path) = &self.source { Some(path) } else { None }
+    }
+
+    fn name(&self) -> Option<&ImageName> {
+        if let Source::Registry(name) = &self.source { Some(name) } else { None }
     }
 }
 
@@ -48,15 +63,21 @@ impl FromStr for Reference {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self, Error> {
+        if let Some(path) = StorePath::parse(text) {
+            return Ok(Self { source: Source::Archive(path), digest: None });
+        }
         let invalid = |faults| Error::Reference(format!("`{}` is not the name of an image: {faults}", printable(text)));
         let name: ImageName = text.parse().map_err(invalid)?;
-        Ok(Self { digest: name.digest.as_deref().map(str::parse).transpose()?, name })
+        Ok(Self { digest: name.digest.as_deref().map(str::parse).transpose()?, source: Source::Registry(name) })
     }
 }
 
 impl fmt::Display for Reference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.name.fmt(f)
+        match &self.source {
+            Source::Registry(name) => name.fmt(f),
+            Source::Archive(path) => path.fmt(f),
+        }
     }
 }
 

@@ -43,6 +43,9 @@ pub struct Settings {
     /// apart, so that an image is only found with the credentials that have pulled it.
     #[serde(skip)]
     pub pull_secret: Option<String>,
+    /// Where store paths are read. Only tests change it.
+    #[serde(skip)]
+    pub nix_store: PathBuf,
 }
 
 /// How to reach a registry or a mirror.
@@ -171,6 +174,7 @@ impl Default for Settings {
             registries: BTreeMap::new(),
             limits: Limits::default(),
             pull_secret: None,
+            nix_store: "/nix/store".into(),
         }
     }
 }

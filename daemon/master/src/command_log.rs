@@ -105,6 +105,7 @@ impl CommandLog {
             Command::Atomic(_)
             | Command::ChangeRepair { .. }
             | Command::ChangeVolumes { .. }
+            | Command::ChangeGroups { .. }
             | Command::PutContents { .. }
             | Command::AdmitAgent { .. }
             | Command::SetRoleWeight { .. }
@@ -213,6 +214,10 @@ fn describe(command: &Command) -> String {
         Command::RemoveAgent { agent, .. } => format!("agent {agent} is removed"),
         Command::RevokeNode { master: Some(name), .. } => format!("master {name} is removed"),
         Command::RevokeNode { id, .. } => format!("the certificate of node {id} is revoked"),
+        Command::ChangeGroups { changes, .. } => {
+            let groups: Vec<&str> = changes.keys().map(|group| group.as_str()).take(10).collect();
+            format!("{} groups are changed ({})", changes.len(), groups.join(" "))
+        }
         Command::PutContents { contents, .. } => format!("store the contents of {} files", contents.len()),
         Command::AdvanceDeployment { id, from_step, .. } => format!("deployment {id}: step {} is complete", from_step + 1),
         Command::StartRun { run, .. } => format!("start run {} ({:?})", run.id, run.cause),

@@ -144,6 +144,7 @@ pub(crate) fn command(of: &Command) -> &'static str {
         Command::SetBounds { .. } => "set-bounds",
         Command::RaiseVersion { .. } => "raise-version",
         Command::ChangeApps { .. } => "change-apps",
+        Command::ChangeGroups { .. } => "change-groups",
         Command::PutContents { .. } => "put-contents",
         Command::AdvanceDeployment { .. } => "advance-deployment",
         Command::CancelDeployment { .. } => "cancel-deployment",

@@ -60,8 +60,13 @@ impl AsRef<[u8]> for Shared {
 }
 
 fn contents(state: &ClusterState, keys: &SecretKeys, agent: &AgentId, task: &TaskId) -> Result<Vec<Content>, Refusal> {
-    let task = state.tasks.get(task).filter(|task| task.agent == *agent && !task.state.is_terminal());
-    let task = task.ok_or((StatusCode::NOT_FOUND, String::new()))?;
+    let assigned = |id: &TaskId| state.tasks.get(id).filter(|task| task.agent == *agent && !task.state.is_terminal());
+    let of_step = || {
+        let instance = assigned(&TaskId::new(task.as_str().rsplit_once('.')?.0))?;
+        instance.spec.steps(&instance.id).into_iter().find(|(id, _)| id == task).map(|(_, step)| contents_of(&step.options))
+    };
+    let wanted = assigned(task).map(|task| contents_of(&task.spec.options)).or_else(of_step);
+    let wanted = wanted.ok_or((StatusCode::NOT_FOUND, String::new()))?;
     let one = |content: FileContent| match content {
         FileContent::Secret(secret) => keys.open(state, &secret).map(Content::new).map_err(|error| {
             let may_pass = matches!(error, OpenError::NoKey(..));
@@ -72,5 +77,5 @@ fn contents(state: &ClusterState, keys: &SecretKeys, agent: &AgentId, task: &Tas
             state.contents.get(&hash).cloned().ok_or_else(missing)
         }
     };
-    contents_of(&task.spec.options).into_iter().map(one).collect()
+    wanted.into_iter().map(one).collect()
 }

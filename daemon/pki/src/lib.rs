@@ -24,6 +24,7 @@ pub mod token;
 
 pub mod secrets;
 
+pub mod records;
 pub mod tls;
 
 pub mod client;

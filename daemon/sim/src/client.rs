@@ -1,11 +1,12 @@
 //! Simulated clients, and the apps and jobs that they define. A leader plans their requests with drover's own functions.
 
+mod groups;
 mod requests;
 mod volumes;
 
 use crate::Mutant;
 use crate::agent::agent_id;
-use crate::plan::{Checker, Program, QUOTA_ROLES, Request, RolloutAction};
+use crate::plan::{Checker, Program, QUOTA_ROLES, Request, RolloutAction, Step};
 use drover_core::agent::{Cordon, Drain};
 use drover_core::app::{App, Constraint, Operator, PortDefinition, UnreachableStrategy, UpgradeStrategy};
 use drover_core::change::{self, Edit};
@@ -27,6 +28,7 @@ use drover_core::rollout::{RolloutPolicy, RolloutStep};
 use drover_core::rollout_steps;
 use drover_core::runs;
 use drover_core::schedule;
+use drover_core::sidecar::Sidecar;
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::task;
 use drover_core::task_options::TaskOptions;
@@ -117,6 +119,7 @@ fn plan(state: &ClusterState, request: &Request, now: Timestamp, id: u64, mutant
             // `apply` rejects a step that the rollout cannot make.
             vec![rollout_steps::command(record, step, now)]
         }
+        Request::Group(action) => groups::plan(state, *action, now, id).into_iter().collect(),
         Request::Rebalance => {
             let apps: Vec<&App> = state.apps.values().map(|record| &record.app).collect();
             rebalance::plan(state, &apps, now).commands(now)
@@ -205,6 +208,7 @@ fn define_app(request: &Request) -> App {
         on_network,
         every_node,
         release,
+        steps,
     } = request
     else {
         unreachable!("called only for apps")
@@ -214,6 +218,14 @@ fn define_app(request: &Request) -> App {
     let network = on_network.then(|| ClusterNetwork { mappings, ..ClusterNetwork::default() });
     let backoff = drover_core::app::Backoff { initial: Millis(1000), factor_milli: 2000, max: BACKOFF_MAX };
     let command = release.as_ref().and_then(|release| release.before_deploy).map(task_program);
+    let (mut init, mut sidecars) = (Vec::new(), Vec::new());
+    for (index, step) in steps.iter().enumerate() {
+        let (list, program) = match *step {
+            Step::Init(program) => (&mut init, program),
+            Step::Sidecar(program) => (&mut sidecars, program),
+        };
+        list.push(Sidecar { kill_grace: Some(Millis(500)), ..Sidecar::new(&format!("step{index}"), task_program(program)) });
+    }
     let number = release.as_ref().map(|release| ("RELEASE".to_owned(), release.number.to_string()));
     App {
         instances: *instances,
@@ -233,7 +245,7 @@ fn define_app(request: &Request) -> App {
         rollout: release.as_ref().map(|release| release.rollout).unwrap_or_default(),
         properties: writes.then(|| ("ReadWritePaths".to_owned(), format!("/srv/app{app}"))).into_iter().collect(),
         checks: Checks { health: checker.map(health_check).into_iter().collect(), readiness: None },
-        options: TaskOptions { network, ..volumes::options(mounts) },
+        options: TaskOptions { network, init, sidecars, ..volumes::options(mounts) },
         ..App::new(app_id(*app), task_program(*program))
     }
 }

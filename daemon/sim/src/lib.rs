@@ -26,8 +26,8 @@ mod systemd;
 mod world;
 
 pub use plan::{
-    Crash, Fault, FrameworkAction, FrameworkBehaviour, Mount, Ms, Place, Plan, Program, Release, Request, RolloutAction,
-    VolumeAction,
+    Crash, Fault, FrameworkAction, FrameworkBehaviour, GroupAction, Mount, Ms, Place, Plan, Program, Release, Request,
+    RolloutAction, Step, VolumeAction,
 };
 pub use shrink::shrink;
 pub use world::EPOCH;
@@ -179,6 +179,10 @@ pub struct Coverage {
     pub rollbacks: u64,
     pub before_deploys: u64,
     pub successful_before_deploys: u64,
+    /// Programs that started after their `init` and `sidecars`.
+    pub starts_after_steps: u64,
+    /// Programs that were stopped because a sidecar had exited.
+    pub stops_for_sidecars: u64,
     /// Entries after which the leader was killed.
     pub fatal_entries: u64,
     /// Instances that their node has started again.
@@ -214,6 +218,7 @@ impl Coverage {
         sum!(disk_failures stale_assignments starts executed left_processes stops journal_queries fetches lost_messages);
         sum!(recovered_node_losses kept_instances addresses probes notices unhealthy drained_tasks);
         sum!(resizes restarts canaries promotions paused_rollouts failed_rollouts rollbacks fatal_entries);
+        sum!(starts_after_steps stops_for_sidecars);
         sum!(before_deploys successful_before_deploys);
         sum!(launches_on_every_node moved_instances);
         sum!(returns_to_volumes moved_volumes deleted_volumes skipped_slots stopped_runs repaired_runs);
@@ -265,6 +270,7 @@ pub fn run(plan: &Plan, options: Options) -> Report {
     (coverage.canaries, coverage.promotions, coverage.paused_rollouts) = (counts.canaries, counts.promotions, counts.pauses);
     (coverage.failed_rollouts, coverage.rollbacks) = (counts.failures, counts.rollbacks);
     (coverage.before_deploys, coverage.successful_before_deploys) = world.reference.before_deploys.counts;
+    (coverage.starts_after_steps, coverage.stops_for_sidecars) = world.reference.steps.counts;
     coverage.group_kills = world.reference.group_kills;
     coverage.version_raises = u64::from(world.reference.state.version.0 > STATE_VERSION);
     coverage.removed_frameworks = world.reference.state.removed_frameworks.len() as u64;

@@ -7,6 +7,7 @@ mod policies;
 mod random;
 mod rollouts;
 mod spread;
+mod steps;
 mod volumes;
 
 pub(crate) use operators::QUOTA_ROLES;
@@ -164,6 +165,8 @@ pub enum Request {
         every_node: bool,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         release: Option<Box<Release>>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        steps: Vec<Step>,
     },
     /// Does something with the rollout of an app.
     Rollout { app: u8, action: RolloutAction },
@@ -173,6 +176,8 @@ pub enum Request {
     Restart { app: u8 },
     /// Rolls back the deployment of an app.
     Rollback { app: u8 },
+    /// Does something with the group of the simulation.
+    Group(GroupAction),
     /// Moves instances so that all apps are spread better.
     Rebalance,
     /// Deletes an app.
@@ -228,6 +233,15 @@ pub enum Request {
     Volume { nth: usize, action: VolumeAction },
 }
 
+/// A further program of each instance of an app.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Step {
+    /// An entry of `init`. It must exit, because the model of systemd has no timeouts.
+    Init(Program),
+    /// An entry of `sidecars`.
+    Sidecar(Program),
+}
+
 /// A version of an app, and how it is rolled out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Release {
@@ -237,6 +251,20 @@ pub struct Release {
     pub rollout: RolloutPolicy,
     /// The program of its `beforeDeploy`. It must exit, because the model of systemd has no timeouts.
     pub before_deploy: Option<Program>,
+}
+
+/// What a client does with the group `/shop`. Its subgroup `front` depends on its subgroup `data`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "the fields say themselves what they are; each variant is documented")]
+pub enum GroupAction {
+    /// Defines it, with these numbers of apps in its subgroups. Another `release` is another program.
+    Define { data: u8, front: u8, instances: u32, release: u8 },
+    /// Restores one of its versions.
+    Restore { nth: usize },
+    /// Reverts a deployment.
+    Revert,
+    /// Deletes it.
+    Remove,
 }
 
 /// What a client does with a rollout.

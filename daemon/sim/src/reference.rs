@@ -6,9 +6,11 @@ mod addresses;
 mod before_deploy;
 pub(crate) mod every_node;
 mod frameworks;
+mod groups;
 mod notices;
 mod policies;
 mod rollouts;
+mod steps;
 mod violation;
 mod volumes;
 mod writers;
@@ -44,6 +46,7 @@ use before_deploy::BeforeDeploys;
 use frameworks::tasks_of_a_removed_framework_are_killed;
 use notices::Notices;
 use rollouts::{Rollouts, groups, is_in_group};
+use steps::Steps;
 use volumes::Volumes;
 use writers::Writers;
 
@@ -89,8 +92,10 @@ pub(crate) struct Reference {
     pub(crate) frameworks: FrameworkRecords,
     pub(crate) addresses: Addresses,
     pub(crate) writers: Writers,
+    pub(crate) steps: Steps,
     pub(crate) notices: Notices,
     pub(crate) volumes: Volumes,
+    group_versions: groups::Versions,
     pub(crate) rollouts: Rollouts,
     pub(crate) before_deploys: BeforeDeploys,
     pub(crate) slots_fired: u64,
@@ -183,6 +188,7 @@ impl Reference {
         policies::backlogs_end_as_stated(command, &state_before, &self.state)?;
         self.notices.committed(command, &state_before);
         self.volumes.committed(command, &state_before, &self.state)?;
+        self.group_versions.committed(&state_before, &self.state)?;
         let rest = self.frameworks.rest_of_failed_groups(&self.state, &applied.events)?;
         self.group_kills += rest.len() as u64;
         self.killed.extend(rest);
@@ -201,6 +207,7 @@ impl Reference {
             if let Workload::Framework { framework, task, .. } = &launch.spec.workload {
                 self.frameworks.launched(framework, task)?;
             }
+            self.launched.extend(self.steps.launched(launch).into_iter().map(|step| (step, launch.agent.clone())));
             self.addresses.launched(launch, &self.state)?;
             resources_are_never_over_committed(&self.state, &launch.agent)?;
             match self
@@ -378,13 +385,28 @@ impl Reference {
 
     /// The main process of a task has exited with 0.
     pub(crate) fn process_succeeded(&mut self, task: &TaskId) {
+        self.steps.succeeded(task);
         self.before_deploys.succeeded(task);
         self.rollouts.end_prepared_trials(&self.before_deploys);
     }
 
     /// An agent stops a running unit. `is_allowed`: an operator has changed the unit, or its lease has expired.
-    pub(crate) fn unit_stopped(&self, agent: &AgentId, task: &TaskId, is_allowed: bool) -> Result<(), Violation> {
+    /// `up`: the units that run on its machine.
+    pub(crate) fn unit_stopped(
+        &mut self,
+        agent: &AgentId,
+        task: &TaskId,
+        is_allowed: bool,
+        up: &[&TaskId],
+    ) -> Result<(), Violation> {
+        if self.steps.instance_of(task) != task {
+            return if is_allowed { Ok(()) } else { self.steps.an_instance_stops_in_order(task, up) };
+        }
         if !self.killed.contains(task) && !is_allowed {
+            if self.steps.lasting(task).any(|unit| unit != task && !up.contains(&unit)) {
+                self.steps.counts.1 += 1;
+                return Ok(());
+            }
             return Err(("an agent stops only tasks that were killed", format!("{task} on {agent}")));
         }
         Ok(())

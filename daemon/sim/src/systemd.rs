@@ -29,7 +29,8 @@ pub(crate) struct Behaviour {
 impl Behaviour {
     /// Parses the command line, for example `exit 3 after 2000 leaving`, `stubborn`, `missing`, `refused` or `forever`.
     fn parse(line: &str) -> Self {
-        let words: Vec<&str> = line.split(' ').collect();
+        // The step that makes the volumes of an instance with sidecars runs the shell's empty command.
+        let words: Vec<&str> = if line == ":" { "exit 0 after 1" } else { line }.split(' ').collect();
         let number = |word: &str| {
             let at = words.iter().position(|other| *other == word)?;
             words.get(at + 1)?.parse::<i64>().ok()

@@ -23,6 +23,7 @@ fn put_app(cpus_milli: u64) -> Request {
         on_network: true,
         every_node: false,
         release: None,
+        steps: Vec::new(),
     }
 }
 

@@ -47,6 +47,7 @@ fn put_app(number: u8, program: Program, cpus_milli: u64, rollout: RolloutPolicy
         on_network: false,
         every_node: false,
         release: Some(Box::new(Release { number, rollout, before_deploy })),
+        steps: Vec::new(),
     };
     (0, request)
 }

@@ -90,6 +90,7 @@ fn seeds_hold(count: u64) {
         coverage.rollbacks,
         coverage.successful_before_deploys,
         coverage.before_deploys - coverage.successful_before_deploys,
+        coverage.starts_after_steps,
         coverage.fatal_entries,
         coverage.launches_on_every_node,
         coverage.moved_instances,

@@ -10,7 +10,8 @@
 use drover_core::ids::TaskId;
 use drover_core::sandbox::Manager;
 use drover_core::unit::{
-    FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_TASK, JournalResult, is_fetch_unit, is_unit_of_a_task, unit_name,
+    FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK, JournalResult, is_fetch_unit,
+    is_unit_of_a_task, unit_name,
 };
 use std::collections::HashMap;
 use std::io;
@@ -105,6 +106,8 @@ pub struct Entry {
     pub cursor: String,
     /// Task id.
     pub task: String,
+    /// The name of the entry of `init` or `sidecars` that wrote it.
+    pub sidecar: Option<String>,
     /// App id.
     pub app: Option<String>,
     /// Job name.
@@ -250,6 +253,10 @@ fn match_any(journal: &mut Journal, any_of: &[(String, String)]) -> io::Result<(
             journal.match_or()?;
         }
         journal.match_add(field, value.as_str())?;
+        if field == FIELD_TASK {
+            journal.match_or()?;
+            journal.match_add(FIELD_STEP_OF, value.as_str())?;
+        }
     }
     Ok(())
 }
@@ -326,6 +333,7 @@ struct Fields {
     entry: Entry,
     priority: Option<u8>,
     framework: Option<String>,
+    step_of: Option<String>,
     /// The task's unit that wrote the entry, confirmed by journald.
     unit: Option<String>,
     /// The entry names two tasks, apps, jobs or runs. One was added by its unit, the other was forged by the program.
@@ -353,6 +361,7 @@ impl Fields {
                 self.entry.task = value;
             }
             FIELD_FRAMEWORK => self.is_forged |= replace(&mut self.framework),
+            FIELD_STEP_OF => self.is_forged |= replace(&mut self.step_of),
             FIELD_APP => self.is_forged |= replace(&mut self.entry.app),
             FIELD_JOB => self.is_forged |= replace(&mut self.entry.job),
             FIELD_RUN => self.is_forged |= replace(&mut self.entry.run),
@@ -377,7 +386,7 @@ impl Fields {
     }
 
     fn into_entry(self) -> Option<Entry> {
-        let Self { entry, framework, unit, .. } = self;
+        let Self { mut entry, framework, step_of, unit, .. } = self;
         // Written by the task itself, by the unit that fetches its store paths, or by systemd about one of these units.
         let is_of_the_task = match unit {
             Some(unit) => unit == unit_name(&TaskId::new(&*entry.task)) || is_fetch_unit(&unit),
@@ -391,6 +400,11 @@ impl Fields {
             None => false,
         };
         let is_authentic = is_of_the_task && !self.is_forged && is_consistent && !entry.task.is_empty();
+        if let Some(instance) = step_of {
+            // Otherwise the field is forged.
+            let name = entry.task.strip_prefix(&instance)?.strip_prefix('.').filter(|name| !name.contains('.'))?;
+            (entry.sidecar, entry.task) = (Some(name.to_owned()), instance);
+        }
         is_authentic.then(|| Entry { priority: self.priority.unwrap_or(6), ..entry })
     }
 }

@@ -49,7 +49,7 @@ pub(super) fn read(task: &TaskId, is_late: bool, deadline: Instant) -> io::Resul
         has_timed_out = Instant::now() >= deadline;
         match item {
             // systemd also logs from the task's processes, before they execute the program.
-            Item::Entry(entry) if entry.is_output => output.add(&entry) && !has_timed_out,
+            Item::Entry(entry) if entry.is_output && entry.sidecar.is_none() => output.add(&entry) && !has_timed_out,
             Item::Entry(_) | Item::Start(_) | Item::Gap(_) | Item::Skipped | Item::Pause => !has_timed_out,
         }
     })?;

@@ -55,7 +55,8 @@ pub(super) fn plan(
         reachable: BTreeMap::new(),
     };
     let is_known = |task: &TaskId| previous.is_some_and(|plan| plan.tasks.contains_key(&container_name(task)));
-    let (known, new): (Vec<_>, Vec<_>) = tasks.iter().partition(|(task, _)| is_known(task));
+    let (known, new): (Vec<_>, Vec<_>) =
+        tasks.iter().filter(|(_, spec)| spec.step_kind().is_none()).partition(|(task, _)| is_known(task));
     let (mut addresses, mut host_ports) = (BTreeSet::new(), BTreeSet::new());
     for (task, spec) in known.into_iter().chain(new) {
         let audiences = audiences(&spec.network_scope());
@@ -73,7 +74,8 @@ pub(super) fn plan(
         {
             addresses.insert(address);
             host_ports.extend(keys());
-            plan.tasks.insert(container_name(task), Task { address, is_container: spec.image.is_some(), audiences, ports });
+            let is_container = spec.image.is_some() && !spec.options.has_steps();
+            plan.tasks.insert(container_name(task), Task { address, is_container, audiences, ports });
         }
     }
     for target in services.addresses.values() {

@@ -50,7 +50,7 @@ impl ResolvConfs {
             self.written.clear();
         }
         for (task, spec) in tasks {
-            if spec.uses_cluster_resolver() && !self.written.contains(task) {
+            if spec.uses_cluster_resolver() && spec.step_kind().is_none() && !self.written.contains(task) {
                 let of_node = &self.sources.0;
                 let text = resolver.map(|address| resolv_conf(address, &spec.network_scope().group(), &self.domain, of_node));
                 write(Path::new(&names_directory(task, &self.runtime)), text.as_ref().unwrap_or(of_node))?;

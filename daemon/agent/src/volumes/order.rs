@@ -20,6 +20,13 @@ pub enum VolumeOrder {
         /// The limit of that in bytes.
         disk_limit: Option<u64>,
     },
+    /// Makes the scratch directories of a task that are missing.
+    Scratch {
+        /// They are all in one directory.
+        directories: Vec<PathBuf>,
+        /// The limit of that in bytes.
+        disk_limit: Option<u64>,
+    },
     /// Unmounts and removes these directories of views.
     Release(Vec<PathBuf>),
     /// Deletes a volume.

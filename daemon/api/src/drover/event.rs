@@ -326,7 +326,7 @@ impl Event {
                 (view.app, view.task) = (Some(app.to_string()), Some(task.to_string()));
                 view.command = Some(drover_core::exec::shortened(&match program {
                     task::Program::Shell(line) => line.clone(),
-                    task::Program::Argv(words) => words.join(" "),
+                    task::Program::Argv(words) => shlex::try_join(words.iter().map(String::as_str)).unwrap_or_default(),
                 }));
             }
             EventKind::SecretChanged { name, version } => {

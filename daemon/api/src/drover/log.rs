@@ -75,6 +75,9 @@ pub struct LogEntry {
     pub node: String,
     /// Task id.
     pub task: String,
+    /// The name of the entry of `init` or `sidecars` that wrote it. Those of drover's own units begin with `_`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sidecar: Option<String>,
     /// App, if the task is an instance of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app: Option<String>,
@@ -109,6 +112,7 @@ impl From<crate::agent::LogLine> for LogEntry {
             at: Time::from_parts(line.at_ms, line.at_us),
             node: line.node,
             task: line.task,
+            sidecar: line.sidecar,
             app: line.app,
             job: line.job,
             run: line.run,

@@ -102,7 +102,15 @@ impl RolloutStatus {
                     format!("its beforeDeploy runs; `drover logs -f {}` shows its output", one.task),
                 ));
             }
-            Some(_) => return Some(status("before-deploy-queued", format!("its beforeDeploy has not started yet{deadline}"))),
+            Some(own) => {
+                let is_earlier =
+                    |one: &&drover_core::one_off::OneOff| one.kind == own.kind && one.task != own.task && one.has_task();
+                let why = match record.one_offs.iter().find(is_earlier).map(|one| &one.task) {
+                    Some(task) => format!("waits for that of an earlier version, which `drover tasks stop {task}` ends"),
+                    None => "has not started yet".to_owned(),
+                };
+                return Some(status("before-deploy-queued", format!("its beforeDeploy {why}{deadline}")));
+            }
             None => {}
         }
         match (rollout?.phase, due) {

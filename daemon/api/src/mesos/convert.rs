@@ -5,6 +5,7 @@ mod container;
 mod group;
 mod offer;
 mod operation;
+mod parent_volumes;
 mod resource;
 mod status;
 mod task;

@@ -4,7 +4,7 @@ use super::convert::core_state;
 use super::messages::executor::{
     Acknowledged, AgentInfo, Call, CallType, Event, EventType, Kill, Launch, LaunchGroup, MessageToExecutor, Subscribed, Update,
 };
-use super::messages::{ExecutorInfo, FrameworkInfo, Id, Source, TaskGroupInfo, TaskInfo, TaskState};
+use super::messages::{ExecutorInfo, FrameworkInfo, Id, Source, TaskGroupInfo, TaskInfo, TaskState, TaskStatus};
 use super::{Encoding, UUID_BYTES, decode, json, record};
 use data_encoding::BASE64;
 use drover_core::framework::EXECUTOR_DATA_BYTES_MAX;
@@ -110,8 +110,25 @@ fn read_update(update: &Update, executor: &Id) -> Result<ExecutorStatus, String>
         Ok(data) => data,
         Err(why) => return invalid("data", &why),
     };
+    let details = match details(status).as_deref().map(encode_data).transpose() {
+        Ok(details) => details,
+        Err(why) => return invalid("labels", &format!("{why}, together with check_status, limitation and container_status")),
+    };
     let message = cut(status.message(), MESSAGE_BYTES_MAX).to_owned();
-    Ok(ExecutorStatus { task, state, message, update: ExecutorUpdate { id, data, healthy: status.healthy } })
+    Ok(ExecutorStatus { task, state, message, update: ExecutorUpdate { id, data, healthy: status.healthy, details } })
+}
+
+/// The fields of a status that only its framework reads, in protobuf. `None`: it has none.
+fn details(status: &TaskStatus) -> Option<Vec<u8>> {
+    let details = TaskStatus {
+        reason: status.reason,
+        labels: status.labels.clone(),
+        check_status: status.check_status.clone(),
+        limitation: status.limitation.clone(),
+        container_status: status.container_status.clone(),
+        ..TaskStatus::default()
+    };
+    (details != TaskStatus::default()).then(|| details.encode_to_vec())
 }
 
 impl Event {
@@ -246,7 +263,12 @@ mod tests {
                 (update.task.as_str(), update.state, update.message.as_str()),
                 ("t1", core_state(TaskState::TaskRunning).unwrap(), "")
             );
-            let sent = ExecutorUpdate { id: "AAECAwQFBgcICQoLDA0ODw==".into(), data: Some("AQI=".into()), healthy: None };
+            let sent = ExecutorUpdate {
+                id: "AAECAwQFBgcICQoLDA0ODw==".into(),
+                data: Some("AQI=".into()),
+                healthy: None,
+                details: None,
+            };
             assert_eq!(update.update, sent);
 
             let task = json!({
@@ -278,6 +300,7 @@ mod tests {
             (with(json!({ "executor_id": { "value": "e2" } })), "'status.executor_id' must be that of the executor"),
             (with(json!({ "task_id": { "value": "" } })), "'status.task_id' must have 1 to"),
             (with(json!({ "data": "AAAA".repeat(100_000) })), "'status.data' must have at most 262144 bytes"),
+            (with(json!({ "labels": { "labels": [{ "key": "k".repeat(300_000) }] } })), "'status.labels' must have at most"),
             (call("MESSAGE", "message", &json!({ "data": "AAAA".repeat(100_000) })), "'message.data' must have at most"),
         ] {
             let found = read(Encoding::Json, &call).unwrap_err();

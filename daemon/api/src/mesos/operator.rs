@@ -19,6 +19,7 @@ pub mod v1;
 #[cfg(test)]
 mod tests;
 
+pub use agent::state_of_agent;
 pub use cluster::{Cluster, MESOS_VERSION, Master, ServerInfo, master_info};
 pub use quota::{QuotaConfig, QuotaRequest, QuotaStatus, Scalar, WeightInfo, quota_status, role_field_name, weight_infos};
 pub use statistics::statistics;

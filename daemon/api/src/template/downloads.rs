@@ -45,7 +45,7 @@ impl<'a> DownloadView<'a> {
 }
 
 /// `at` is the app or job. `None`: it has neither member.
-pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Vec<Download>> {
+pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Vec<Download>> {
     let [fetch, uris] = ["fetch", "uris"].map(|name| {
         let list = at.get(name)?;
         // Some clients send all members, and leave unused ones empty.
@@ -91,7 +91,12 @@ fn read_object(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Down
         return None;
     }
     // A misspelled checksum must not be ignored.
-    at.reject_unknown();
+    let is_checksum = |name: &String| {
+        name != "sha256" && ["sh", "256", "sum", "md5", "digest"].iter().any(|part| name.to_lowercase().contains(part))
+    };
+    if at.is_job() || at.value.as_object().is_some_and(|members| members.keys().any(is_checksum)) {
+        at.reject_unknown();
+    }
     let (uri, sha256) = (at.get("uri"), at.get("sha256"));
     let mut paths = ["destPath", "outputFile", "output_file"]
         .map(|name| at.get(name))

@@ -6,14 +6,10 @@ use crate::units::period;
 use crate::validation::ValidationErrors;
 use drover_core::one_off::{OneOffCommand, TIMEOUT_DEFAULT};
 use drover_core::task::Program;
-use drover_core::time::Millis;
 use serde::Serialize;
 
 /// Most bytes of a command, with one more for each argument. Queued ones are replicated, and no size of the state counts them.
 const COMMAND_BYTES_MAX: usize = 16 << 10;
-
-/// The shortest and the longest `timeout`.
-const TIMEOUTS: [Millis; 2] = [Millis::from_secs(1), Millis::from_secs(30 * 86_400)];
 
 /// What runs once for each new version, before its instances start.
 #[derive(Debug, Clone, Serialize)]
@@ -32,13 +28,7 @@ pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     if !at.is_object(errors) || at.value.as_object().is_some_and(serde_json::Map::is_empty) {
         return None;
     }
-    let timeout = at.get("timeout").and_then(|value| {
-        let timeout = value.period(errors)?;
-        if timeout < TIMEOUTS[0] || timeout > TIMEOUTS[1] {
-            value.error(errors, "must be from 1 second to 30 days");
-        }
-        Some(timeout)
-    });
+    let timeout = at.get("timeout").and_then(|value| value.timeout(errors));
     if at.get("cmd").is_none() && at.get("args").is_none_or(|args| args.is_blank()) {
         at.error(errors, "must have 'cmd' or 'args'");
         return None;

@@ -10,7 +10,7 @@ use drover_core::task::Program;
 const ARGUMENT_BYTES_MAX: usize = kernel_limits::STRING_BYTES_MAX - 1;
 
 /// Reads `cmd` or `args`. Having both is an error, except for the empty list that old clients send together with `cmd`.
-pub(super) fn of_app(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Program> {
+pub(crate) fn of_app(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Program> {
     let cmd = at.get("cmd");
     let args = at.get("args").filter(|args| !(args.is_blank() && cmd.is_some()));
     let shell = cmd.as_ref().and_then(|cmd| read_argument(cmd, errors, true)).map(Program::Shell);

@@ -82,7 +82,7 @@ impl<'a> DeviceView<'a> {
     }
 }
 
-fn read_limits(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<ResourceLimits> {
+pub(crate) fn read_limits(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<ResourceLimits> {
     if !at.is_object(errors) {
         return None;
     }

@@ -52,7 +52,7 @@ pub(crate) fn read_object(at: &JsonField<'_>, errors: &mut ValidationErrors) -> 
 }
 
 /// Reads the secret with the credentials for the registry, from the `container` of an app or a job.
-pub(super) fn read_pull_config(container: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<SecretRef> {
+pub(crate) fn read_pull_config(container: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<SecretRef> {
     let config = match container.is_job() {
         true => container.get_own("pullConfig"),
         false => container.get("docker").and_then(|docker| docker.get("pullConfig")),

@@ -8,6 +8,7 @@ use super::persistent::ResidencyView;
 use super::rollout::RolloutView;
 use super::routes::RouteView;
 use super::secrets::{self, SourceView};
+use super::sidecars::SidecarsView;
 use super::task::Task;
 use super::{Decimal, Time};
 use crate::drover::RolloutStatus;
@@ -171,6 +172,11 @@ struct Definition<'a> {
     health_checks: Vec<HealthCheckView<'a>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     readiness_checks: Vec<ReadinessCheckView<'a>>,
+    /// A probe whose result is only shown, as `checkResult` of each task.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    check: Option<serde_json::Value>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    tty: bool,
     #[cfg_attr(test, schemars(with = "String"))]
     kill_selection: KillSelection,
     labels: &'a BTreeMap<String, String>,
@@ -194,6 +200,8 @@ struct Definition<'a> {
     role: &'a Role,
     #[serde(flatten)]
     options: OptionsView<'a>,
+    #[serde(flatten)]
+    sidecars: SidecarsView<'a>,
     version: Time,
     version_info: VersionInfo,
 }
@@ -278,6 +286,8 @@ impl<'a> Definition<'a> {
             task_kill_grace_period_seconds: app.kill_grace.map(seconds),
             health_checks: app.checks.health.iter().map(HealthCheckView::of).collect(),
             readiness_checks: app.checks.readiness.as_deref().into_iter().map(ReadinessCheckView::of).collect(),
+            check: app.options.status_check.as_deref().map(super::status_check::view),
+            tty: app.options.has_terminal,
             kill_selection: app.kill_selection,
             labels: &app.labels,
             networks: NetworkView::of(mode),
@@ -301,6 +311,7 @@ impl<'a> Definition<'a> {
             role: &app.role,
             fetch: app.options.downloads.iter().map(DownloadView::of_app).collect(),
             options: OptionsView::of_app(app),
+            sidecars: SidecarsView::of(app),
             version: Time(app.version),
             version_info: VersionInfo {
                 last_scaling_at: Time(app.last_scaling_at),

@@ -72,17 +72,16 @@ fn health_check(at: &JsonField<'_>, errors: &mut ValidationErrors) -> HealthChec
     });
     let (_, kind, is_run_by_marathon) = protocol.unwrap_or(PROTOCOLS[0]);
     let is_http = matches!(kind, Kind::Http | Kind::Https);
-    let mut reject = |members: &[&'static str], why: &str| {
-        for value in members.iter().filter_map(|member| at.get(member)).filter(|value| !value.is_blank()) {
-            value.error(errors, why);
-        }
-    };
-    if !is_http {
-        reject(&["path", "ignoreHttp1xx"], "is only allowed for HTTP checks");
+    let given = |member: &'static str| at.get(member).filter(|value| !value.is_blank());
+    for value in ["path", "ignoreHttp1xx"].into_iter().filter(|_| !is_http).filter_map(given) {
+        value.tolerate(errors, "is only allowed for HTTP checks");
     }
-    match kind {
-        Kind::Command => reject(&["port", "portIndex"], "is not allowed: a command has no port"),
-        _ => reject(&["command"], "is only allowed with the protocol COMMAND"),
+    for value in ["port", "portIndex"].into_iter().filter(|_| kind == Kind::Command).filter_map(given) {
+        value.tolerate(errors, "is not allowed: a command has no port");
+    }
+    // The protocol was probably forgotten, and the instance would get another check than intended.
+    if let Some(command) = given("command").filter(|_| kind != Kind::Command) {
+        command.error(errors, "is only allowed with the protocol COMMAND");
     }
     let endpoint = Endpoint { port: read_port(at, errors), address: read_address(at, is_run_by_marathon, errors) };
     let probe = match kind {
@@ -161,12 +160,18 @@ fn readiness_check(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     })
 }
 
-fn read_seconds(at: &JsonField<'_>, key: &'static str, least: f64, default: u64, errors: &mut ValidationErrors) -> Millis {
+pub(super) fn read_seconds(
+    at: &JsonField<'_>,
+    key: &'static str,
+    least: f64,
+    default: u64,
+    errors: &mut ValidationErrors,
+) -> Millis {
     let given = at.get(key).and_then(|value| value.scaled(errors, 1000.0, least..=SECONDS_MAX));
     given.map_or(Millis::from_secs(default), Millis)
 }
 
-fn read_port(at: &JsonField<'_>, errors: &mut ValidationErrors) -> PortRef {
+pub(super) fn read_port(at: &JsonField<'_>, errors: &mut ValidationErrors) -> PortRef {
     let number = |value: JsonField<'_>, least: u32, errors: &mut ValidationErrors| {
         value.whole(errors, least..=u32::from(u16::MAX)).and_then(|number| u16::try_from(number).ok())
     };
@@ -202,7 +207,7 @@ fn read_address(at: &JsonField<'_>, is_run_by_marathon: bool, errors: &mut Valid
     }
 }
 
-fn read_path(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<String> {
+pub(super) fn read_path(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<String> {
     let path = at.get("path")?;
     let text = path.text(errors)?;
     // The path becomes part of the request line. The agent's HTTP client rejects these characters.
@@ -226,6 +231,11 @@ fn read_command(at: &JsonField<'_>, errors: &mut ValidationErrors) -> String {
         errors.push(&format!("{}/command/value", at.path), "must be the command line to run");
         return String::new();
     };
+    read_line(&value, errors)
+}
+
+/// Reads the command line of a check.
+pub(super) fn read_line(value: &JsonField<'_>, errors: &mut ValidationErrors) -> String {
     let text = value.text(errors).unwrap_or_default();
     if text.trim().is_empty() {
         value.error(errors, "must not be empty");
@@ -248,11 +258,14 @@ pub(super) fn resolve_ports(app: &mut App, path: &str, errors: &mut ValidationEr
         }
     };
     let mut missing = Vec::new();
-    for (number, health) in app.checks.health.iter().enumerate() {
-        let at = format!("{path}/healthChecks({number})/portIndex");
+    let health = app.checks.health.iter().enumerate().map(|(number, check)| (format!("{path}/healthChecks({number})"), check));
+    let kind = |check: &HealthCheck| if matches!(check.probe, Probe::Tcp(_)) { "tcp" } else { "http" };
+    let status = app.options.status_check.as_deref().map(|check| (format!("{path}/check/{}", kind(check)), check));
+    for (parent, health) in health.chain(status) {
+        let at = format!("{parent}/portIndex");
         let Some(endpoint) = health.endpoint() else { continue };
         if let Some((member, why)) = check_reachable(app, endpoint) {
-            missing.push((format!("{path}/healthChecks({number})/{member}"), why.to_owned()));
+            missing.push((format!("{parent}/{member}"), why.to_owned()));
         } else if let PortRef::Index(index) = endpoint.port {
             match ports.get(usize::from(index)) {
                 Some(port) => check(port, at),

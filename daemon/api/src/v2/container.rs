@@ -50,8 +50,8 @@ pub(super) fn read<'a>(at: &JsonField<'a>, image: Option<JsonField<'a>>, errors:
         }
         return None;
     }
-    if let Some(docker) = docker.as_ref().filter(|docker| docker.is_object(errors)) {
-        docker.reject_unknown();
+    if let Some(docker) = &docker {
+        docker.is_object(errors);
     }
     let member = |name| docker.as_ref().and_then(|docker| docker.get(name));
     let [force_pull, is_privileged] =
@@ -60,6 +60,34 @@ pub(super) fn read<'a>(at: &JsonField<'a>, image: Option<JsonField<'a>>, errors:
     let parameters = read_list(member("parameters"), read_parameter, errors);
     let options = ContainerOptions { network: Network::Host, volumes, is_privileged, parameters };
     Some(Container { source: ImageSource { reference, force_pull }, kind, options })
+}
+
+/// Mesos does not pass `user` on to Docker, so in Marathon's API it is dropped. An app that already has one in such a container keeps
+/// that meaning. `at` is the app, and `before` the one that it replaces.
+pub(super) fn drop_user(app: &mut App, before: Option<&App>, at: &JsonField<'_>, errors: &mut ValidationErrors) {
+    let has_user = |app: &App| {
+        app.user.is_some() && app.container.as_ref().is_some_and(|container| container.kind == ContainerKind::Docker)
+    };
+    if !at.is_own() && has_user(app) && !before.is_some_and(has_user) {
+        app.user = None;
+        let why =
+            "has no effect in a container of the type DOCKER, as in Mesos: the parameter `user` replaces the image's user";
+        at.tolerate_below("/user", errors, why.to_owned());
+    }
+}
+
+/// Reads the container of an entry of `init` or `sidecars`, whose volumes can only be paths of the node.
+pub(super) fn read_of_sidecar<'a>(
+    at: &JsonField<'a>,
+    image: Option<JsonField<'a>>,
+    errors: &mut ValidationErrors,
+) -> Option<Container> {
+    let items = at.get("volumes").and_then(|list| list.list(&mut ValidationErrors::default())).unwrap_or_default();
+    let others = items.iter().flat_map(|item| [item.get("secret"), item.get("persistent")]).flatten();
+    for other in others.filter(|other| !other.is_blank()) {
+        other.error(errors, "must be in the app: its init and its sidecars get its files, and can mount its volumes");
+    }
+    read(at, image, errors)
 }
 
 /// Items with errors are kept, so that the errors of the others have their positions.
@@ -131,20 +159,28 @@ impl<'a> ContainerView<'a> {
     pub(super) fn of(app: &'a App) -> Option<Self> {
         let persistent = PersistentView::of(app).into_iter().map(EntryView::Persistent);
         let others: Vec<EntryView<'a>> = persistent.chain(secrets::volumes(app).map(EntryView::Secret)).collect();
-        let Some(Container { source, kind, options }) = app.container.as_deref() else {
+        let Some(container) = app.container.as_deref() else {
             let port_mappings = MappingView::of(app);
             let is_needed = !others.is_empty() || port_mappings.is_some();
             return is_needed.then_some(Self { r#type: ContainerKind::Mesos, docker: None, volumes: others, port_mappings });
         };
+        let pull_config = app.options.pull_secret.as_ref().map(|secret| secrets::reference(app, secret));
+        let mut view = Self::of_image(container, pull_config);
+        view.volumes.extend(others);
+        Some(Self { port_mappings: MappingView::of(app), ..view })
+    }
+
+    /// With only the paths of the node as volumes, and without ports.
+    pub(super) fn of_image(Container { source, kind, options, .. }: &'a Container, pull_config: Option<RefView<'a>>) -> Self {
         let docker = Docker {
             force_pull_image: source.force_pull,
             image: &source.reference,
             network: (options.network == Network::None).then_some("NONE"),
             parameters: options.parameters.iter().map(ParameterView::of).collect(),
             privileged: options.is_privileged,
-            pull_config: app.options.pull_secret.as_ref().map(|secret| secrets::reference(app, secret)),
+            pull_config,
         };
-        let volumes = options.volumes.iter().map(VolumeView::of).map(EntryView::Host).chain(others).collect();
-        Some(Self { r#type: *kind, docker: Some(docker), volumes, port_mappings: MappingView::of(app) })
+        let volumes = options.volumes.iter().map(VolumeView::of).map(EntryView::Host).collect();
+        Self { r#type: *kind, docker: Some(docker), volumes, port_mappings: None }
     }
 }

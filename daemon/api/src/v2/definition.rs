@@ -4,7 +4,8 @@
 use super::error::{Error, ValidationErrors};
 use super::network::NetworkMembers;
 use super::secrets::{self, SecretMembers};
-use super::{checks, container, every_node, fields, persistent, rollout, routes};
+use super::sidecars::{self, SidecarMembers};
+use super::{checks, container, every_node, fields, persistent, rollout, routes, status_check};
 use crate::members::Search;
 use crate::notifier::read_notify;
 use crate::read::{Dialect, JsonField, Reading};
@@ -128,7 +129,7 @@ pub fn read_applied_for<'a>(
 }
 
 /// Reads documents with their paths, until there are too many errors.
-fn read_all<'a>(
+pub(super) fn read_all<'a>(
     documents: Vec<(String, &Value)>,
     url: Option<&AppId>,
     mode: Mode,
@@ -194,6 +195,9 @@ pub(crate) fn read<'a>(
         }
         return version.zip(id).map(|(version, id)| AppUpdate::Version(id, version));
     }
+    if let Some(pod) = kept.filter(|app| app.pod.is_some()) {
+        reject_change_of_pod(at, &pod.id, errors);
+    }
     if members.every_node.unwrap_or(kept.is_some_and(|app| app.every_node)) {
         every_node::check_instances(at, members.instances, existing, errors);
     }
@@ -202,18 +206,26 @@ pub(crate) fn read<'a>(
     let Some(id) = id else {
         let placeholder = placeholder();
         let current = (mode == Mode::Partial).then_some(&placeholder);
-        members.complete(placeholder.id.clone(), current, None, &at.path, errors);
+        members.complete(placeholder.id.clone(), current, None, at, errors);
         return None;
     };
     let app = match mode {
-        Mode::Full => members.complete(id, None, existing, &at.path, errors),
-        Mode::Partial => members.complete(id, existing, existing, &at.path, errors),
+        Mode::Full => members.complete(id, None, existing, at, errors),
+        Mode::Partial => members.complete(id, existing, existing, at, errors),
         Mode::Apply => {
             let instances = members.instances.or(existing.map(|app| app.instances));
-            AppMembers { instances, ..members }.complete(id, None, existing, &at.path, errors)
+            AppMembers { instances, ..members }.complete(id, None, existing, at, errors)
         }
     };
     app.map(|app| AppUpdate::Definition(Box::new(app)))
+}
+
+/// An app keeps the text of its pod, which a partial update would make untrue.
+fn reject_change_of_pod(at: &JsonField<'_>, id: &AppId, errors: &mut ValidationErrors) {
+    let is_allowed = |name: &str| ["id", "instances"].contains(&name) || READ_ONLY.contains(&name);
+    if at.value.as_object().into_iter().flatten().any(|(name, value)| !value.is_null() && !is_allowed(name)) {
+        at.error(errors, format!("must only have 'instances', because {id} is a pod: change it with PUT /v2/pods{id}"));
+    }
 }
 
 /// Reads the id of the document, which is optional if the URL contains it.
@@ -253,6 +265,7 @@ struct AppMembers {
     has_program: bool,
     secrets: SecretMembers,
     shared: SharedMembers,
+    sidecars: SidecarMembers,
     instances: Option<u32>,
     every_node: Option<bool>,
     labels: Option<BTreeMap<String, String>>,
@@ -267,6 +280,9 @@ struct AppMembers {
     settling: Option<Millis>,
     health: Option<Vec<HealthCheck>>,
     readiness: Option<Option<ReadinessCheck>>,
+    /// An empty object removes it.
+    status_check: Option<Option<Box<HealthCheck>>>,
+    has_terminal: Option<bool>,
     kill_selection: Option<KillSelection>,
     upgrade: Option<UpgradeStrategy>,
     rollout: Option<RolloutPolicy>,
@@ -320,6 +336,7 @@ impl AppMembers {
             // Before the members that name secrets.
             secrets: SecretMembers::read(at, id, kept, errors),
             shared: SharedMembers::read(at, container::read, errors),
+            sidecars: SidecarMembers::read(at, errors),
             instances: at
                 .get("instances")
                 .filter(|value| is_configurable(value, INSTANCES_MAX.into(), "instances", errors))
@@ -337,6 +354,8 @@ impl AppMembers {
             settling: seconds("settlingSeconds", errors),
             health: at.get("healthChecks").and_then(|value| checks::health_checks(&value, errors)),
             readiness: at.get("readinessChecks").and_then(|value| checks::readiness_checks(&value, errors)),
+            status_check: at.get("check").map(|value| status_check::read(&value, errors)),
+            has_terminal: at.get("tty").and_then(|value| value.boolean(errors)),
             kill_selection: at.get("killSelection").and_then(|value| fields::kill_selection(&value, errors)),
             before_deploy: at.get("beforeDeploy").map(|value| crate::template::one_off::read(&value, errors).map(Box::new)),
             rollout: at.get("rollout").and_then(|value| rollout::read(&value, errors)),
@@ -358,9 +377,10 @@ impl AppMembers {
         id: AppId,
         current: Option<&App>,
         before: Option<&App>,
-        path: &str,
+        at: &JsonField<'_>,
         errors: &mut ValidationErrors,
     ) -> Option<App> {
+        let path = at.path.as_str();
         let SharedMembers {
             program,
             arguments: _,
@@ -408,6 +428,7 @@ impl AppMembers {
         if user.is_some() {
             app.user = user;
         }
+        container::drop_user(&mut app, before, at, errors);
         if kill_grace.is_some() {
             app.kill_grace = kill_grace;
         }
@@ -438,25 +459,37 @@ impl AppMembers {
         set(&mut app.rollout, self.rollout);
         set(&mut app.before_deploy, self.before_deploy.clone());
         set(&mut app.unreachable, self.unreachable);
-        set(&mut app.accepted_roles, self.accepted_roles);
         set(&mut app.role, self.role);
+        if let Some(mut roles) = self.accepted_roles {
+            fields::drop_foreign_roles(&mut roles, &app.role, at, errors);
+            app.accepted_roles = roles;
+        }
         set(&mut app.dependencies, self.dependencies);
         set(&mut app.notify, self.notify.or_else(|| before.map(|before| before.notify.clone())));
         set(&mut app.properties, properties);
         set(&mut app.options, options);
         set(&mut app.options.is_disk_enforced, is_disk_enforced);
+        set(&mut app.options.status_check, self.status_check);
+        set(&mut app.options.has_terminal, self.has_terminal);
+        if app.options.has_terminal && app.container.is_none() {
+            errors.push(
+                &format!("{path}/tty"),
+                "needs an image: leave it out, and use `drover exec` for a shell beside the task",
+            );
+        }
         resources.set(&mut app.resources, &mut app.options);
         crate::template::resources::check(&app.options.limits, &app.resources, &app.properties, path, errors);
         crate::template::check_disk(&app.options, app.resources.disk_bytes, path, errors);
         persistent::set_volumes(&mut app, volumes, self.persistent);
         self.secrets.set_aliases(&mut app);
         self.secrets.set_files(&mut app, files);
+        self.sidecars.set(&mut app);
         set(&mut app.options.downloads, downloads);
         crate::template::downloads::check(&app.options, app.container.is_some(), path, errors);
         set(&mut app.options.secret_env, secret_env);
         set(&mut app.options.pull_secret, pull_secret);
         crate::template::files::check(&app.options, app.container.as_deref(), &app.properties, path, errors);
-        self.network.apply(&mut app, current, path, errors);
+        self.network.apply(&mut app, current, at, errors);
         persistent::remove_entries(&mut app);
         secrets::remove_entries(&mut app);
         every_node::check(&app, path, errors);
@@ -464,8 +497,9 @@ impl AppMembers {
         check_volumes(&app, self.has_residency, path, errors);
         checks::resolve_ports(&mut app, path, errors);
         routes::check(&app, path, errors);
+        sidecars::check(&app, path, errors);
         check_combinations(&app, path, errors);
-        check_labels(&app, before, path, errors);
+        check_labels(&app, before, at, errors);
         is_app.then_some(app)
     }
 }
@@ -489,9 +523,7 @@ fn check_volumes(app: &App, has_residency: bool, path: &str, errors: &mut Valida
 
 /// Validates members that depend on each other.
 fn check_combinations(app: &App, path: &str, errors: &mut ValidationErrors) {
-    let other_roles = app.accepted_roles.iter().filter(|role| **role != Role::any() && **role != app.role);
-    for role in other_roles {
-        let why = format!("must contain only '*' and the app's own role '{}'; '{role}' is neither", app.role);
+    for why in app.accepted_roles.iter().filter_map(|role| fields::foreign_role(role, &app.role)) {
         errors.push(&format!("{path}/acceptedResourceRoles"), why);
     }
     if app.labels.get("MARATHON_SINGLE_INSTANCE_APP").is_some_and(|value| value == "true") {
@@ -543,7 +575,7 @@ fn is_small(app: &App) -> bool {
 
 /// Validates the labels for edges. Labels that were accepted before this validation existed do not prevent other changes of the
 /// app. Labels that only marathon-lb supports are accepted, because it may run in addition to edges.
-fn check_labels(app: &App, before: Option<&App>, path: &str, errors: &mut ValidationErrors) {
+fn check_labels(app: &App, before: Option<&App>, at: &JsonField<'_>, errors: &mut ValidationErrors) {
     if app.labels.is_empty() {
         return;
     }
@@ -553,7 +585,10 @@ fn check_labels(app: &App, before: Option<&App>, path: &str, errors: &mut Valida
         return;
     }
     for error in found.iter().filter(|error| !labels::is_accepted(error)) {
-        errors.push(&format!("{path}{}", error.path), error.message());
+        match labels::is_idle(error) {
+            true => at.tolerate_below(&error.path, errors, error.message()),
+            false => errors.push(&format!("{}{}", at.path, error.path), error.message()),
+        }
     }
 }
 

@@ -18,7 +18,9 @@ pub struct Progress<'a> {
     version: Time,
     #[cfg_attr(test, schemars(with = "Vec<String>"))]
     affected_apps: BTreeSet<&'a AppId>,
-    affected_pods: [(); 0],
+    /// Those of `affectedApps` that are pods.
+    #[cfg_attr(test, schemars(with = "Vec<String>"))]
+    affected_pods: Vec<&'a AppId>,
     steps: Vec<Step<'a>>,
     current_actions: Vec<CurrentAction<'a>>,
     /// Number of the current step, from 1.
@@ -69,11 +71,15 @@ impl<'a> Progress<'a> {
     /// Converts a deployment in progress.
     pub fn of(state: &'a ClusterState, deployment: &'a Deployment) -> Self {
         let current = deployment.current_actions().iter();
+        let is_pod = |id: &&AppId| {
+            let original = || deployment.originals.get(*id)?.as_ref();
+            state.apps.get(*id).map(|record| &record.app).or_else(original).is_some_and(|app| app.pod.is_some())
+        };
         Self {
             id: &deployment.id,
             version: Time(deployment.version),
             affected_apps: deployment.apps(),
-            affected_pods: [],
+            affected_pods: deployment.apps().into_iter().filter(is_pod).collect(),
             steps: deployment.steps.iter().map(|step| Step::of(step)).collect(),
             current_actions: current
                 .map(|action| CurrentAction {

@@ -24,7 +24,7 @@ pub struct Embed {
     pub groups: bool,
     /// Apps of a group.
     pub apps: bool,
-    /// Pods of a group. drover has no pods, so the list is empty.
+    /// Pods of a group. In a list of apps: pods, as the apps that they are; an extension of drover, which `settling` includes.
     pub pods: bool,
 }
 
@@ -56,7 +56,7 @@ impl Embed {
                 "settling" => self.settling = true,
                 "group.groups" => self.groups = true,
                 "group.apps" => self.apps = true,
-                "group.pods" => self.pods = true,
+                "group.pods" | "pods" => self.pods = true,
                 _ => {}
             }
         }

@@ -165,7 +165,7 @@ fn health_events(task: &Task, before: &Health) -> Option<Vec<(&'static str, Valu
     Some(events)
 }
 
-fn condition(state: TaskState) -> &'static str {
+pub(super) fn condition(state: TaskState) -> &'static str {
     match state {
         TaskState::Staging => "Staging",
         TaskState::Starting => "Starting",

@@ -16,8 +16,8 @@ pub(super) fn check_instances(
 ) {
     let current = existing.filter(|app| app.every_node && !at.is_own()).map(|app| app.instances);
     if instances.is_some() && instances != current {
-        let why = "must be left out: with everyNode, the app has one instance on each node that fits its constraints. Change the \
-                   constraints, or set everyNode to false";
+        let why = "must be left out: with everyNode, the app has one instance on each node that fits its constraints. For fewer, \
+                   change the constraints. To stop it, delete it, or set everyNode to false and instances to 0";
         errors.push(&format!("{}/instances", at.path), why);
     }
 }

@@ -9,16 +9,14 @@ use drover_core::ordered::Collect;
 use drover_core::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Members that drover does not support yet. They are accepted if they are blank.
-pub(crate) const UNSUPPORTED: [&str; 3] = ["check", "executorResources", "tty"];
-
-const NOT_YET: &str = "is not supported by this version of drover yet";
+/// Members for custom executors, which apps do not have. They are accepted if they are blank.
+pub(crate) const UNSUPPORTED: [&str; 1] = ["executorResources"];
 
 /// Reports members that would otherwise be ignored.
 pub(super) fn reject_unsupported(at: &JsonField<'_>, errors: &mut ValidationErrors) {
     for member in UNSUPPORTED {
         if let Some(value) = at.get(member).filter(|value| !value.is_blank()) {
-            value.error(errors, NOT_YET);
+            value.tolerate(errors, "has no effect: an app has no executor");
         }
     }
     if let Some(executor) = at.get("executor")
@@ -39,7 +37,7 @@ pub(super) fn port(port: u16) -> PortDefinition {
     PortDefinition { port, protocol: "tcp".into(), name: None, labels: BTreeMap::new() }
 }
 
-/// Most ports of one app. The task gets four environment variables for each, and the kernel limits the environment.
+/// Most ports of one app. The task gets five environment variables for each, and the kernel limits the environment.
 const PORTS_MAX: usize = 1000;
 
 /// Reads `portDefinitions`, or the older `ports`.
@@ -176,6 +174,25 @@ pub(super) fn accepted_roles(at: &JsonField<'_>, errors: &mut ValidationErrors) 
         at.error(errors, "must not be empty: leave it out to accept any");
     }
     Some(items.iter().filter_map(|item| role(item, errors)).collect_set())
+}
+
+/// Removes the accepted roles whose resources an app with the role `own` is never offered. If none remains, it accepts unreserved
+/// resources, as in Marathon 1.9. `at` is the app.
+pub(super) fn drop_foreign_roles(roles: &mut BTreeSet<Role>, own: &Role, at: &JsonField<'_>, errors: &mut ValidationErrors) {
+    let is_empty = roles.is_empty();
+    roles.retain(|role| {
+        let why = foreign_role(role, own);
+        why.map(|why| at.tolerate_below("/acceptedResourceRoles", errors, why)).is_none()
+    });
+    if roles.is_empty() && !is_empty {
+        roles.insert(Role::any());
+    }
+}
+
+/// Why an app with the role `own` cannot accept `role`.
+pub(super) fn foreign_role(role: &Role, own: &Role) -> Option<String> {
+    (!role.is_any() && role != own)
+        .then(|| format!("must contain only '*' and the app's own role '{own}'; '{role}' is neither"))
 }
 
 /// Reads the name of a role, with the rules of Mesos.

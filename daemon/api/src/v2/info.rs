@@ -32,6 +32,7 @@ impl Info {
     /// `leader` is the `host:port` of the leader's HTTP API; `host` and `port` are those of this master. `versions` is the
     /// number of versions kept for each app.
     pub fn new(drover_version: &str, elected: bool, leader: Option<String>, host: &str, port: u16, versions: u32) -> Self {
+        let mesos_url = leader.as_ref().map(|leader| format!("http://{leader}/"));
         Self {
             name: "marathon",
             version: MARATHON_VERSION,
@@ -48,6 +49,7 @@ impl Info {
                 "hostname": host,
                 "local_port_min": SERVICE_PORTS.start(),
                 "local_port_max": SERVICE_PORTS.end(),
+                "mesos_leader_ui_url": mesos_url,
                 "mesos_role": "*",
             }),
             zookeeper_config: json!({ "zk_max_versions": versions }),

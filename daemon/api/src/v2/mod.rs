@@ -17,6 +17,8 @@ pub(crate) mod persistent;
 mod rollout;
 mod routes;
 mod secrets;
+mod sidecars;
+mod status_check;
 
 pub mod app;
 pub mod deployment;
@@ -24,7 +26,9 @@ pub mod embed;
 pub mod envelope;
 pub mod event;
 pub mod group;
+pub mod group_definition;
 pub mod info;
+pub mod pod;
 pub mod queue;
 pub mod selector;
 pub mod task;

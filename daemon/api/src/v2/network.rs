@@ -57,7 +57,10 @@ impl NetworkMembers {
         let [newer, older] = [&container, &docker].map(|parent| parent.as_ref().and_then(|parent| parent.get("portMappings")));
         let older = older.filter(|older| newer.is_none() || !older.is_blank());
         if let Some(older) = older.as_ref().filter(|_| newer.as_ref().is_some_and(|newer| !newer.is_blank())) {
-            older.error(errors, "must not be combined with 'container.portMappings'");
+            match newer.as_ref().is_some_and(|newer| newer.value == older.value) {
+                true => older.tolerate(errors, "only repeats 'container.portMappings': remove one of them"),
+                false => older.error(errors, "must not be combined with 'container.portMappings'"),
+            }
         }
         let mut mappings_path = if older.is_some() { "/container/docker/portMappings" } else { "/container/portMappings" };
         let mut mapped = older.or(newer).and_then(|list| read_mappings(&list, errors));
@@ -88,7 +91,8 @@ impl NetworkMembers {
 
     /// Sets the network and the ports of an app that has its new container, and validates the container. `current` is the app that a
     /// partial update changes.
-    pub(super) fn apply(mut self, app: &mut App, current: Option<&App>, path: &str, errors: &mut ValidationErrors) {
+    pub(super) fn apply(mut self, app: &mut App, current: Option<&App>, at: &JsonField<'_>, errors: &mut ValidationErrors) {
+        let path = at.path.as_str();
         let has_many_ports = self.definitions.as_ref().is_some_and(|ports| ports.len() > PORT_MAPPINGS_MAX);
         let has_ipv6 = endpoints(app).any(|endpoint| endpoint.address == AddressKind::LoopbackV6);
         // A default must not make a definition invalid.
@@ -96,18 +100,28 @@ impl NetworkMembers {
         let mode = self.mode.or(current.map(mode_of)).unwrap_or(default_mode);
         let mapped = match mode {
             NetworkMode::Cluster => self.ports_on_cluster_network(app, current),
-            _ => self.other_ports(mode, app, current, path, errors),
+            _ => self.other_ports(mode, app, current, at, errors),
         };
-        let Mapped { ports, mut mappings, unpublished } = mapped;
+        let Mapped { mut ports, mut mappings, unpublished } = mapped;
         if mode != NetworkMode::Host {
             // `hostPort` has this purpose.
             app.require_ports = false;
-            if !adds_nothing(&self.definitions.unwrap_or_default(), &ports) {
+            let definitions = self.definitions.unwrap_or_default();
+            if !adds_nothing(&definitions, &ports) {
+                // Marathon uses only their number: a program may count on `$PORT1`.
+                if mode == NetworkMode::Bridge && !at.is_own() {
+                    let more = map_to_same(vec![fields::port(0); definitions.len().saturating_sub(ports.len())], false);
+                    ports.extend(more.ports);
+                    mappings.extend(more.mappings);
+                }
                 let why = match mode {
                     NetworkMode::Cluster => "must not be combined with 'portMappings'",
                     _ => "must be left out: only the host network has them, and a bridge has 'container.portMappings'",
                 };
-                errors.push(&format!("{path}/portDefinitions"), why);
+                match definitions.len() <= ports.len() {
+                    true => at.tolerate_below("/portDefinitions", errors, why.to_owned()),
+                    false => errors.push(&format!("{path}/portDefinitions"), why),
+                }
             }
         }
         app.ports = ports;
@@ -169,7 +183,7 @@ impl NetworkMembers {
         mode: NetworkMode,
         app: &App,
         current: Option<&App>,
-        path: &str,
+        at: &JsonField<'_>,
         errors: &mut ValidationErrors,
     ) -> Mapped {
         // Port mappings are part of `container`, and are replaced with it.
@@ -178,7 +192,10 @@ impl NetworkMembers {
         let mapped = kept.or(self.mapped.take());
         if mode != NetworkMode::Bridge && mapped.as_ref().is_some_and(|mapped| !mapped.ports.is_empty()) {
             let why = "must be empty, unless the app is on the cluster network or on a bridge: set 'networks'";
-            errors.push(&format!("{path}{}", self.mappings_path), why);
+            match self.has_container {
+                true => at.tolerate_below(self.mappings_path, errors, why.to_owned()),
+                false => errors.push(&format!("{}{}", at.path, self.mappings_path), why),
+            }
         }
         match mode {
             NetworkMode::Bridge => mapped.unwrap_or_else(|| match self.has_container {
@@ -192,7 +209,11 @@ impl NetworkMembers {
 }
 
 fn endpoints(app: &App) -> impl Iterator<Item = Endpoint> {
-    app.checks.health.iter().filter_map(HealthCheck::endpoint)
+    probed(app).filter_map(HealthCheck::endpoint)
+}
+
+fn probed(app: &App) -> impl Iterator<Item = &HealthCheck> {
+    app.checks.health.iter().chain(app.options.status_check.as_deref())
 }
 
 /// Whether a command, a check or a label for edges refers to the port that an app gets in its node's network without declaring it.
@@ -209,7 +230,7 @@ fn uses_default_port(app: &App) -> bool {
     };
     let has_variable = |text: &String| text.split('$').skip(1).any(is_port_variable);
     words.iter().any(has_variable)
-        || app.checks.health.iter().any(|check| matches!(&check.probe, Probe::Command(line) if has_variable(line)))
+        || probed(app).any(|check| matches!(&check.probe, Probe::Command(line) if has_variable(line)))
         || endpoints(app).any(|endpoint| matches!(endpoint.port, PortRef::Index(_)))
         || app.checks.readiness.is_some()
         || app.labels.keys().any(|name| name.starts_with("HAPROXY_"))
@@ -311,7 +332,6 @@ fn read_mappings(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Ma
     let (mut mapped, mut protocols) = (Mapped::default(), BTreeMap::new());
     for (index, item) in at.list(errors)?.into_iter().enumerate() {
         let port = fields::port_definition(&item, "servicePort", errors).unwrap_or_else(|| fields::port(0));
-        item.reject_unknown();
         item.get("networkNames").and_then(|names| names.list_up_to(1, errors));
         let [host_port, container_port] =
             ["hostPort", "containerPort"].map(|name| item.get(name).map(|at| fields::port_number(&at, errors).unwrap_or(0)));

@@ -153,7 +153,7 @@ fn of(requests: &[VolumeRequest]) -> impl Iterator<Item = &VolumeRequest> {
 }
 
 /// Returns the size.
-fn read_options(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u64> {
+pub(super) fn read_options(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<u64> {
     if !at.is_object(errors) {
         return None;
     }

@@ -5,14 +5,10 @@ use crate::read::JsonField;
 use crate::units::period;
 use drover_core::app::App;
 use drover_core::rollout::RolloutPolicy;
-use drover_core::time::Millis;
 use serde::Serialize;
 
 /// Most canaries of an app.
 const CANARIES_MAX: u32 = 1000;
-
-/// The shortest and the longest `deadline` and `promote`.
-const TIMES: [Millis; 2] = [Millis::from_secs(1), Millis::from_secs(30 * 86_400)];
 
 /// Canaries, and when a rollout has failed.
 #[derive(Debug, Clone, Serialize)]
@@ -38,18 +34,10 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     if !at.is_object(errors) {
         return None;
     }
-    let time = |name: &'static str, errors: &mut ValidationErrors| {
-        let value = at.get(name)?;
-        let time = value.period(errors)?;
-        if time < TIMES[0] || time > TIMES[1] {
-            value.error(errors, "must be from 1 second to 30 days");
-        }
-        Some(time)
-    };
     let policy = RolloutPolicy {
-        deadline: time("deadline", errors),
+        deadline: at.get("deadline").and_then(|value| value.timeout(errors)),
         canary: at.get("canary").and_then(|value| value.whole(errors, 0..=CANARIES_MAX)).unwrap_or(0),
-        promote: time("promote", errors),
+        promote: at.get("promote").and_then(|value| value.timeout(errors)),
         rollback: at.get("rollback").and_then(|value| value.boolean(errors)).unwrap_or(false),
     };
     let lacks_canary = at.get("canary").is_none_or(|value| value.as_number() == Some(0.0));

@@ -68,7 +68,9 @@ impl SecretMembers {
         let volumes = options.files.iter_mut().filter(|file| notation.volumes.contains_key(&file.path));
         let volumes =
             volumes.filter_map(|file| if let FileContent::Secret(secret) = &mut file.content { Some(secret) } else { None });
-        for secret in options.secret_env.values_mut().chain(&mut options.pull_secret).chain(volumes) {
+        let of_sidecars = options.init.iter_mut().chain(&mut options.sidecars);
+        let of_sidecars = of_sidecars.flat_map(|one| one.secret_env.values_mut().chain(&mut one.pull_secret));
+        for secret in options.secret_env.values_mut().chain(&mut options.pull_secret).chain(volumes).chain(of_sidecars) {
             if let Some(source) = new.get(name_in(&notation.aliases, secret)) {
                 secret.name = source.clone();
             }
@@ -125,7 +127,8 @@ pub(super) fn reference<'a>(app: &'a App, secret: &'a SecretRef) -> RefView<'a> 
 
 /// The `secrets` of an app.
 pub(super) fn sources(app: &App) -> BTreeMap<&str, SourceView<'_>> {
-    let used = app.options.secret_env.values().chain(&app.options.pull_secret).chain(in_volumes(app).map(|(_, secret)| secret));
+    let used =
+        app.options.secret_variables().chain(app.options.pull_secrets()).chain(in_volumes(app).map(|(_, secret)| secret));
     let used = used.map(|secret| (reference(app, secret).secret, &secret.name));
     let aliases = app.secret_notation.aliases.iter().map(|(alias, name)| (alias.as_str(), name));
     aliases.chain(used).map(|(alias, name)| (alias, SourceView { source: name.as_str() })).collect_map()

@@ -37,6 +37,9 @@ pub struct Task<'a> {
     started_at: Option<Time>,
     version: Time,
     health_check_results: Vec<HealthCheckResult<'a>>,
+    /// The last result of the app's `check`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    check_result: Option<serde_json::Value>,
     local_volumes: Vec<LocalVolume<'a>>,
     /// Number of the instance, if it has volumes of its own. An extension of drover.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -95,6 +98,7 @@ impl<'a> Task<'a> {
             started_at: task.started_at.map(Time),
             version: Time(version),
             health_check_results: checks::results(task),
+            check_result: task.health.status_check.map(super::status_check::result),
             local_volumes: own.filter_map(local_volume).collect(),
             instance: task.spec.instance_number(),
             region: attribute("@region"),

@@ -17,7 +17,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 mod containers;
 mod every_node;
+mod leniency;
 mod networks;
+mod sidecars;
 mod volumes;
 
 const NOW: Timestamp = Timestamp(1_704_103_200_000);
@@ -48,11 +50,11 @@ fn validation_errors(error: &Error) -> Vec<String> {
 #[test]
 fn an_app_with_an_image_needs_no_command_and_can_be_sent_back() {
     let docker = json!({ "image": "nginx:1.27", "network": "HOST", "forcePullImage": true, "portMappings": [] });
-    let app = read(&json!({ "id": "/a", "user": "7:web", "container": { "docker": docker } }), Mode::Full, None).unwrap();
+    let app = read(&json!({ "id": "/a", "user": "7:web", "container": { "docker": docker } }), Mode::Apply, None).unwrap();
     let shown = out(&app);
     let docker = json!({ "image": "nginx:1.27", "forcePullImage": true, "parameters": [], "privileged": false });
     assert_eq!(shown["container"], json!({ "type": "DOCKER", "docker": docker, "volumes": [] }));
-    assert_eq!(read(&shown, Mode::Full, None).unwrap(), app);
+    assert_eq!(read(&shown, Mode::Full, Some(&app)).unwrap(), app);
     let scaled = read(&json!({ "id": "/a", "instances": 2 }), Mode::Partial, Some(&app)).unwrap();
     assert_eq!(scaled.container, app.container);
     let without = read(&json!({ "id": "/a", "user": "web", "container": {} }), Mode::Partial, Some(&app)).unwrap_err();
@@ -318,7 +320,6 @@ fn every_error_is_reported_with_its_path() {
         (json!({ "cpus": "1" }), "/cpus: must be a number"),
         (json!({ "mem": -1 }), "/mem: must be from 0 to 1073741824"),
         (json!({ "disk": 1e12 }), "/disk: must be from 0 to 1073741824"),
-        (json!({ "tty": true }), "/tty: is not supported by this version of drover yet"),
         (json!({ "env": { "A": 1 } }), "/env/A: must be a string"),
         (json!({ "env": { "A=B": "1" } }), "/env/A=B: a variable's name must contain neither '=' nor a null character"),
         (json!({ "env": { "A": { "source": "s" } } }), "/env/A: must have the name of a `secret`"),
@@ -363,7 +364,13 @@ fn every_error_is_reported_with_its_path() {
             json!({ "container": { "type": "DOCKER" } }),
             "/container/docker/image: must be [REGISTRY/]NAME[:TAG][@DIGEST], such as nginx:1.27 or registry.example/shop/web:3",
         ),
-        (json!({ "check": { "tcp": {} } }), "/check: is not supported by this version of drover yet"),
+        (json!({ "check": { "tcp": {}, "http": {} } }), "/check: must have exactly one of http, tcp and exec"),
+        (json!({ "check": { "tcp": { "portIndex": 1 } } }), "/check/tcp/portIndex: must be 0: the app has one port"),
+        (json!({ "check": { "http": { "scheme": "FTP" } } }), "/check/http/scheme: must be HTTP or HTTPS"),
+        (
+            json!({ "check": { "exec": { "command": { "argv": ["a"] } } } }),
+            "/check/exec/command/shell: must be the command line",
+        ),
         (
             json!({ "fetch": [{ "uri": "x" }] }),
             "/fetch(0)/uri: must start with http://, https://, file:/// or /: for other protocols use the task's own command",
@@ -374,7 +381,7 @@ fn every_error_is_reported_with_its_path() {
         ),
         (json!({ "secrets": { "s": "x" } }), "/secrets/s: must have the path of a secret in `source`"),
         (json!({ "residency": { "x": 1 } }), "/residency: must be left out, or the app needs a persistent volume"),
-        (json!({ "tty": true }), "/tty: is not supported by this version of drover yet"),
+        (json!({ "tty": true }), "/tty: needs an image"),
         (json!({ "executor": "/x" }), "/executor: must be '' or '//cmd': drover has no custom executors"),
         (json!({ "constraints": [["a"]] }), "/constraints(0): must consist of a field, an operator and at most one value"),
         (json!({ "constraints": ["a"] }), "/constraints(0): must be a list"),
@@ -412,10 +419,6 @@ fn every_error_is_reported_with_its_path() {
         ),
         (json!({ "dependencies": ["../../x"] }), "/dependencies(0): '../../x' leads above the root"),
         (json!({ "acceptedResourceRoles": [] }), "/acceptedResourceRoles: must not be empty: leave it out to accept any"),
-        (
-            json!({ "acceptedResourceRoles": ["db"] }),
-            "/acceptedResourceRoles: must contain only '*' and the app's own role '*'; 'db' is neither",
-        ),
         (json!({ "role": "a b" }), "/role: must be a valid role: not empty, without spaces, slashes or a leading '-'"),
         (json!({ "unit": { "Nonsense": "1" } }), "/unit/Nonsense: "),
         (json!({ "unit": { "LimitNOFILE": 5 } }), "/unit/LimitNOFILE: must be a string"),
@@ -443,10 +446,10 @@ fn all_errors_are_reported_together() {
     assert_eq!(paths, ["/constraints(0)", "/container/docker/image", "/cpus", "/id", "/instances"], "{errors:#?}");
 
     // This includes conflicts between members, even if the id is invalid.
-    let body = json!({ "id": "/A", "cmd": "x", "acceptedResourceRoles": ["db"], "unit": { "Nonsense": "1" } });
+    let body = json!({ "id": "/A", "cmd": "x", "residency": { "x": 1 }, "unit": { "Nonsense": "1" } });
     let errors = validation_errors(&read(&body, Mode::Full, None).unwrap_err());
     let paths: Vec<&str> = errors.iter().filter_map(|error| error.split_once(": ").map(|(path, _)| path)).collect();
-    assert_eq!(paths, ["/acceptedResourceRoles", "/id", "/unit/Nonsense"], "{errors:#?}");
+    assert_eq!(paths, ["/id", "/residency", "/unit/Nonsense"], "{errors:#?}");
 
     let list = json!([{ "id": "/a", "cmd": "x" }, { "cmd": "x", "mem": -1 }, { "id": "/a", "cmd": "y" }]);
     let error = read_apps(&list, Mode::Full, |_| None, &mut Search::default()).unwrap_err();
@@ -481,7 +484,8 @@ fn labels_for_edges_are_validated() {
         (json!({ "id": "/a", "instances": 3 }), true),
         (json!({ "id": "/a", "labels": { "HAPROXY_0_PORT": "x" } }), true),
         (json!({ "id": "/a", "labels": { "HAPROXY_0_PORT": "x", "team": "b" } }), false),
-        (json!({ "id": "/a", "ports": [] }), false),
+        // The label becomes idle.
+        (json!({ "id": "/a", "ports": [] }), true),
         (json!({ "id": "/a", "labels": {} }), true),
     ] {
         assert_eq!(read(&update, Mode::Partial, Some(&app)).is_ok(), is_accepted, "{update}");
@@ -683,7 +687,6 @@ fn all_errors_of_all_checks_are_reported() {
         [
             "/healthChecks(0)/protocol: must be one of HTTP, HTTPS, TCP, MESOS_HTTP, MESOS_HTTPS, MESOS_TCP, COMMAND; 'GRPC' is not",
             "/healthChecks(1)/intervalSeconds: must be from 1 to 86400",
-            "/healthChecks(1)/path: is only allowed for HTTP checks",
             "/healthChecks(1)/port: must not be combined with 'portIndex'",
             "/healthChecks(1)/timeoutSeconds: must be from 0.1 to 86400",
             "/healthChecks(2)/ipProtocol: must be IPv4, or the protocol MESOS_HTTP, MESOS_HTTPS or MESOS_TCP",
@@ -691,7 +694,6 @@ fn all_errors_of_all_checks_are_reported() {
             "/healthChecks(2)/portIndex: must be the index of one of the app's ports, from 0 to 1",
             "/healthChecks(3)/portIndex: must be a TCP port; 'dns' is a UDP port",
             "/healthChecks(4)/command/value: must be the command line to run",
-            "/healthChecks(4)/port: is not allowed: a command has no port",
             "/healthChecks(5)/path: must be percent-encoded, as in a request: spaces, quotes, '#', '<', '>' and non-ASCII characters",
             "/healthChecks(6)/path: must be only the path, such as /health, without the host",
             "/healthChecks: must have at most one check with the protocols MESOS_HTTP, MESOS_HTTPS, MESOS_TCP and COMMAND",

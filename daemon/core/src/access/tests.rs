@@ -18,7 +18,7 @@ fn group(path: &str) -> GroupId {
     GroupId::parse(path).unwrap()
 }
 
-fn deployer(path: &str) -> Grant {
+pub(crate) fn deployer(path: &str) -> Grant {
     Grant::Deployer { path: GroupId::parse(path).unwrap(), exec: false, resource_roles: BTreeSet::new() }
 }
 

@@ -3,6 +3,7 @@
 
 use super::{ChangeError, Edit, Excess, Plan, Request, plan};
 use crate::ids::AppId;
+use crate::sidecar::Sidecar;
 use crate::state::ClusterState;
 use crate::time::Millis;
 
@@ -45,6 +46,13 @@ pub fn plan_within(state: &ClusterState, limits: Limits, request: Request) -> Re
         if let Edit::Put(app) = edit
             && app.kill_grace.is_some_and(|grace| grace > limits.kill_grace)
             && state.apps.get(id).is_none_or(|record| record.app.kill_grace != app.kill_grace)
+        {
+            excesses.push((id.clone(), Excess::KillGrace(limits.kill_grace)));
+        }
+        let is_too_long = |one: &Sidecar| one.kill_grace.is_some_and(|grace| grace > limits.kill_grace);
+        if let Edit::Put(app) = edit
+            && app.options.all_sidecars().any(is_too_long)
+            && state.apps.get(id).is_none_or(|record| !record.app.options.all_sidecars().eq(app.options.all_sidecars()))
         {
             excesses.push((id.clone(), Excess::KillGrace(limits.kill_grace)));
         }

@@ -8,6 +8,7 @@
 use super::changes::{Changes, ProposedLaunch, WorkloadId};
 use super::offers::Offer;
 use super::{COMMANDS_MAX, LAUNCHES_MAX, Scheduler};
+use crate::ability::Ability;
 use crate::agent::Agent;
 use crate::feature::Feature;
 use crate::framework::{ExecutorInfo, Launch, Operation, ReservationRequest, TaskInfo};
@@ -552,6 +553,11 @@ fn plan_launches(
             "node {} does not run executors: it has an earlier release, or no port for them",
             agent.info.host
         ));
+    }
+    // A cluster knows the abilities of its agents from the version on that has this feature.
+    if executor.process.image.is_some() && !agent.info.can(Ability::ExecutorImages) {
+        let why = "it has an earlier release, or the cluster an earlier version (drover cluster raise-version)";
+        return invalid(format!("node {} does not run executors in images: {why}", agent.info.host));
     }
     let id = &executor.process.task;
     let running = state.executor(&offer.framework, &offer.agent, id.as_str());

@@ -266,10 +266,9 @@ impl<'a> LaunchRequest<'a> {
             Source::OneOff(app, ..) => &app.container,
             Source::Run(job, _) => &job.container,
         };
-        match (container, &self.requirements.store_paths) {
-            (Some(container), _) => container.source.reference.parse().ok().map(Fetched::Image),
-            (None, paths) => (!paths.is_empty()).then(|| Fetched::Paths(paths.clone())),
-        }
+        let image = container.as_ref().and_then(|container| container.source.reference.parse().ok()).map(Fetched::Image);
+        let paths = &self.requirements.store_paths;
+        image.or_else(|| (!paths.is_empty()).then(|| Fetched::Paths(paths.clone())))
     }
 
     /// Prefers these agents, which probably have that.

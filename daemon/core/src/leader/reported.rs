@@ -129,7 +129,9 @@ pub(super) fn limit_status(status: &mut TaskStatus, checks: usize) {
     if let Some(update) = &mut status.update {
         shorten(&mut update.id, NAME_BYTES_MAX);
         // In base64, it is a third longer.
-        update.data = update.data.take().filter(|data| data.len() <= EXECUTOR_DATA_BYTES_MAX * 4 / 3 + 4);
+        for encoded in [&mut update.data, &mut update.details] {
+            encoded.take_if(|encoded| encoded.len() > EXECUTOR_DATA_BYTES_MAX * 4 / 3 + 4);
+        }
     }
 }
 
@@ -239,6 +241,7 @@ mod tests {
             writable_volumes: many().into_iter().map(|scope| (scope, many())).take(3).collect(),
             privileged: many(),
             devices: many().into_iter().map(|name| (name, ["/".to_owned()].into())).collect(),
+            shared: BTreeMap::new(),
         });
         let public_key = Some("a=\n[Peer]".to_owned());
         said.network = Some(crate::network::NodeNetwork { public_key, endpoint: None, problem: Some(long()) });
@@ -285,9 +288,15 @@ mod tests {
                 checks: vec![result.clone(); 100],
                 readiness: Some(result.into()),
                 response: Some(response.into()),
+                status_check: None,
                 status_text: long(),
             },
-            update: Some(Box::new(ExecutorUpdate { id: long(), data: Some(long().repeat(2)), healthy: None })),
+            update: Some(Box::new(ExecutorUpdate {
+                id: long(),
+                data: Some(long().repeat(2)),
+                healthy: None,
+                details: Some(long().repeat(2)),
+            })),
             restarts: None,
             is_provisional: false,
         };

@@ -214,8 +214,14 @@ impl Session {
                     if !supports_health {
                         status.health = Health::default();
                     }
+                    if !state.has(Feature::StatusChecks) {
+                        status.health.status_check = None;
+                    }
                     if !state.has(Feature::Executors) {
                         status.update = None;
+                    }
+                    if let Some(update) = status.update.as_mut().filter(|_| !state.has(Feature::WholeStatuses)) {
+                        update.details = None;
                     }
                     if !state.has(Feature::Restarts) {
                         (status.restarts, status.is_provisional) = (None, false);
@@ -336,8 +342,12 @@ impl Session {
         let drains: BTreeMap<TaskId, Drain> =
             to_kill.filter_map(|task| Some((task.id.clone(), self.drain(state, task)?))).collect_map();
         let is_killed = |task: &Task| task.kill.is_some() && !drains.contains_key(&task.id);
-        let backoff =
-            |task: &Task| state.apps.get(task.spec.instance_of().filter(|_| restarts)?).map(|record| record.app.backoff);
+        let backoff = |task: &Task| {
+            state
+                .apps
+                .get(task.spec.instance_of().filter(|_| restarts && !task.spec.options.has_steps())?)
+                .map(|record| record.app.backoff)
+        };
         let to_send =
             |task: &Task| SentTask { is_killed: is_killed(task), spec: Arc::clone(&task.spec), backoff: backoff(task) };
         let now: BTreeMap<TaskId, SentTask> = all().map(|task| (task.id.clone(), to_send(task))).collect_map();

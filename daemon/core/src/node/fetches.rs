@@ -1,5 +1,6 @@
 //! The Nix store paths that this node's tasks name. Missing paths are fetched before a task starts, and all are kept
-//! for as long as a task names them. The image of a task takes the same way, with `Effect::Pull`. So do its secrets and files,
+//! for as long as a task names them. The image of a task takes the same way, with `Effect::Pull`, after the paths, of which
+//! one may be its archive. So do its secrets and files,
 //! with `Effect::FetchContents`; they come first, because a pull may need a secret. Its downloads follow, with `Effect::Download`,
 //! because one may copy a store path. Last, it waits for the cluster network (`Effect::JoinNetwork`), which the agent prepares meanwhile.
 //!
@@ -14,6 +15,7 @@ use crate::ids::TaskId;
 use crate::image::ImageSource;
 use crate::ordered::Collect;
 use crate::secret::SecretRef;
+use crate::sidecar::StepKind;
 use crate::store_paths::{self, StorePath};
 use crate::task::TaskSpec;
 use crate::unit::{
@@ -75,16 +77,14 @@ struct Steps {
 impl Steps {
     /// Leaves out what this node cannot fetch.
     fn of(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> Self {
-        let shared = match &spec.image {
-            Some(image) if facts.images.is_some() => Some(Needs::Image(image.source.clone(), spec.options.pull_secret.clone())),
-            None if facts.nix_store.is_some() => Some(Needs::Paths(Arc::new(store_paths::of_task(spec)))),
-            _ => None,
-        };
+        let paths = facts.nix_store.is_some().then(|| Needs::Paths(Arc::new(store_paths::of_task(spec))));
+        let image = spec.image.as_ref().filter(|_| facts.images.is_some() && spec.step_kind() != Some(StepKind::Network));
+        let image = image.map(|image| Needs::Image(image.source.clone(), spec.options.pull_secret.clone()));
         let contents = has_contents(spec).then(|| Needs::Contents(task.clone()));
         let downloads = (!spec.options.downloads.is_empty()).then(|| Needs::Downloads(task.clone()));
-        let network = spec.uses_cluster_resolver().then(|| Needs::Network(task.clone()));
+        let network = (spec.uses_cluster_resolver() && spec.step_kind().is_none()).then(|| Needs::Network(task.clone()));
         Self {
-            all: [contents, shared, downloads, network].into_iter().flatten().filter(|needs| needs.count() > 0).collect(),
+            all: [contents, paths, image, downloads, network].into_iter().flatten().filter(|needs| needs.count() > 0).collect(),
             done: 0,
         }
     }

@@ -6,10 +6,11 @@
 //! [`ProbeRequest`], whatever its result. It passes the changes to [`super::AgentState`] as [`super::Input::Health`].
 
 use crate::health::{
-    BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckState, Checks, Health, Probe, ProbeOutcome, ProbeReport, ProbeResult, Response, cut,
+    BODY_BYTES_MAX, CAUSE_BYTES_MAX, CheckState, CheckStatus, Checks, Health, HealthCheck, Probe, ProbeOutcome, ProbeReport,
+    ProbeResult, Response, cut,
 };
 use crate::ids::TaskId;
-use crate::task::{TaskState, Workload};
+use crate::task::{TaskSpec, TaskState, Workload};
 use crate::time::{Millis, Now};
 use crate::unit::{Ledger, LedgerTask};
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,7 +86,10 @@ struct CheckedTask {
     /// The id of its app or framework.
     app: Arc<str>,
     checks: Checks,
-    /// State of the health checks in their order, then of the readiness check.
+    status_check: Option<Box<HealthCheck>>,
+    /// The last result of `status_check`.
+    status: Option<CheckStatus>,
+    /// State of the health checks in their order, then of the readiness check, then of the status check.
     states: Vec<CheckState>,
     response: Option<Box<Response>>,
     reported: Health,
@@ -123,7 +127,7 @@ impl ProbeSchedule {
         };
         let Some(status) = &task.status else { return };
         let running_for = now.time.since(status.at);
-        let checked = CheckedTask::new(id, app.into(), &task.spec.checks, &status.health, running_for, now);
+        let checked = CheckedTask::new(id, app.into(), &task.spec, &status.health, running_for, now);
         for check in 0..checked.states.len() {
             self.schedule(id, check, &checked);
         }
@@ -170,7 +174,7 @@ impl ProbeSchedule {
         let Some(mut checked) = self.tasks.remove(task) else { return };
         checked.record(check, report.into(), now.monotonic.saturating_sub(started_at), now);
         self.schedule(task, check, &checked);
-        if !checked.has_pending_report && !checked.health().has_same_verdicts(&checked.reported) {
+        if !checked.has_pending_report && !checked.health().has_same_results(&checked.reported) {
             checked.has_pending_report = true;
             let at = checked.reports_until.saturating_sub(REPORT_INTERVAL * (REPORTS_BURST - 1));
             self.reports.insert((at.max(now.monotonic), task.clone()));
@@ -188,7 +192,7 @@ impl ProbeSchedule {
             checked.has_pending_report = false;
             let health = checked.health();
             // The health may have changed back in the meantime.
-            if !health.has_same_verdicts(&checked.reported) {
+            if !health.has_same_results(&checked.reported) {
                 checked.reports_until = checked.reports_until.max(now.monotonic) + REPORT_INTERVAL;
                 checked.reported = health.clone();
                 reports.push((id, health));
@@ -201,7 +205,7 @@ impl ProbeSchedule {
 /// Whether a task is running and has checks.
 fn is_checked(task: &LedgerTask) -> bool {
     let is_running = || task.status.as_ref().is_some_and(|status| status.state == TaskState::Running);
-    !task.spec.checks.is_empty() && is_running() && task.kill_reason().is_none()
+    task.spec.is_probed() && is_running() && task.kill_reason().is_none()
 }
 
 impl Queue {
@@ -253,7 +257,8 @@ impl Queue {
 }
 
 impl CheckedTask {
-    fn new(id: &TaskId, app: Arc<str>, checks: &Checks, last: &Health, running_for: Millis, now: Now) -> Self {
+    fn new(id: &TaskId, app: Arc<str>, spec: &TaskSpec, last: &Health, running_for: Millis, now: Now) -> Self {
+        let (checks, status_check) = (&spec.checks, &spec.options.status_check);
         let seed = |check: usize| id.as_str().bytes().fold(check as u64 + 1, |seed, byte| mix(seed ^ u64::from(byte)));
         let health = checks.health.iter().enumerate();
         let health =
@@ -262,9 +267,12 @@ impl CheckedTask {
         let readiness = readiness.map(|check| {
             CheckState::for_readiness_check(check, running_for, last.readiness.as_deref(), seed(checks.health.len()), now)
         });
+        let status = status_check.iter().map(|check| CheckState::for_health_check(check, running_for, None, seed(0), now));
         let mut checked = Self {
             app,
-            states: health.chain(readiness).collect(),
+            states: health.chain(readiness).chain(status).collect(),
+            status_check: status_check.clone(),
+            status: last.status_check,
             checks: checks.clone(),
             response: last.response.clone(),
             reported: Health::default(),
@@ -275,24 +283,37 @@ impl CheckedTask {
         checked
     }
 
+    /// The status check, if it has this number.
+    fn status_check(&self, check: usize) -> Option<&HealthCheck> {
+        self.status_check.as_deref().filter(|_| check + 1 == self.states.len())
+    }
+
     fn is_command(&self, check: usize) -> bool {
-        self.checks.health.get(check).is_some_and(|check| matches!(check.probe, Probe::Command(_)))
+        self.checks.health.get(check).or(self.status_check(check)).is_some_and(|check| matches!(check.probe, Probe::Command(_)))
     }
 
     fn request(&self, task: &TaskId, check: usize) -> Option<ProbeRequest> {
-        let (probe, timeout, body_bytes) = match (self.checks.health.get(check), &self.checks.readiness) {
-            (Some(check), _) => (check.probe.clone(), check.timeout, 0),
-            (None, Some(check)) => {
-                let probe = Probe::Http { request: check.request.clone(), ignores_1xx: false };
-                (probe, check.timeout, if check.preserves_response { BODY_BYTES_MAX } else { 0 })
-            }
-            (None, None) => return None,
-        };
+        let (probe, timeout, body_bytes) =
+            match (self.checks.health.get(check).or(self.status_check(check)), &self.checks.readiness) {
+                (Some(check), _) => (check.probe.clone(), check.timeout, 0),
+                (None, Some(check)) => {
+                    let probe = Probe::Http { request: check.request.clone(), ignores_1xx: false };
+                    (probe, check.timeout, if check.preserves_response { BODY_BYTES_MAX } else { 0 })
+                }
+                (None, None) => return None,
+            };
         Some(ProbeRequest { task: task.clone(), check, probe, timeout, body_bytes })
     }
 
     fn record(&mut self, check: usize, report: ProbeReport, took: Duration, now: Now) {
+        let status = self.status_check(check).map(|check| CheckStatus::of(&check.probe, &report.result));
         let Some(state) = self.states.get_mut(check) else { return };
+        if status.is_some() {
+            if report.result != ProbeResult::NotRun {
+                self.status = status;
+            }
+            return state.record(ProbeOutcome::Ignored, now);
+        }
         let (timeout, request, evaluated) = match (self.checks.health.get(check), &self.checks.readiness) {
             (Some(check), _) => {
                 let request = if let Probe::Http { request, .. } = &check.probe { Some(request) } else { None };
@@ -323,8 +344,12 @@ impl CheckedTask {
         let (health, readiness) = self.states.split_at(self.checks.health.len());
         Health {
             checks: health.iter().map(|state| state.result().clone()).collect(),
-            readiness: readiness.first().map(|state| Box::new(state.result().clone())),
+            readiness: readiness
+                .first()
+                .filter(|_| self.checks.readiness.is_some())
+                .map(|state| Box::new(state.result().clone())),
             response: self.response.clone(),
+            status_check: self.status,
             // Set from the unit's state, not by a probe.
             status_text: String::new(),
         }

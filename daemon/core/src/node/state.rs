@@ -18,8 +18,8 @@ use crate::store_paths::StorePath;
 use crate::task::TaskStatus;
 use crate::time::{Millis, Now, Timestamp};
 use crate::unit::{
-    Assignment, JournalResult, LEFTOVER_PROCESSES_GRACE, Ledger, ListedUnit, NodeFacts, ObservedUnit, ReconcileInput, Record,
-    StartError, TaskAssignment, UnitAction, counting_slice, reconcile,
+    Assignment, JournalResult, LEFTOVER_PROCESSES_GRACE, Ledger, LedgerTask, ListedUnit, NodeFacts, ObservedUnit,
+    ReconcileInput, Record, StartError, TaskAssignment, UnitAction, counting_slice, reconcile,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -173,7 +173,8 @@ impl AgentState {
                 self.has_leader = true;
                 self.leaderless_since = None;
                 let tasks = self.ledger.tasks.iter();
-                self.outbox = tasks.filter(|(_, task)| task.status.is_some()).map(|(id, _)| id.clone()).collect_set();
+                self.outbox =
+                    tasks.filter(|(_, task)| task.status.is_some() && !task.is_step()).map(|(id, _)| id.clone()).collect_set();
                 self.sent.clear();
                 self.send_at = (!self.outbox.is_empty()).then_some(now.monotonic);
             }
@@ -373,7 +374,7 @@ impl AgentState {
             ledger
                 .tasks
                 .iter()
-                .filter(|(id, task)| task.is_assigned && !listed.contains(id))
+                .filter(|(id, task)| task.is_assigned && !task.is_step() && !listed.contains(id))
                 .map(|(id, _)| id.clone())
                 .collect()
         } else {
@@ -531,7 +532,7 @@ impl AgentState {
         self.units.read_usage(&self.ledger, &mut self.pending_effects);
         self.fetches.update(&self.ledger, &self.facts);
         let changed_texts = self.changed_texts(now.monotonic);
-        for _ in 0..PASSES_MAX {
+        for pass in 1..=PASSES_MAX {
             let actions = reconcile(&ReconcileInput {
                 ledger: &self.ledger,
                 units: self.units.known(),
@@ -553,6 +554,10 @@ impl AgentState {
                 break;
             }
             actions.into_iter().for_each(|action| self.execute(action, now));
+            // The steps of an instance follow each other without an input between them.
+            if pass == PASSES_MAX && self.ledger.tasks.values().any(LedgerTask::is_step) {
+                self.reconcile_soon();
+            }
         }
         self.resizes.reconcile(&self.ledger, &mut self.units, &self.facts, &mut self.pending_effects);
         let decision = self.executors.reconcile(&self.ledger, &self.units, now);
@@ -606,6 +611,9 @@ impl AgentState {
                 } else if self.reported_text(&status.task) != status.health.status_text {
                     self.status_texts.reported(&status.task, now.monotonic);
                 }
+                if self.ledger.tasks.get(&status.task).is_some_and(LedgerTask::is_step) {
+                    return self.append(Record::Status(status));
+                }
                 self.outbox.insert(status.task.clone());
                 // The replacement of a crashed instance waits for two statuses, one after the other.
                 let last = self.ledger.tasks.get(&status.task).and_then(|task| task.status.as_ref());
@@ -657,7 +665,9 @@ impl AgentState {
 
     fn collect_garbage(&mut self, now: Timestamp) {
         let is_due = |at: &Timestamp| *at + DIRECTORY_KEPT <= now;
-        let kept = self.ledger.kept_directories.iter();
+        // Other tasks of a group may still use the scratch directories of a removed one.
+        let in_use = self.ledger.tasks.iter().filter_map(|(id, task)| task.spec.scratch_holder(id)).collect_set();
+        let kept = self.ledger.kept_directories.iter().filter(|(id, _)| !in_use.contains(*id));
         let tasks: Vec<TaskId> = kept.filter(|(_, at)| is_due(at)).map(|(id, _)| id.clone()).take(GARBAGE_TASKS_MAX).collect();
         // A task that the masters have expunged may still use the volume.
         let is_used = |volume: &&VolumeKey| self.ledger.tasks.values().any(|task| task.uses(volume));

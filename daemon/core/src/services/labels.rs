@@ -2,7 +2,8 @@
 //! is written, and by each edge. The result are [rules](Rule), also for the app's routes, which take the settings of their port.
 //!
 //! Each value may only contain the characters that it needs, so that no value can become a directive of HAProxy. A port
-//! whose labels have an error is not served at all, because the invalid label may be an access restriction.
+//! whose labels have an error is not served at all, because the invalid label may be an access restriction. A label that is only
+//! [idle](is_idle) is left out.
 //!
 //! Settings of an edge are not known here: the groups (`HAPROXY_GROUP`) that it serves, the ports that it may open, and the
 //! labels that its operator allows.
@@ -12,6 +13,7 @@ use crate::ids::AppId;
 use crate::ordered::Collect;
 use crate::route::is_of_path;
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
 use std::ops::Bound;
 use values::{ValueError, auth, boolean, host, list, path, port, prefix, seconds};
 
@@ -33,6 +35,11 @@ const IS_TEMPLATE: &str = "is text of HAProxy's configuration, which edges do no
 
 /// Error for a label of a port that is only for UDP.
 const IS_UDP: &str = "belongs to a port for UDP only, which edges do not serve";
+
+/// Errors for labels that have no effect in marathon-lb either. The first is followed by an index.
+const NO_SUCH_PORT: &str = "the app has no port ";
+const NEEDS_HOST: &str = "has no effect without a host name";
+const NEEDS_HTTP: &str = "has no effect on a port that is served as plain TCP";
 
 /// Available load balancing algorithms.
 const ALGORITHMS: [&str; 7] = ["roundrobin", "static-rr", "leastconn", "random", "first", "source", "uri"];
@@ -80,7 +87,7 @@ impl Labels {
                 }
                 Some((index, _)) => errors.push(RoutingError::of_label(
                     label,
-                    format!("the app has no port {index}"),
+                    format!("{NO_SUCH_PORT}{index}"),
                     format!("ports count from 0, and this app has {}", service.ports.len()),
                 )),
                 None if rest == "GROUP" => group = Some(value),
@@ -106,8 +113,9 @@ impl Labels {
             if !is_served && !is_routed {
                 continue;
             }
-            let read =
-                rule(Rule::new(Origin::Labels(index), Target::Declared(index), groups.clone()), port, is_routed, &labels);
+            let (default, mut idle) = (Rule::new(Origin::Labels(index), Target::Declared(index), groups.clone()), Vec::new());
+            let read = rule(default, port, is_routed, &labels, &mut idle);
+            errors.extend(idle.into_iter().filter(|_| port.tcp));
             settings.extend(read.as_ref().ok().filter(|_| is_routed).map(|(rule, _)| rule.clone()));
             match read {
                 // The port is disabled.
@@ -171,6 +179,11 @@ pub fn is_accepted(error: &RoutingError) -> bool {
     [IS_TEMPLATE, IS_UDP].contains(&error.reason.as_str())
 }
 
+/// Whether the error is about a label without effect. Edges serve the app as if it did not have that label.
+pub fn is_idle(error: &RoutingError) -> bool {
+    error.reason.starts_with(NO_SUCH_PORT) || [NEEDS_HOST, NEEDS_HTTP].contains(&error.reason.as_str())
+}
+
 /// Whether the app's nth port has a label of its own.
 pub(super) fn has_labels(labels: &BTreeMap<String, String>, index: usize) -> bool {
     let prefix = format!("{PREFIX}{index}_");
@@ -208,12 +221,13 @@ fn unknown_label(label: &str) -> RoutingError {
     RoutingError::of_label(label, reason, "docs/traffic.md lists the available labels")
 }
 
-/// Applies the labels of a port to the defaults. Also returns whether the port is enabled.
+/// Applies the labels of a port to the defaults. Also returns whether the port is enabled. `idle` gets the labels without effect.
 fn rule(
     mut rule: Rule,
     port: &ServicePort,
     is_routed: bool,
     labels: &PortLabels<'_>,
+    idle: &mut Vec<RoutingError>,
 ) -> Result<(Rule, bool), Vec<RoutingError>> {
     rule.service_port = port.port;
     if !(labels.contains_key("VHOST") || port.has_http_check || is_routed) {
@@ -228,15 +242,23 @@ fn rule(
         }
     }
     let label = |name: &str| labels.get(name).map_or(name, |(label, _)| *label).to_owned();
+    let mut report = |name: &str, was_set: bool, reason: &str, remedy: &str| {
+        idle.extend(was_set.then(|| RoutingError::of_label(&label(name), reason, remedy)));
+    };
+    // An invalid host name has its own error.
+    if labels.get("VHOST").is_none_or(|(_, hosts)| hosts.trim().is_empty()) {
+        report("PATH", !take(&mut rule.paths).is_empty(), NEEDS_HOST, "set HAPROXY_n_VHOST as well");
+        report("REDIRECT_TO_HTTPS", take(&mut rule.redirects_to_https), NEEDS_HOST, "set HAPROXY_n_VHOST as well");
+    }
     if rule.mode == Mode::Tcp {
+        report("STICKY", take(&mut rule.is_sticky), NEEDS_HTTP, "set HAPROXY_n_MODE to http");
+        report("USE_HSTS", take(&mut rule.has_hsts), NEEDS_HTTP, "set HAPROXY_n_MODE to http");
         let http_only = [
             ("VHOST", !rule.hosts.is_empty()),
             ("PATH", !rule.paths.is_empty()),
             ("BALANCE", rule.balance == "uri"),
             ("INSTANCE_PROTOCOL", rule.protocol != InstanceProtocol::Http),
-            ("STICKY", rule.is_sticky),
             ("REDIRECT_TO_HTTPS", rule.redirects_to_https),
-            ("USE_HSTS", rule.has_hsts),
             ("AUTH", rule.auth.is_some()),
             ("HTTP_BACKEND_PROXYPASS_PATH", rule.strip.is_some()),
             ("HTTP_BACKEND_REVPROXY_PATH", rule.prepend.is_some()),
@@ -247,17 +269,6 @@ fn rule(
                 &label(name),
                 "is for HTTP, and this port is served as plain TCP",
                 "set HAPROXY_n_MODE to http",
-            ));
-        }
-    }
-    // An invalid host name has its own error.
-    if labels.get("VHOST").is_none_or(|(_, hosts)| hosts.trim().is_empty()) {
-        let needs_host = [("PATH", !rule.paths.is_empty()), ("REDIRECT_TO_HTTPS", rule.redirects_to_https)];
-        for (name, _) in needs_host.into_iter().filter(|(_, is_set)| *is_set) {
-            errors.push(RoutingError::of_label(
-                &label(name),
-                "has no effect without a host name",
-                "set HAPROXY_n_VHOST as well",
             ));
         }
     }

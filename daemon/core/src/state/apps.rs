@@ -64,6 +64,7 @@ impl ClusterState {
             match change.to.as_ref().zip(bytes) {
                 None => {
                     let removed = self.apps.remove(&change.id);
+                    removed.iter().for_each(|record| self.keep_for_groups(record, deployment.version));
                     let versions = removed.iter().flat_map(|record| record.versions.values());
                     versions.for_each(|version| self.index.byte_counts.count_version_files(version, -1));
                     self.index.byte_counts.remove_app(&change.id);
@@ -105,6 +106,9 @@ impl ClusterState {
                     events.push(EventKind::AppChanged(Box::new(app.clone())));
                 }
             }
+        }
+        if changes.iter().any(|change| change.to.is_none()) {
+            self.limit_former();
         }
         self.definitions_changed_at = deployment.version;
         events.push(EventKind::DeploymentStarted(Box::new(deployment.clone())));

@@ -397,7 +397,7 @@ pub(super) fn bytes_of_secret(value: &SealedValue) -> u64 {
 }
 
 pub(super) fn bytes_of_updates(updates: &StatusUpdates) -> u64 {
-    let data = updates.unacknowledged.iter().filter_map(|update| update.data.as_ref());
+    let data = updates.unacknowledged.iter().flat_map(|update| update.data.iter().chain(&update.details));
     data.map(|data| data.len() as u64).sum::<u64>() + RECORD_BYTES
 }
 

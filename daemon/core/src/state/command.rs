@@ -84,6 +84,8 @@ pub enum Command {
     RaiseVersion { to: ClusterVersion, at: Timestamp },
     /// Creates, changes or removes apps, in one deployment. Rejected as a whole if any change conflicts.
     ChangeApps { changes: Vec<AppChange>, deployment: Box<Deployment>, force: bool, at: Timestamp },
+    /// Writes or removes the records of groups. The change of apps with this `version` follows it in its [list](Self::Atomic).
+    ChangeGroups { changes: crate::group::GroupChanges, version: Timestamp, at: Timestamp },
     /// Stores contents of files for the definitions that follow it in its [list](Self::Atomic). Those that nothing names afterwards
     /// are removed again.
     PutContents { contents: Contents, at: Timestamp },
@@ -298,6 +300,7 @@ impl Command {
             | Self::SetBounds { at, .. }
             | Self::RaiseVersion { at, .. }
             | Self::ChangeApps { at, .. }
+            | Self::ChangeGroups { at, .. }
             | Self::PutContents { at, .. }
             | Self::AdvanceDeployment { at, .. }
             | Self::CancelDeployment { at, .. }

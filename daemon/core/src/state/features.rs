@@ -66,11 +66,13 @@ impl Command {
                     used.add_if(!app.routes.is_empty(), Feature::Routes);
                     used.add_if(app.before_deploy.is_some(), Feature::OneOffs);
                     used.add_if(app.every_node, Feature::EveryNode);
+                    used.add_if(app.pod.is_some(), Feature::Pods);
                     used.add_if(!crate::is_default(&app.notify), Feature::Notifiers);
                     used.add_if(!crate::is_default(&app.secret_notation), Feature::Secrets);
                 }
             }
             Self::QueueOneOff { .. } | Self::CancelOneOff { .. } => used.add(Feature::OneOffs),
+            Self::ChangeGroups { .. } => used.add(Feature::Groups),
             Self::ChangeRollout { .. } => used.add(Feature::Rollouts),
             Self::PutContents { .. } => used.add(Feature::Files),
             Self::LaunchTask { launch, .. } => add_launch(launch, used),
@@ -84,7 +86,9 @@ impl Command {
             Self::KillUnhealthy { .. } => used.add(Feature::HealthChecks),
             Self::RecordStatus { status, .. } => {
                 used.add_if(!status.health.is_empty(), Feature::HealthChecks);
+                used.add_if(status.health.status_check.is_some(), Feature::StatusChecks);
                 used.add_if(status.update.is_some(), Feature::Executors);
+                used.add_if(status.update.as_ref().is_some_and(|update| update.details.is_some()), Feature::WholeStatuses);
                 used.add_if(status.usage.is_some_and(|usage| usage.has_io()), Feature::RunRecords);
                 used.add_if(status.restarts.is_some() || status.is_provisional, Feature::Restarts);
                 used.add_if(status.reason == Reason::AgentDraining, Feature::Drains);
@@ -170,6 +174,7 @@ fn add_launch(Launch { spec, allocation, .. }: &Launch, used: &mut Newest) {
     used.add_if(matches!(spec.workload, Workload::Framework { .. }), Feature::Frameworks);
     used.add_if(!spec.volumes.is_empty(), Feature::Reservations);
     used.add_if(spec.executor.is_some(), Feature::Executors);
+    used.add_if(spec.is_executor() && spec.image.is_some(), Feature::ExecutorImages);
     used.add_if(spec.group_member().is_some(), Feature::ExecutorGroups);
 }
 

@@ -3,7 +3,10 @@
 use super::byte_counts::{bytes_of_framework, bytes_of_updates};
 use super::{ClusterState, EventSink, Rejection};
 use crate::event::EventKind;
-use crate::framework::{Capability, Disconnection, Framework, FrameworkInfo, Launch, StatusUpdate, StatusUpdates};
+use crate::feature::Feature;
+use crate::framework::{
+    Capability, Disconnection, Framework, FrameworkInfo, Launch, StatusUpdate, StatusUpdates, TaskContainer,
+};
 use crate::health::Verdict;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, TaskId};
 use crate::task::{ExecutorUpdate, Task, TaskState, Workload};
@@ -220,6 +223,8 @@ impl ClusterState {
         // If the state is full, the framework gets the update without the data.
         let has_room = |data: &String| self.check_state_size(|_| (data.len() as u64).cast_signed()).is_ok();
         let data = sent.and_then(|sent| sent.data.clone()).filter(has_room);
+        let details = sent.and_then(|sent| sent.details.clone()).filter(has_room);
+        let container = self.has(Feature::WholeStatuses).then(|| TaskContainer::of(task));
         let Some(updates) = self.status_updates.get_mut(&task.id) else { return };
         let healthy = match task.verdict() {
             _ if task.spec.checks.health.is_empty() => None,
@@ -240,6 +245,8 @@ impl ClusterState {
             at,
             healthy: sent.and_then(|sent| sent.healthy).or(healthy),
             data,
+            details,
+            container,
         });
         self.index.byte_counts.change_framework(bytes, bytes_of_updates(updates));
     }

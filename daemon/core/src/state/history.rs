@@ -37,7 +37,9 @@ impl ClusterState {
         let is_removable = |at: &Timestamp| Some(*at) != pinned && *at != current;
         let removable = superseded.into_iter().chain(record.versions.keys().copied()).find(is_removable);
         let removed = removable.and_then(|at| record.versions.remove(&at));
+        let successor = removable.and_then(|at| record.versions.keys().copied().find(|next| *next > at));
         removed.iter().for_each(|removed| self.index.byte_counts.remove_version(app, removed));
+        successor.into_iter().for_each(|until| self.forget_until(app.as_str(), until));
         removed.is_some()
     }
 }

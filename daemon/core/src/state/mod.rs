@@ -17,6 +17,7 @@ mod data_nodes;
 mod every_node;
 mod features;
 mod frameworks;
+mod groups;
 mod history;
 mod index;
 mod jobs;
@@ -97,9 +98,10 @@ use crate::failures_by_agent::FailuresByAgent;
 use crate::feature::Feature;
 use crate::file::Content;
 use crate::framework::{Framework, StatusUpdates};
+use crate::group::{Former, Group};
 use crate::ids::{
-    AgentId, AppId, ContentHash, DeploymentId, FrameworkId, JobName, NotifierName, OwnerName, PrincipalName, Role, RunId,
-    SecretKeyId, SecretName, TaskId, VolumeId,
+    AgentId, AppId, ContentHash, DeploymentId, FrameworkId, GroupId, JobName, NotifierName, OwnerName, PrincipalName, Role,
+    RunId, SecretKeyId, SecretName, TaskId, VolumeId,
 };
 use crate::instance::Instance;
 use crate::job::{Job, JobRecord, Run};
@@ -193,6 +195,12 @@ pub struct ClusterState {
     pub frameworks: Table<FrameworkId, Framework>,
     /// Apps.
     pub apps: Table<AppId, AppRecord>,
+    /// The groups that were written as groups. The others follow from the paths of apps.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub groups: Table<GroupId, Group>,
+    /// What only earlier versions of these groups have, in the order in which it was replaced.
+    #[serde(default, skip_serializing_if = "Table::is_empty")]
+    pub former: Table<u64, Former>,
     /// Deployments in progress.
     pub deployments: Table<DeploymentId, Deployment>,
     /// Tasks that have not reached a terminal state.
@@ -407,6 +415,7 @@ impl ClusterState {
             }
             Command::RaiseVersion { to, at: _ } => self.raise_version(*to, events),
             Command::ChangeApps { changes, deployment, force, at: _ } => self.change_apps(changes, deployment, *force, events),
+            Command::ChangeGroups { changes, version, at: _ } => self.change_groups(changes, *version),
             Command::PutContents { contents, at: _ } => {
                 self.put_contents(contents);
                 Ok(())

@@ -30,7 +30,9 @@ impl ClusterState {
     /// The versions of earlier configurations since which only the resources of the app have changed. A removed version between them
     /// may have had another program.
     fn resizable_versions(&self, app: &App) -> Vec<RangeInclusive<Timestamp>> {
-        let Some(record) = self.apps.get(&app.id).filter(|_| self.has(Feature::Resizes)) else { return Vec::new() };
+        let Some(record) = self.apps.get(&app.id).filter(|_| self.has(Feature::Resizes) && !app.options.has_steps()) else {
+            return Vec::new();
+        };
         let (mut later, mut versions) = (app, Vec::new());
         for version in record.versions.values().rev().filter(|version| version.version < app.version) {
             let is_restart = version.last_config_change_at != later.last_config_change_at && version.same_config(later);

@@ -187,10 +187,13 @@ impl ClusterState {
             old_failed_at: Timestamp::default(),
         };
         record.rollout = Some(Box::new(rollout));
-        if let Some(before) = before.filter(|before| before.has_failed_rollout()) {
+        let Some(before) = before else { return };
+        if before.has_failed_rollout() {
             record.failures = Failures::default();
-            record.failed_rollout = before.failed_rollout.clone().filter(|failure| failure.restored.is_some());
         }
+        // After a scaling or a restart, the last other configuration is still the one that has failed.
+        let is_kept = |restored: bool| restored && (before.has_failed_rollout() || before.app.same_config(&record.app));
+        record.failed_rollout = before.failed_rollout.clone().filter(|failure| is_kept(failure.restored.is_some()));
     }
 
     /// Must be called when a deployment has started or made a step, and when one of its apps is paused. While an earlier step may

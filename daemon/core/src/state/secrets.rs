@@ -46,8 +46,17 @@ impl ClusterState {
             FileContent::Secret(secret) => Some(("/files".to_owned(), false, secret)),
             FileContent::Stored(_) => None,
         });
+        let mut of_sidecars = Vec::new();
+        for (list, all) in [("init", &mut options.init), ("sidecars", &mut options.sidecars)] {
+            for (index, one) in all.iter_mut().enumerate() {
+                let variables = one.secret_env.iter_mut();
+                of_sidecars.extend(variables.map(|(name, secret)| (format!("/{list}({index})/env/{name}"), true, secret)));
+                of_sidecars
+                    .extend(one.pull_secret.as_mut().map(|secret| (format!("/{list}({index})/container"), false, secret)));
+            }
+        }
         let mut errors = Vec::new();
-        for (member, is_variable, secret) in variables.chain(pull).chain(files) {
+        for (member, is_variable, secret) in variables.chain(pull).chain(files).chain(of_sidecars) {
             let name = secret.name.clone();
             match self.secrets.get(&name) {
                 None => errors.push(SecretError::Missing { member, name }),

@@ -15,6 +15,7 @@ use super::byte_counts::{
     AppBytes, ByteCounts, JobBytes, bytes_of_framework, bytes_of_reservations, bytes_of_secret, bytes_of_updates,
 };
 use super::{ClusterState, Command, Rejection};
+use crate::group::FormerDefinition;
 use crate::ids::AppId;
 use crate::ordered::Order;
 use std::fmt;
@@ -80,6 +81,8 @@ impl ClusterState {
             Command::ChangeNotifier { .. } | Command::SetAlarm { .. } | Command::AcknowledgeNotices { .. } => 0,
             // So have certificates, which must be renewed even if the state is full.
             Command::ChangeCertificates { .. } => 0,
+            // And groups.
+            Command::ChangeGroups { .. } => 0,
             // `members` has unpacked these. Inside a list they are rejected.
             Command::Atomic(_) | Command::By { .. } => 0,
             // These add nothing that is counted, or are applied even if the state is full.
@@ -180,6 +183,11 @@ impl ClusterState {
             byte_counts.define_app(id, AppBytes::of(&record.app));
             byte_counts.replace_app_files(None, Some(&record.app));
             record.versions.values().for_each(|version| byte_counts.add_version(id, version));
+        }
+        for former in self.former.values() {
+            if let FormerDefinition::App(app) = &former.definition {
+                byte_counts.count_version_files(app, 1);
+            }
         }
         for (name, entry) in &self.jobs {
             byte_counts.define_job(name, JobBytes::of(&entry.job));

@@ -341,7 +341,9 @@ impl ClusterState {
             && let Some(record) = self.apps.get_mut(app)
         {
             if version >= record.app.last_config_change_at {
-                record.failures = record.failures.and_one(at, record.app.backoff.consecutive_within());
+                // The masters may have returned long after it.
+                let failed_at = restarts.at.max(record.failures.last_at).min(at);
+                record.failures = record.failures.and_one(failed_at, record.app.backoff.consecutive_within());
             }
             if restarts.state != TaskState::Finished {
                 record.last_failure = Some(TaskFailure {

@@ -438,21 +438,43 @@ fn the_data_of_an_update_is_kept_until_it_is_acknowledged() {
         let Command::RecordStatus { agent, mut status, at } = status("t.1", seq, TaskState::Running) else {
             panic!("no status")
         };
-        status.update = Some(Box::new(ExecutorUpdate { id: seq.to_string(), data: Some("AQI=".into()), healthy: None }));
+        status.update = Some(Box::new(ExecutorUpdate {
+            id: seq.to_string(),
+            data: Some("AQI=".into()),
+            healthy: None,
+            details: Some("YgA=".into()),
+        }));
         Command::RecordStatus { agent, status, at }
     };
     let full = Bounds { state_bytes: Some(1), ..Bounds::default() };
     for (command, updates, data) in [
-        (with_data(1), "1 Running", 4),
-        (with_data(2), "1 Running, 2 Running", 8),
-        (acknowledge("t.1", 1), "2 Running", 4),
-        (Command::SetBounds { bounds: full, at: NOW }, "2 Running", 4),
-        // Without its data, because the state is full.
-        (with_data(3), "2 Running, 3 Running", 4),
+        (with_data(1), "1 Running", 8),
+        (with_data(2), "1 Running, 2 Running", 16),
+        (acknowledge("t.1", 1), "2 Running", 8),
+        (Command::SetBounds { bounds: full, at: NOW }, "2 Running", 8),
+        // Without its data and details, because the state is full.
+        (with_data(3), "2 Running, 3 Running", 8),
         (acknowledge("t.1", 2), "3 Running", 0),
     ] {
         assert_eq!(apply(&mut state, &command), "applied");
         assert_eq!((updates_of(&state, "t.1").as_str(), state.size().needed), (updates, size + data), "after {command:?}");
+    }
+}
+
+#[test]
+fn the_last_update_says_where_its_task_ran() {
+    for (version, expect) in [(11, None), (12, Some("c1"))] {
+        let mut state = cluster(&[]);
+        state.version = super::ClusterVersion(version);
+        assert_eq!(apply(&mut state, &launch("f", "t", "1")), "applied");
+        let Command::RecordStatus { agent, mut status, at } = status("t.1", 1, TaskState::Finished) else {
+            panic!("no status")
+        };
+        status.invocation = Some("c1".into());
+        assert_eq!(apply(&mut state, &Command::RecordStatus { agent, status, at }), "applied");
+        let container = &state.status_updates[&TaskId::new("t.1")].unacknowledged[0].container;
+        assert!(state.tasks.is_empty());
+        assert_eq!(container.as_ref().and_then(|container| container.id.as_deref()), expect, "version {version}");
     }
 }
 

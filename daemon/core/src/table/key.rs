@@ -32,7 +32,7 @@ pub(crate) use keys;
 
 keys!(Self: AgentId, AppId, JobName, RunId, TaskId, Timestamp);
 keys!(Boxed: ContentHash, DeploymentId, FrameworkId, NotifierName, OwnerName, PrincipalName, Role, SecretName, VolumeId);
-keys!(Boxed: String, u64);
+keys!(Boxed: crate::ids::GroupId, String, u64);
 
 type Bounds<'a, Q> = (Bound<&'a Q>, Bound<&'a Q>);
 

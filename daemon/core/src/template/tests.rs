@@ -35,11 +35,14 @@ fn apps_jobs_and_their_tasks_need_the_same() {
     let none = ContainerOptions::default;
     let init = ContainerOptions { parameters: vec![Parameter { key: "init".into(), value: "true".into() }], ..none() };
     let bridge = ContainerOptions { network: Network::Bridge(Vec::new()), ..none() };
+    let mut archive = container(none());
+    archive.as_mut().unwrap().source.reference = crate::store_paths::tests::path('a', "web.tar.gz");
     for (container, version, abilities) in [
         (None, 1, vec![]),
         (container(none()), 10, vec![Images]),
         (container(bridge), 11, vec![Images, Options, Bridge]),
         (container(init), 12, vec![Images, Options, Init]),
+        (archive, 12, vec![Images, Ability::ImageArchives]),
     ] {
         let app = App::new(AppId::parse("/db").unwrap(), Program::Shell("true".into()));
         let app = App { container: container.clone(), ..app };

@@ -8,8 +8,10 @@ use super::contents::{contents_directory, has_contents};
 use super::environment::EnvironmentFile;
 use super::exec_start::exec;
 use super::facts::{ImageFacts, NodeFacts};
-use super::name::container_name;
-use super::network::{NAMES_FILES, names_directory};
+use super::name::{CONTAINERS, container_name};
+use super::network::{NAMES_FILES, names_directory, namespace};
+use super::scratch::planned_scratch;
+use super::shared;
 use super::volumes::{PlannedVolume, disk_limit, planned_volumes};
 use crate::container::{HostVolume, Network};
 use crate::file::TaskFile;
@@ -17,14 +19,12 @@ use crate::ids::TaskId;
 use crate::image::{SANDBOX, TaskImage};
 use crate::ordered::Collect;
 use crate::sandbox::{OF_DROVER, PropertyError, PropertyValue};
+use crate::sidecar::{Mount, StepKind};
 use crate::task::TaskSpec;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-
-/// Directory below `/run` with a directory for each container.
-const CONTAINERS: &str = "drover/containers";
 
 /// The directory of the container with this [name](container_name), which only root can read. systemd creates it before it
 /// starts the container's unit, and removes it when that has stopped.
@@ -56,6 +56,9 @@ pub struct ContainerPlan {
     /// Whether its directory has downloads, which still belong to the user who made them.
     #[serde(default)]
     pub has_downloads: bool,
+    /// Whether its input and output are a terminal.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub has_terminal: bool,
     /// The name of the secret with which its image was pulled.
     #[serde(default)]
     pub pull_secret: Option<String>,
@@ -80,6 +83,16 @@ pub struct ContainerPlan {
     /// The file that replaces the node's `resolv.conf` for it.
     #[serde(default)]
     pub resolv_conf: Option<String>,
+    /// Whether its unit is in the network of its instance, which the container keeps. The network in its image's options is then
+    /// [`Network::None`].
+    #[serde(default)]
+    pub joins_network: bool,
+    /// Its scratch directories on the node, and where it sees them.
+    #[serde(default)]
+    pub scratch: Vec<(String, Mount)>,
+    /// What it does, if it is a step. drover's own steps start no container.
+    #[serde(default)]
+    pub step: Option<StepKind>,
 }
 
 /// Returns why this node cannot run the container of a task, other than for its permissions.
@@ -117,7 +130,8 @@ pub(super) fn run_image(
         env.entry("DROVER_NODE".to_owned()).or_insert_with(|| name.clone());
     }
     let mut image = image.clone();
-    if spec.options.network.is_some() {
+    let joins_network = namespace(task, spec).is_some();
+    if spec.options.network.is_some() || joins_network {
         image.options.network = Network::None;
     }
     // That address is on the node's loopback interface.
@@ -125,8 +139,12 @@ pub(super) fn run_image(
         env.entry("DROVER_ADDR".to_owned()).or_insert_with(|| format!("http://{address}"));
         env.entry("MESOS_MASTER".to_owned()).or_insert_with(|| address.clone());
     }
-    let scope = spec.template().scope();
-    let tree = |volume: &HostVolume| Some(facts.permissions.granted_tree(&volume.privilege(&scope)?)?.to_owned());
+    if let Some(address) = facts.executor_api.as_ref().filter(|_| spec.is_executor()) {
+        env.entry("MESOS_AGENT_ENDPOINT".to_owned()).or_insert_with(|| address.clone());
+        env.entry("MESOS_DIRECTORY".to_owned()).or_insert_with(|| SANDBOX.to_owned());
+    }
+    let (scope, permissions) = (spec.template().scope(), shared::permissions(spec, facts));
+    let tree = |volume: &HostVolume| Some(permissions.granted_tree(&volume.privilege(&scope)?)?.to_owned());
     let trees = image.options.volumes.iter().map(tree).collect();
     let of_tasks = ["drover", "private/drover"].map(|name| format!("{}/{name}", facts.state_root));
     let own = [&facts.runtime, &facts.data_dir, &images.directory].into_iter().cloned();
@@ -141,6 +159,7 @@ pub(super) fn run_image(
         contents,
         files,
         has_downloads: !spec.options.downloads.is_empty(),
+        has_terminal: spec.options.has_terminal,
         pull_secret,
         trees,
         volumes,
@@ -150,7 +169,10 @@ pub(super) fn run_image(
         cluster_address: spec.cluster_address(),
         resolv_conf: spec
             .uses_cluster_resolver()
-            .then(|| format!("{}/{}", names_directory(task, &facts.runtime), NAMES_FILES[0])),
+            .then(|| format!("{}/{}", names_directory(spec.assigned_task(task), &facts.runtime), NAMES_FILES[0])),
+        joins_network,
+        scratch: planned_scratch(task, spec, facts),
+        step: spec.step_kind(),
     };
     let content = serde_json::to_string(&plan).expect("all keys are strings");
     let file = EnvironmentFile { path: EnvironmentFile::path_of(task, facts), content };

@@ -71,6 +71,7 @@ pub(crate) fn plan_download(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -
     let all = properties_for_task("downloads", task, &spec.workload, facts).chain(own).chain(account);
     properties.extend(all.map(|(name, value)| (name.to_owned(), value)));
     let paths = spec.options.volumes.iter().map(|volume| &volume.path).chain(spec.volumes.iter().map(|mount| &mount.path));
+    let paths = paths.chain(spec.options.host_volumes.iter().map(|volume| &volume.container_path));
     Some(DownloadPlan {
         workload_slice: slice_of(&facts.task_slice, &spec.workload),
         unit,

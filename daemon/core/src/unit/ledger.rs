@@ -279,6 +279,17 @@ impl LedgerTask {
         self.spec.volumes.iter().any(|mount| mount.volume == *volume)
     }
 
+    /// Whether its own program has not started, but a [step](TaskSpec::steps) may have.
+    pub(super) fn waits_for_steps(&self) -> bool {
+        self.phase == Phase::NotStarted && self.status.as_ref().is_some_and(|status| status.state != TaskState::Staging)
+    }
+
+    /// Whether it is a [step](TaskSpec::steps). The masters do not know it: it counts as assigned while the ledger has its instance,
+    /// and its statuses as acknowledged.
+    pub fn is_step(&self) -> bool {
+        self.spec.options.step_of.is_some()
+    }
+
     /// Whether it has terminated.
     pub fn is_terminal(&self) -> bool {
         matches!(self.phase, Phase::Terminated { .. })
@@ -399,11 +410,15 @@ impl Ledger {
                 }
             }
             Record::TaskRemoved { task, at } => {
-                if let Some(removed) = self.tasks.remove(task)
-                    && (removed.phase != Phase::NotStarted || !removed.spec.options.downloads.is_empty())
+                let Some(removed) = self.tasks.remove(task) else { return };
+                if (removed.phase != Phase::NotStarted || !removed.spec.options.downloads.is_empty())
                     && removed.spec.runs_in().is_none()
                 {
                     self.kept_directories.insert(task.clone(), *at);
+                }
+                self.kept_directories.extend(removed.spec.scratch_holder(task).map(|holder| (holder, *at)));
+                for (step, _) in removed.spec.steps(task) {
+                    self.tasks.entry(step).and_modify(|step| step.is_assigned = false);
                 }
             }
             Record::Uncollected { tasks } => self.kept_directories.clone_from(tasks),
@@ -453,23 +468,30 @@ impl Ledger {
     fn assign(&mut self, generation: u64, full: bool, tasks: &[TaskAssignment], removed: &[TaskId]) {
         self.generation = generation;
         if full {
-            self.tasks.values_mut().for_each(|task| task.is_assigned = false);
+            self.tasks.values_mut().filter(|task| !task.is_step()).for_each(|task| task.is_assigned = false);
         }
         for assigned in tasks {
-            let task = self.tasks.entry(assigned.id.clone()).or_insert_with(|| LedgerTask {
-                spec: assigned.spec.clone(),
+            let new = |spec, acknowledged_seq| LedgerTask {
+                spec,
                 kill: None,
                 is_assigned: true,
                 phase: Phase::NotStarted,
                 status: None,
-                acknowledged_seq: assigned.committed_seq,
+                acknowledged_seq,
                 assigned_generation: generation,
                 ports: assigned.ports.clone(),
                 earlier: Vec::new(),
                 update_ids: Vec::new(),
                 backoff: None,
                 is_resized: false,
-            });
+            };
+            if !self.tasks.contains_key(&assigned.id) {
+                for (id, spec) in assigned.spec.steps(&assigned.id) {
+                    self.tasks.entry(id).or_insert_with(|| new(Arc::new(spec), 0)).is_assigned = true;
+                }
+            }
+            let task =
+                self.tasks.entry(assigned.id.clone()).or_insert_with(|| new(assigned.spec.clone(), assigned.committed_seq));
             task.is_assigned = true;
             task.backoff = assigned.backoff;
             if task.is_resized_by(assigned) {
@@ -497,6 +519,9 @@ impl Ledger {
         let Some(task) = self.tasks.get_mut(&status.task).filter(|task| !task.is_terminal()) else { return };
         if status.state.is_terminal() {
             task.phase = Phase::Terminated { invocation: task.phase.invocation().map(str::to_owned) };
+        }
+        if task.is_step() {
+            task.acknowledged_seq = status.seq;
         }
         if let Some(update) = &status.update {
             task.update_ids.push(update.id.clone());

@@ -47,7 +47,7 @@ pub fn memory_reservations(ledger: &Ledger, units: &BTreeMap<String, ObservedUni
         let above = unit.slice.match_indices('-').map(|(end, _)| format!("{}.slice", &unit.slice[..end]));
         let slices = above.chain([unit.slice.clone()]).skip_while(|slice| slice != task_slice);
         // systemd would keep a file in /run for the slice of each attempt. The kernel passes the protection of the job's slice down.
-        let own = slice_for_one(&slice_of(task_slice, &task.spec.workload), id);
+        let own = slice_for_one(&slice_of(task_slice, &task.spec.workload), task.spec.assigned_task(id));
         for name in slices.filter(|slice| *slice != own).chain([name]) {
             let sum = reserved.entry(name).or_default();
             *sum = sum.saturating_add(task.spec.resources.mem_bytes);

@@ -19,6 +19,9 @@ pub const DOWNLOAD_UNITS: &str = "droverd-fetch-for-*.service";
 /// The pattern of the names that [`exec_unit_name`] returns.
 pub const EXEC_UNITS: &str = "droverd-exec-*.service";
 
+/// Directory below `/run` with a directory for each container.
+pub(super) const CONTAINERS: &str = "drover/containers";
+
 /// systemd's limit for a unit name.
 const NAME_BYTES_MAX: usize = 255;
 
@@ -97,6 +100,11 @@ pub fn container_name(task: &TaskId) -> String {
     shortened(name, task.as_str(), 0)
 }
 
+/// Returns the path of the network namespace that the step `holder` holds.
+pub fn held_network(holder: &TaskId) -> String {
+    format!("/run/{CONTAINERS}/{}/network", container_name(holder))
+}
+
 /// Returns the directory of a volume, relative to the service manager's state directory, such as
 /// `drover/volumes/data.3.1704103200000`. No id of a task is `volumes`: each has a dot or a colon.
 pub fn volume_directory(VolumeKey { reservation, id, created_at }: &VolumeKey) -> String {
@@ -149,9 +157,9 @@ pub(super) fn part_of_slice(slice: &str, number: usize) -> String {
     }
 }
 
-/// The pattern of the slices that the attempts of jobs have for themselves, below `root`.
+/// The pattern of the slices that the attempts of jobs and the instances with steps have for themselves, below `root`.
 pub fn slices_for_one(root: &str) -> String {
-    format!("{}-jobs-*-_????????????????.slice", root.strip_suffix(".slice").unwrap_or(root))
+    format!("{}-*-_????????????????.slice", root.strip_suffix(".slice").unwrap_or(root))
 }
 
 /// Returns a slice below `slice` for this task alone, such as `drover-jobs-backup-_8a1c….slice`. If that name is too long, it is a

@@ -1,12 +1,14 @@
 //! What the unit of a task needs for the [cluster network](crate::network) and its names.
 //!
 //! Before the start, the agent has the task's namespace made, and writes its [`names_directory`]. Without an image, systemd puts the task
-//! into that namespace and mounts the files. With an image, `droverd image run` connects the container and copies them.
+//! into that namespace and mounts the files. With an image, `droverd image run` connects the container and copies them. All tasks of
+//! an instance with steps are in one namespace, as a task without an image is.
 
 use super::facts::NodeFacts;
-use super::name::container_name;
+use super::name::{container_name, held_network};
 use crate::ids::TaskId;
 use crate::sandbox::{PropertyError, PropertyValue, parse_bool};
+use crate::sidecar::StepKind;
 use crate::task::TaskSpec;
 use std::collections::BTreeMap;
 
@@ -37,7 +39,7 @@ pub fn names_directory(task: &TaskId, runtime: &str) -> String {
 pub fn mounted_resolv_conf(task: &TaskId, spec: &TaskSpec, runtime: &str) -> Option<String> {
     let has_own = spec.options.files.iter().any(|file| file.path == RESOLV_CONF);
     let is_mounted = spec.uses_cluster_resolver() && spec.image.is_none() && !has_own;
-    is_mounted.then(|| format!("{}/{}", names_directory(task, runtime), NAMES_FILES[0]))
+    is_mounted.then(|| format!("{}/{}", names_directory(spec.assigned_task(task), runtime), NAMES_FILES[0]))
 }
 
 /// Returns why a task cannot be on the cluster network.
@@ -64,17 +66,33 @@ pub(super) fn order(spec: &TaskSpec) -> Option<(String, PropertyValue)> {
     spec.uses_cluster_resolver().then(|| ("After".to_owned(), PropertyValue::Texts(vec![NETWORK_TARGET.to_owned()])))
 }
 
+/// The network namespace that exists before a task starts. A container that is alone in its instance makes its own.
+pub(super) fn namespace(task: &TaskId, spec: &TaskSpec) -> Option<String> {
+    match spec.options.network {
+        Some(_) if spec.image.is_some() && !spec.is_one_of_several() => None,
+        Some(_) => Some(format!("{NAMESPACES}/{}", container_name(spec.assigned_task(task)))),
+        None => spec.network_holder(task).map(|holder| held_network(&holder)),
+    }
+}
+
+/// The properties that put the unit of a task into its [`namespace`], or that make the one which it holds.
+pub(super) fn join(task: &TaskId, spec: &TaskSpec) -> Vec<(String, PropertyValue)> {
+    let flag = |name: &str, is_set| (name.to_owned(), PropertyValue::Bool(is_set));
+    match spec.step_kind() {
+        // Since version 254, systemd would also give it mounts of its own, between which no file can be renamed.
+        Some(StepKind::Network) => vec![flag("PrivateNetwork", true), flag("PrivateMounts", false)],
+        _ => Vec::from_iter(namespace(task, spec).map(|path| ("NetworkNamespacePath".to_owned(), PropertyValue::Text(path)))),
+    }
+}
+
 /// Adds the properties of a task without an image. What the sandbox hides must be in them already.
 pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) {
     use PropertyValue as V;
-    if spec.options.network.is_some() {
-        properties.insert("NetworkNamespacePath".to_owned(), V::Text(format!("{NAMESPACES}/{}", container_name(task))));
-    }
     let Some(file) = mounted_resolv_conf(task, spec, &facts.runtime) else { return };
     if let V::Binds(binds) = properties.entry("BindReadOnlyPaths".to_owned()).or_insert_with(|| V::Binds(Vec::new())) {
         // A mount over one of systemd-resolved's files would end when it replaces that file.
         if let Some((source, ..)) = binds.iter_mut().find(|(_, target, _)| target == OF_RESOLVED) {
-            *source = names_directory(task, &facts.runtime);
+            *source = names_directory(spec.assigned_task(task), &facts.runtime);
         }
         binds.push((file, RESOLV_CONF.to_owned(), false));
     }

@@ -10,13 +10,16 @@ use super::limits::{self, limits};
 use super::name::{part_of_slice, sandbox_directory, slice_for_one, slice_of, unit_name, volume_directory};
 use super::network;
 use super::output::with_pipe;
+use super::scratch;
+use super::shared;
 use super::volumes::{check_volumes, mount_volumes};
-use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_TASK};
+use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK};
 use crate::ids::TaskId;
 use crate::ordered::Collect;
 use crate::permissions::is_within;
 use crate::reservation::check_container_paths;
 use crate::sandbox::{self, Manager, PropertyError, PropertyValue};
+use crate::sidecar_spec::lasting;
 use crate::task::{Program, TaskSpec, VolumeMount, Workload};
 use crate::task_options::TaskOptions;
 use crate::time::Millis;
@@ -97,7 +100,8 @@ pub fn plan_with_devices(
         let all = own.chain(download.check_with_image().filter(|_| spec.image.is_some()));
         errors.extend(all.map(|why| PropertyError { property: "fetch".into(), why }));
     }
-    let missing = spec.template().privileges().into_iter().filter(|privilege| !facts.permissions.grant(privilege));
+    let permissions = shared::permissions(spec, facts);
+    let missing = spec.template().privileges().into_iter().filter(|privilege| !permissions.grant(privilege));
     errors.extend(missing.map(|privilege| PropertyError { property: privilege.key().to_owned(), why: privilege.to_string() }));
     let images = facts.images.as_ref().map(|images| &images.directory);
     let own: Vec<&str> = [&facts.runtime, &facts.data_dir].into_iter().chain(images).map(String::as_str).collect();
@@ -108,6 +112,8 @@ pub fn plan_with_devices(
         why: format!("{name} cannot be {path}, which is a directory of drover's own files on this node"),
     }));
     errors.extend(check_volumes(spec, facts, &own));
+    errors.extend(scratch::check(spec, facts, &own));
+    errors.extend(shared::check(spec, facts, &own));
     if let Err(error) = check_container_paths(spec.volumes.iter().map(|mount| mount.path.as_str())) {
         errors.push(PropertyError { property: "volumes".into(), why: error.to_string() });
     }
@@ -119,10 +125,15 @@ pub fn plan_with_devices(
     let name = unit_name(task);
     let shared = || slice_with_space(&slice_of(&facts.task_slice, &spec.workload), units_per_slice);
     let slice = counting_slice(task, spec, facts).unwrap_or_else(shared);
-    let description = describe(&spec.workload);
+    let description = match &spec.options.step_of {
+        Some(step) => format!("{}, {}", describe(&spec.workload), step.label()),
+        None => describe(&spec.workload),
+    };
     let mut properties = base_properties(task, spec, facts).into_iter().collect_map();
     let mut of_node = network::variables(spec);
-    of_node.extend(limits::variables(spec, facts).chain(grant.variables.iter().cloned()));
+    of_node.extend(
+        limits::variables(spec, facts).chain(grant.variables.iter().cloned()).chain(scratch::variable(task, spec, facts)),
+    );
     let environment = match spec.image.as_deref().zip(facts.images.as_ref()) {
         Some((image, images)) => run_image(&mut properties, task, spec, (image, images), facts, of_node, &grant.paths),
         None => {
@@ -157,9 +168,15 @@ pub fn plan_with_devices(
     if facts.manager == Manager::System && spec.image.is_none() {
         sandbox::hide(&mut properties, &spec.properties, &own, &format!("{}/{SKELETON}", facts.runtime));
         mount_volumes(&mut properties, task, spec, facts);
+        scratch::mount(&mut properties, task, spec, facts);
+        shared::add(&mut properties, task, spec, facts);
         network::add(&mut properties, task, spec, facts);
     }
+    properties.extend(network::join(task, spec));
     properties.extend(network::order(spec));
+    if let Some(before) = units_before(task, spec) {
+        sandbox::append(&mut properties, "After", before);
+    }
     contents::add(&mut properties, task, spec, facts);
     let properties = properties.into_iter().collect();
     Ok(UnitPlan {
@@ -175,11 +192,21 @@ pub fn plan_with_devices(
 }
 
 /// The slice that the task of a job has for itself, if systemd would lose what it has used. The control group of a slice outlives the
-/// task, and has the same counters.
+/// task, and has the same counters. An instance with steps always has one, for all its units.
 pub fn counting_slice(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> Option<String> {
     let is_counted = facts.enforces.contains("memory") || facts.enforces.contains("io");
     let is_needed = spec.workload.is_run() && is_counted && facts.systemd < SYSTEMD_KEEPS_USAGE;
-    is_needed.then(|| slice_for_one(&slice_of(&facts.task_slice, &spec.workload), task))
+    let slice = || slice_for_one(&slice_of(&facts.task_slice, &spec.workload), spec.assigned_task(task));
+    (is_needed || spec.is_one_of_several()).then(slice)
+}
+
+/// The units of its instance that must outlive that of a task. With these, systemd keeps the order when it stops all at a shutdown.
+fn units_before(task: &TaskId, spec: &TaskSpec) -> Option<Vec<String>> {
+    let before: Vec<String> = match &spec.options.step_of {
+        Some(step) => step.after.iter().map(unit_name).collect(),
+        None => lasting(&spec.steps(task)).iter().map(unit_name).collect(),
+    };
+    (!before.is_empty()).then_some(before)
 }
 
 fn base_properties(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> [(&'static str, PropertyValue); 19] {
@@ -188,6 +215,11 @@ fn base_properties(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> [(&'sta
     let directory = sandbox_directory(task);
     let sandbox = format!("{}/{directory}", facts.state_root);
     let volumes = spec.volumes.iter().map(|mount| volume_directory(&mount.volume));
+    let (mut name, mut fields) = (identifier(&spec.workload), journal_fields(task, &spec.workload));
+    if let Some(step) = &spec.options.step_of {
+        name = format!("{name}.{}", step.name);
+        fields.push(format!("{FIELD_STEP_OF}={}", step.task).into_bytes());
+    }
     [
         // With `exec`, unlike `simple`, a missing program fails the start.
         ("Type", text("exec")),
@@ -211,8 +243,8 @@ fn base_properties(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> [(&'sta
         ("StandardError", text("journal")),
         // Accounting of CPU and memory is enabled by their limits; that of I/O is not.
         ("IOAccounting", V::Bool(true)),
-        ("SyslogIdentifier", V::Text(identifier(&spec.workload))),
-        ("LogExtraFields", V::ByteTexts(journal_fields(task, &spec.workload))),
+        ("SyslogIdentifier", V::Text(name)),
+        ("LogExtraFields", V::ByteTexts(fields)),
         // journald's own limit drops lines without reporting it to the task. This limit is higher than what a healthy
         // program logs.
         ("LogRateLimitIntervalUSec", V::U64(1_000_000)),
@@ -232,14 +264,22 @@ fn requested_properties(spec: &TaskSpec) -> Vec<(String, PropertyValue)> {
         limits: _,
         devices: _,
         volumes: _,
+        host_volumes: _,
         secret_env: _,
         pull_secret: _,
         files: _,
         downloads: _,
+        status_check: _,
+        has_terminal: _,
         is_disk_enforced: _,
         network: _,
         has_cluster_names: _,
         one_off: _,
+        init: _,
+        sidecars: _,
+        scratch: _,
+        scratch_of: _,
+        step_of: _,
     } = &*spec.options;
     let mut asked = limits(spec.resources.clone());
     if let Some(user) = &spec.user {
@@ -272,7 +312,7 @@ fn command(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts, of_node: &[(String
         env.entry("DROVER_NODE").or_insert(name);
     }
     // For `drover`, and for frameworks, which expect the address of a Mesos master. It is on the node's loopback interface.
-    if let (Some(url), Some(address), None) = (&api_url, &facts.api, &spec.options.network) {
+    if let (Some(url), Some(address), None) = (&api_url, &facts.api, network::namespace(task, spec)) {
         env.entry("DROVER_ADDR").or_insert(url);
         env.entry("MESOS_MASTER").or_insert(address);
     }

@@ -25,7 +25,7 @@ impl<'a> Predecessors<'a> {
         let has_unit = |id: &TaskId| units.get(&unit_name(id)).is_some_and(|unit| is_up(&unit));
         let is_stopping = |(id, task): &(&TaskId, &LedgerTask)| match task.phase {
             Phase::Starting { .. } | Phase::Started { .. } => task.kill_reason().is_some(),
-            Phase::NotStarted => task.kill_reason().is_some() && has_unit(id),
+            Phase::NotStarted => task.kill_reason().is_some() && (has_unit(id) || task.waits_for_steps()),
             Phase::Terminated { .. } => has_unit(id),
         };
         let stopping = ledger.tasks.iter().filter(is_stopping).map(|(id, task)| (id, task, WrittenPaths::of_task(&task.spec)));
@@ -69,6 +69,7 @@ fn with_volumes<'a>(
 ) -> impl Iterator<Item = (&'a TaskId, &'a LedgerTask)> {
     ledger.tasks.iter().filter(|(_, task)| !task.spec.options.volumes.is_empty()).filter(|(id, task)| {
         matches!(task.phase, Phase::Starting { .. } | Phase::Started { .. })
+            || task.waits_for_steps()
             || units.get(&unit_name(id)).is_some_and(|unit| is_up(&unit))
     })
 }

@@ -1,11 +1,16 @@
-//! Decides what to do about a node's units. Compares the whole ledger with all units each time.
+//! Decides what to do about a node's units. Compares the whole ledger with all units each time. This file decides about one task.
+
+mod all_tasks;
+mod steps;
+
+pub use all_tasks::reconcile;
 
 use super::devices::{self, DeviceGrant, Holders, NoGrant};
 use super::facts::NodeFacts;
 use super::fetch::Fetch;
 use super::ledger::{Ledger, LedgerTask, Phase};
 use super::missing_program::message_with_hint;
-use super::name::{is_unit_of_a_task, unit_name};
+use super::name::unit_name;
 use super::observed::{ActiveState, JournalResult, ObservedUnit};
 use super::plan::{UnitPlan, UnitsPerSlice, plan, plan_with_devices};
 use super::predecessors::Predecessors;
@@ -15,7 +20,6 @@ use super::status::{
 };
 use crate::health::Health;
 use crate::ids::TaskId;
-use crate::ordered::{Collect, Order};
 use crate::sandbox;
 use crate::task::{Reason, Restarts, TaskState, TaskStatus};
 use crate::time::Timestamp;
@@ -127,94 +131,6 @@ pub enum UnitAction {
     },
 }
 
-/// Returns the actions: first those of tasks in the order of their ids, then starts, then those of units without a task.
-/// They can be executed concurrently, because each concerns a different unit or only the ledger.
-pub fn reconcile(input: &ReconcileInput<'_>) -> Vec<UnitAction> {
-    let names: Vec<String> = input.ledger.tasks.keys().map(unit_name).collect();
-    let (mut actions, mut starts) = (Vec::new(), Vec::new());
-    let predecessors = &OnceCell::new();
-    // Tasks that run in an executor have no units.
-    let with_unit = input.ledger.tasks.iter().zip(&names).filter(|((_, task), _)| task.spec.runs_in().is_none());
-    for ((id, task), name) in with_unit {
-        let task_input = TaskInput {
-            id,
-            task,
-            unit: input.units.get(name),
-            has_operation: input.in_progress.contains(name),
-            name,
-            input,
-            predecessors,
-        };
-        task_input.decide(&mut starts, &mut actions);
-    }
-    start_in_rotation(input, starts, &mut actions);
-    if input.has_full_assignment {
-        let claimed: BTreeSet<&String> = names.iter().collect_set();
-        let orphans =
-            input.units.values().filter(|unit| !claimed.contains(&unit.name) && !input.in_progress.contains(&unit.name));
-        actions.extend(orphans.filter_map(stop_orphan));
-    }
-    actions
-}
-
-/// Starts as many tasks as are allowed now, round-robin over apps and jobs; the oldest task of each comes first. Neither
-/// an app or job with many tasks nor one whose tasks keep failing can delay the others.
-fn start_in_rotation(input: &ReconcileInput<'_>, mut starts: Vec<StartCandidate<'_>>, actions: &mut Vec<UnitAction>) {
-    if starts.is_empty() || input.starts_max == 0 {
-        return;
-    }
-    let mut turns: BTreeMap<&str, usize> = BTreeMap::new();
-    let is_starting = |task: &&LedgerTask| matches!(task.phase, Phase::Starting { .. });
-    for task in input.ledger.tasks.values().filter(is_starting) {
-        *turns.entry(task.spec.workload.name()).or_default() += 1;
-    }
-    starts.order_by_key(|start| (start.task_input.task.assigned_generation, start.task_input.id));
-    let mut rotation: Vec<(usize, StartCandidate<'_>)> = Vec::with_capacity(starts.len());
-    for start in starts {
-        let turn = turns.entry(start.task_input.task.spec.workload.name()).or_default();
-        rotation.push((*turn, start));
-        *turn += 1;
-    }
-    rotation.order_by_key(|(turn, _)| *turn);
-
-    let mut budget = StartBudget { units_per_slice: UnitsPerSlice::new(), starts: input.starts_max, devices: Holders::new() };
-    for unit in input.units.values().filter(|unit| unit.is_loaded || input.in_progress.contains(&unit.name)) {
-        *budget.units_per_slice.entry(unit.slice.clone()).or_default() += 1;
-    }
-    for (_, StartCandidate { task_input, reason }) in rotation {
-        if budget.starts == 0 {
-            break;
-        }
-        task_input.start(reason, &mut budget, actions);
-    }
-}
-
-/// Stops or unloads an orphan: a unit whose task is neither in the ledger nor assigned. Usually the node's ledger was
-/// lost, and the masters have expunged the task since.
-fn stop_orphan(unit: &ObservedUnit) -> Option<UnitAction> {
-    let task =
-        unit.task.as_ref().filter(|task| unit.is_loaded && is_unit_of_a_task(&unit.name) && unit_name(task) == unit.name)?;
-    let name = unit.name.clone();
-    match unit.active {
-        ActiveState::Active if unit.sub == "exited" => Some(UnitAction::Unload {
-            unit: name,
-            has_failed: false,
-            reason: "it has exited, and its task is neither in the ledger nor assigned",
-        }),
-        ActiveState::Failed => Some(UnitAction::Unload {
-            unit: name,
-            has_failed: true,
-            reason: "it has failed, and its task is neither in the ledger nor assigned",
-        }),
-        ActiveState::Active | ActiveState::Reloading | ActiveState::Activating => Some(UnitAction::Stop {
-            task: None,
-            unit: name,
-            reason: format!("its task {task} is neither in the ledger nor assigned"),
-        }),
-        ActiveState::Inactive | ActiveState::Deactivating => None,
-    }
-}
-
 /// Limits of the starts in one reconciliation, updated with each start.
 struct StartBudget {
     /// For [`plan_with_devices`], which puts at most [`SLICE_UNITS_MAX`](super::SLICE_UNITS_MAX) units in a slice.
@@ -272,6 +188,9 @@ impl<'a> TaskInput<'a> {
             if !self.has_operation {
                 actions.extend(self.adopt(unit));
             }
+        } else if let Some(failure) = self.reported_exit() {
+            // One of its steps has failed.
+            actions.extend(self.report(&failure, None));
         } else if let Some(why) = &self.task.kill {
             let message = format!("{why}; it had not been started");
             actions.extend(self.report(&DerivedStatus::new(TaskState::Killed, Reason::KillRequested, message), None));
@@ -286,6 +205,8 @@ impl<'a> TaskInput<'a> {
                 // After a reboot the node may have had no leader for long, and the next run may have started elsewhere. The
                 // first full assignment shows whether the task is still assigned.
                 None if self.task.spec.lease.is_some() && !self.input.has_full_assignment => {}
+                // The instance has waited for its predecessors before its first step.
+                None if self.task.is_step() || self.task.waits_for_steps() => self.start_with_paths(starts, actions),
                 None if self.waits_for_volume() => {}
                 None => match self
                     .predecessors
@@ -417,6 +338,8 @@ impl<'a> TaskInput<'a> {
             Ok(grant) => grant,
             // The status with its exit must stay the last one.
             Err(NoGrant::Taken(_)) if restart.is_some() => return,
+            // Its status shows that steps have started.
+            Err(NoGrant::Taken(_)) if self.task.waits_for_steps() => return,
             Err(NoGrant::Taken(message)) => {
                 return actions.extend(self.report(&DerivedStatus::new(TaskState::Staging, Reason::Normal, message), None));
             }
@@ -682,11 +605,13 @@ impl<'a> TaskInput<'a> {
         if matches!(derived.state, TaskState::Starting | TaskState::Running) {
             health.status_text = unit.map(|unit| unit.status_text.clone()).unwrap_or_default();
         }
+        let has_progress =
+            derived.state == TaskState::Staging || (derived.state == TaskState::Starting && self.task.spec.options.has_steps());
         let is_last = |last: &TaskStatus| {
             last.state == derived.state
                 && last.reason == derived.reason
-                && (derived.state != TaskState::Staging || last.message == derived.message)
-                && (derived.state != TaskState::Running || last.health.has_same_verdicts(&health))
+                && (!has_progress || last.message == derived.message)
+                && (derived.state != TaskState::Running || last.health.has_same_results(&health))
                 && !(self.input.changed_texts.contains(self.id) && last.health.status_text != health.status_text)
         };
         let is_new = !last.is_some_and(is_last);

@@ -119,6 +119,8 @@ pub(super) fn reported_exit(last: &TaskStatus) -> Option<DerivedStatus> {
         _ if last.state != TaskState::Killing => return None,
         Reason::KillRequested | Reason::StoppedOnNode | Reason::AgentUnreachable => return None,
         Reason::Normal => TaskState::Finished,
+        // Only for an instance with steps.
+        Reason::Reboot => TaskState::Gone,
         _ => TaskState::Failed,
     };
     Some(DerivedStatus { state, reason: last.reason, message: last.message.clone(), exit: last.exit, at: Some(last.at) })

@@ -142,9 +142,9 @@ pub fn planned_volumes(spec: &TaskSpec, facts: &NodeFacts) -> Vec<PlannedVolume>
 /// The unit that holds the dynamic user of a task with volumes, and the one that prepares its directories. All tasks of an instance
 /// have the same ones, on every node. The user's name is derived from the first, and systemd derives the id from that, so owners rarely change.
 pub fn volume_unit_names(task: &TaskId, spec: &TaskSpec) -> (String, String) {
-    let own = spec.options.volumes.iter().filter(|request| request.is_own()).filter_map(VolumeRequest::id);
-    let key = own.map(VolumeId::stem).min().unwrap_or(task.as_str());
-    (unit_of_key("droverd-user-", key), unit_of_key("droverd-prepare-", key))
+    let key = spec.user_key(task);
+    let is_guest = spec.options.step_of.is_some() && !spec.options.volumes.iter().any(VolumeRequest::is_own);
+    (unit_of_key("droverd-user-", key), unit_of_key("droverd-prepare-", if is_guest { task.as_str() } else { key }))
 }
 
 /// The limit of a task's own files in bytes, if it asks for one.

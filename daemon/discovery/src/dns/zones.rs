@@ -166,7 +166,12 @@ impl Zones {
         }
         let below = |zone| labels_below(zone, name);
         let (zone, resolution) = match (below(&self.domain), self.mesos.as_ref().and_then(|zone| Some((zone, below(zone)?)))) {
-            (Some(labels), _) => (&self.domain, self.in_domain(&labels.iter().map(String::as_str).collect::<Vec<_>>())),
+            (Some(labels), _) => {
+                let resolve = |labels: &[String]| self.in_domain(&labels.iter().map(String::as_str).collect::<Vec<_>>());
+                // The name of a service of Compose can have a `_` where the id of its app has a `-`.
+                let with_hyphens = || labels.iter().map(|label| label.replace('_', "-")).collect::<Vec<_>>();
+                (&self.domain, resolve(&labels).or_else(|| resolve(&with_hyphens())))
+            }
             (None, Some((zone, labels))) => (zone, self.in_mesos(&labels.iter().map(String::as_str).collect::<Vec<_>>())),
             (None, None) => return Answer::Refused,
         };

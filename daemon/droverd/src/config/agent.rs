@@ -9,6 +9,7 @@ use drover_core::ordered::Collect;
 use drover_core::permissions::{ANY_USER, EVERYTHING, Permissions, is_within};
 use drover_core::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, ResourceName};
 use drover_core::sandbox;
+use drover_core::unit::check_shared_directory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
@@ -82,8 +83,13 @@ pub(super) fn permissions(reader: &mut Reader<'_>) -> Permissions {
         check_scope(scope)?;
         set(paths, check_plain_path)
     });
+    let shared = reader.values("shared", |role, paths| {
+        Role::parse(role).map_err(|_| "must be below the name of a role, such as \"*\" or \"eng/web\"".to_owned())?;
+        set(paths, |path| check_plain_path(path).and_then(|()| check_shared_directory(path)))
+    });
+    let trees = || writable_volumes.values().chain(shared.values()).flatten();
     // If everything is writable, only tasks of root can write outside their directory. They do not need a link to read a file.
-    let written = || writable.iter().chain(writable_volumes.values().flatten()).filter(|path| *path != EVERYTHING);
+    let written = || writable.iter().chain(trees()).filter(|path| *path != EVERYTHING);
     let check_links = |path: &str, is_affected: &dyn Fn(&str) -> bool| match written().find(|other| is_affected(other)) {
         Some(other) => Err(overlap(path, other)),
         None => Ok(()),
@@ -104,15 +110,29 @@ pub(super) fn permissions(reader: &mut Reader<'_>) -> Permissions {
     for why in writable_volumes.values().flatten().filter_map(|path| check_tree(path).err()) {
         reader.error("writable_volumes", why);
     }
+    for why in shared.values().flatten().filter_map(|path| check_tree(path).err()) {
+        reader.error("shared", why);
+    }
     // systemd follows links on the way to a path in `writable` too.
     for path in &writable {
         let is_above = |other: &&String| *other != path && *other != EVERYTHING && is_within(path, other);
-        if let Some(other) = writable_volumes.values().flatten().find(is_above) {
+        if let Some(other) = trees().find(is_above) {
             reader.error("writable", overlap(path, other));
         }
     }
     let privileged = reader.value("privileged", BTreeSet::new(), |value| set(value, check_scope));
-    Permissions { users, capabilities, writable, credentials, volumes, writable_volumes, privileged, devices: BTreeMap::new() }
+    let shared = shared.into_iter().filter_map(|(role, paths)| Some((Role::parse(&role).ok()?, paths))).collect_map();
+    Permissions {
+        users,
+        capabilities,
+        writable,
+        credentials,
+        volumes,
+        writable_volumes,
+        privileged,
+        devices: BTreeMap::new(),
+        shared,
+    }
 }
 
 fn overlap(path: &str, written: &str) -> String {

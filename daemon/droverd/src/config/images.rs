@@ -37,6 +37,7 @@ pub(super) fn images(reader: &mut Reader<'_>) -> (bool, ImagesConfig) {
         }),
         limits: reader.table("limits", |reader| limits(reader, settings.limits)),
         pull_secret: None,
+        nix_store: settings.nix_store,
     };
     for fault in settings.faults() {
         let (key, why) = fault.split_once(": ").unwrap_or(("", &fault));

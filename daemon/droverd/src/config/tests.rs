@@ -347,6 +347,10 @@ fn all_errors_are_reported_together() {
     assert_eq!(errors_in(trees), nested.map(|(key, path)| format!("agent.tasks.{key}: {path:?} {why}")));
     let below = "[agent.tasks]\nwritable = [\"/srv/a/b\"]\nwritable_volumes.a = [\"/srv/a\"]";
     assert_eq!(errors_in(below), [format!("agent.tasks.writable: \"/srv/a/b\" {why}")]);
+    let shared = "[agent.tasks.shared]\neng = [\"/srv/a\"]\n'*' = [\"/srv/a/b\"]";
+    assert_eq!(errors_in(shared), [format!("agent.tasks.shared: \"/srv/a/b\" {why}")]);
+    let errors = errors_in("[agent.tasks.shared]\n'/shop' = [\"/srv/a\"]\neng = [\"/etc\"]");
+    assert!(errors[0].contains("name of a role") && errors[1].contains("cannot be in or above /etc/drover"), "{errors:?}");
     assert!(errors_in("[master")[0].contains("is not TOML"));
     let one = parse("nmae = 1", &[]).unwrap_err().to_string();
     assert_eq!(one, "drover.toml has an error");

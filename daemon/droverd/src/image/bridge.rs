@@ -48,8 +48,8 @@ struct PublishedPort {
     protocol: String,
 }
 
-/// Connects the container `name`, whose first process is `pid`, and returns its address.
-pub(super) fn connect(bridge: &NodeBridge, name: &str, pid: u32, mappings: &[PortMapping]) -> anyhow::Result<Ipv4Addr> {
+/// Connects the container `name`, whose network is at the path `namespace`, and returns its address.
+pub(super) fn connect(bridge: &NodeBridge, name: &str, namespace: &str, mappings: &[PortMapping]) -> anyhow::Result<Ipv4Addr> {
     let ports = mappings.iter().flat_map(|mapping| {
         let PortMapping { host_port, container_port, .. } = *mapping;
         mapping.protocols().map(move |protocol| PublishedPort { host_port, container_port, protocol: protocol.to_owned() })
@@ -69,14 +69,13 @@ pub(super) fn connect(bridge: &NodeBridge, name: &str, pid: u32, mappings: &[Por
     fs::rename(draft, Path::new(CONNECTIONS).join(name))?;
     configure_firewall(bridge)?;
 
-    let namespace = format!("/proc/{pid}/ns/net");
-    let result = connection.call("ADD", &namespace, connection.bridge_config())?;
+    let result = connection.call("ADD", namespace, connection.bridge_config())?;
     let address = result["ips"][0]["address"].as_str().and_then(|text| text.split('/').next()?.parse().ok());
     let address = address.context("the CNI plugin bridge returned no address")?;
     let mut portmap = connection.portmap_config();
     portmap["prevResult"] = result;
     let _turn = wait_for_turn();
-    connection.call("ADD", &namespace, portmap)?;
+    connection.call("ADD", namespace, portmap)?;
     Ok(address)
 }
 

@@ -47,7 +47,10 @@ pub(super) fn run(node: &NodeImages, container: &str, number: usize, command: &s
 
 /// What crun needs to start a process like the first of the container with this directory.
 pub(super) fn process_of(directory: &Path) -> anyhow::Result<serde_json::Value> {
-    Ok(read_json::<serde_json::Value>(&directory.join("config.json"))?["process"].take())
+    let mut process = read_json::<serde_json::Value>(&directory.join("config.json"))?["process"].take();
+    // The terminal of a task is only for its program.
+    process["terminal"] = false.into();
+    Ok(process)
 }
 
 /// Kills one descendant of `root` that has no children.

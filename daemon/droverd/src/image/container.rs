@@ -8,11 +8,12 @@
 //! executes the program, so systemd sees every exit. The mounts are in a namespace of this process, and end with the unit.
 //!
 //! The container writes to a pipe, which cat copies to the journal. It cannot have the journal's socket itself: many images
-//! open `/dev/stdout`, and a socket cannot be opened.
+//! open `/dev/stdout`, and a socket cannot be opened. With `tty`, cat reads the container's terminal instead, to which nobody writes.
 
 use super::bridge;
 use super::contents;
 use super::files::read_json;
+use super::held_network;
 use super::names::NodeNames;
 use super::oci::{self, Bundle, MountedVolume};
 use super::own_volumes;
@@ -23,19 +24,24 @@ use anyhow::{Context, bail, ensure};
 use drover_agent::{DIGEST_FILE, Execution, NodeImages};
 use drover_core::container::{HostVolume, ITEMS_MAX, Network};
 use drover_core::sandbox::SERVICES;
+use drover_core::sidecar::{Mount, StepKind};
 use drover_core::unit::{ContainerPlan, EXIT_NOT_STARTED, container_directory, container_name, sandbox_directory};
 use drover_images::{Image, Settings, Store};
 use drover_systemd::main_process;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::stat::{Mode, fchmod};
+use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
 use std::fs::{self, DirBuilder};
-use std::io::{self, PipeReader};
+use std::io::{self, IoSliceMut};
+use std::mem::MaybeUninit;
 use std::net::Ipv4Addr;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown, lchown, symlink};
+use std::os::unix::net::UnixListener;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::{Command, ExitCode, Stdio};
 
 /// Where the root, the sandbox and the volumes of a container are mounted for crun, which reaches them with the rights of the
 /// container. Outside the namespace of that container the directory is empty.
@@ -44,13 +50,36 @@ const MOUNTS: &str = "/run/drover-container";
 /// crun's name of the container. Each has a directory of its own for crun's state.
 pub(super) const ID: &str = "task";
 
+/// The socket in its directory to which crun sends the terminal of a container.
+const CONSOLE: &str = "console";
+
 /// An argument of mount(2) that is not used.
 const NONE: Option<&str> = None;
 
-/// Starts the container that the file `plan` describes. Only returns if it fails.
+/// What a unit has made.
+enum Created {
+    /// The runtime directory of the new container, its first process, and the command that copies its output.
+    Container(PathBuf, u32, Box<Command>),
+    /// The volumes of an instance are ready for its steps.
+    Volumes,
+    /// The network namespace of an instance.
+    Network(fs::File),
+}
+
+/// Starts the container that the file `plan` describes. Only returns if it fails, or was only to prepare volumes.
 pub(super) fn run(node: &NodeImages, plan: &Path) -> anyhow::Result<ExitCode> {
-    let (directory, pid, output) = match create(node, plan) {
-        Ok(created) => created,
+    let (directory, pid, mut cat) = match create(node, plan) {
+        Ok(Created::Container(directory, pid, cat)) => (directory, pid, cat),
+        Ok(Created::Volumes) => {
+            main_process::hand_over(std::process::id()).context("cannot notify systemd")?;
+            return Ok(ExitCode::SUCCESS);
+        }
+        Ok(Created::Network(_namespace)) => {
+            main_process::hand_over(std::process::id()).context("cannot notify systemd")?;
+            loop {
+                std::thread::park();
+            }
+        }
         Err(error) => {
             eprintln!("the container could not be started: {error:#}");
             main_process::set_status(&format!("{error:#}"))?;
@@ -61,12 +90,14 @@ pub(super) fn run(node: &NodeImages, plan: &Path) -> anyhow::Result<ExitCode> {
     if !crun(node, &directory).args(["start", ID]).status().is_ok_and(|status| status.success()) {
         kill(node, &directory);
     }
-    Err(Command::new(&node.cat).env_clear().current_dir("/").stdin(output).exec()).context("cannot start cat")
+    Err(cat.exec()).context("cannot start cat")
 }
 
-/// Returns the runtime directory of the new container, its first process and its output.
-fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeReader)> {
+fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<Created> {
     let mut plan: ContainerPlan = read_json(plan)?;
+    if plan.step == Some(StepKind::Network) {
+        return held_network::connect(node, &plan).map(Created::Network);
+    }
     contents::add_variables(&mut plan)?;
     let options = plan.image.options.run_options().ok().context("its parameters are of another release of drover")?;
     let settings = Settings { pull_secret: plan.pull_secret.clone(), ..node.settings.clone() };
@@ -75,6 +106,13 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeR
     let user = [&options.user, &plan.image.user, &image.config.user].into_iter().find_map(Option::as_deref);
     let user = image.resolve_user(user.unwrap_or_default())?;
     let bundle = Bundle::new(&plan, &options, &image.config, &user, &node.settings)?;
+    if plan.step == Some(StepKind::Volumes) {
+        for planned in &plan.volumes {
+            own_volumes::prepare(node, &image, &bundle, planned)
+                .with_context(|| format!("the volume {} cannot be used", planned.record.volume))?;
+        }
+        return Ok(Created::Volumes);
+    }
     warnings(&bundle, &image).iter().for_each(|warning| eprintln!("drover: warning: {warning}"));
     let name = container_name(&plan.task);
     let sandbox = create_sandbox(&plan, bundle.owner()).context("cannot create its directory")?;
@@ -91,6 +129,14 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeR
             .with_context(|| format!("the volume {} cannot be used", planned.record.volume))?;
         volumes.push(MountedVolume { volume, source, maps_ids: false, has_devices: false });
     }
+    let scratch = mount_scratch(&bundle).context("cannot mount its scratch directories")?;
+    let source = |volume: &HostVolume| volume.host_path.clone();
+    volumes.extend(scratch.iter().map(|volume| MountedVolume {
+        volume,
+        source: source(volume),
+        maps_ids: false,
+        has_devices: false,
+    }));
     let devices = copy_devices(&bundle)?;
     volumes.extend(devices.iter().map(|volume| MountedVolume {
         volume,
@@ -107,34 +153,64 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<(PathBuf, u32, PipeR
     let directory = container_directory(&name);
     let mut config = bundle.config(MOUNTS, &of_image, &volumes)?;
     contents::add_files(&plan, MOUNTS, bundle.owner(), &mut config)?;
+    let mut creation = crun(node, &directory);
+    creation.args(["create", "--no-new-keyring", "--pid-file", "pid"]);
+    let mut console = None;
+    if plan.has_terminal {
+        config["process"]["terminal"] = true.into();
+        config["process"]["consoleSize"] = serde_json::json!({ "height": 24, "width": 80 });
+        // The path of a socket must be short.
+        std::env::set_current_dir(&directory)?;
+        console = Some(UnixListener::bind(CONSOLE)?);
+        creation.args(["--console-socket", CONSOLE]);
+    }
     fs::write(directory.join("config.json"), config.to_string())?;
     let (output, input) = io::pipe()?;
     // Any user in the container may open it again.
     fchmod(&input, Mode::from_bits_truncate(0o622))?;
-    let status = crun(node, &directory)
-        .args(["create", "--no-new-keyring", "--pid-file", "pid", ID])
-        .stdout(input.try_clone()?)
-        .stderr(input)
-        .status()
-        .context("cannot start crun")?;
+    let status = creation.arg(ID).stdout(input.try_clone()?).stderr(input).status().context("cannot start crun")?;
+    // It holds the pipe open.
+    drop(creation);
     ensure!(status.success(), "{}", io::read_to_string(output)?.trim());
     let pid = fs::read_to_string(directory.join("pid"))?.trim().parse()?;
     if let Some(why) = obstacle(pid, &config["process"], &bundle) {
         kill(node, &directory);
         bail!("{why}");
     }
-    if plan.cluster_address.is_some() {
+    if plan.cluster_address.is_some() && !plan.joins_network {
         drover_network::attach(&name, pid)
             .context("cannot connect it to the cluster network")
             .inspect_err(|_| kill(node, &directory))?;
     }
     if let Network::Bridge(mappings) = &plan.image.options.network {
         let bridge = node.bridge.as_ref().context("the node has no bridge network");
-        let address = bridge.and_then(|bridge| bridge::connect(bridge, &name, pid, mappings));
+        let address = bridge.and_then(|bridge| bridge::connect(bridge, &name, &format!("/proc/{pid}/ns/net"), mappings));
         let connected = address.and_then(|address| write_names(node, &bundle, address));
         connected.context("cannot connect it to the bridge").inspect_err(|_| kill(node, &directory))?;
     }
-    Ok((directory, pid, output))
+    let mut cat = Command::new(&node.cat);
+    cat.env_clear().current_dir("/");
+    match console {
+        // A terminal ends with an error, which is no part of the task's log.
+        Some(console) => cat.stdin(receive_terminal(&console).inspect_err(|_| kill(node, &directory))?).stderr(Stdio::null()),
+        None => cat.stdin(output),
+    };
+    Ok(Created::Container(directory, pid, Box::new(cat)))
+}
+
+/// Receives the master of the terminal that crun has opened in the container.
+pub(super) fn receive_terminal(console: &UnixListener) -> anyhow::Result<OwnedFd> {
+    // crun has exited, so it has connected or will not.
+    console.set_nonblocking(true)?;
+    let (connection, _) = console.accept().context("crun has opened no terminal")?;
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut control = RecvAncillaryBuffer::new(&mut space);
+    recvmsg(&connection, &mut [IoSliceMut::new(&mut [0; 4096])], &mut control, RecvFlags::CMSG_CLOEXEC)?;
+    let master = control.drain().find_map(|message| match message {
+        RecvAncillaryMessage::ScmRights(mut streams) => streams.next(),
+        _ => None,
+    });
+    master.context("crun has sent no terminal")
 }
 
 /// Why the waiting first process of a container will not be able to execute the program.
@@ -154,7 +230,7 @@ fn kill(node: &NodeImages, directory: &Path) {
 /// Writes the container's files for `/etc`. `address`: its own, if it has a network of its own.
 fn write_names(node: &NodeImages, bundle: &Bundle<'_>, address: Ipv4Addr) -> anyhow::Result<()> {
     let (names, hostname, has_own_network) =
-        (NodeNames::read(bundle.plan.resolv_conf.as_deref()), bundle.hostname(), bundle.has_own_network());
+        (NodeNames::read(bundle.plan.resolv_conf.as_deref()), bundle.hostname(), !bundle.is_in_network_of_node());
     let bridge = node.bridge.as_ref().filter(|_| bundle.plan.cluster_address.is_none());
     let of_bridge = bridge.map_or(&[][..], |bridge| &bridge.settings.name_servers);
     let contents = [
@@ -265,6 +341,21 @@ fn mount_image_volumes(image: &Image, bundle: &Bundle<'_>) -> anyhow::Result<Vec
         all.extend(Some(mounted).filter(|(target, _)| target != Path::new("/")));
     }
     Ok(all)
+}
+
+/// Mounts the task's scratch directories below [`MOUNTS`], and returns them as volumes.
+fn mount_scratch(bundle: &Bundle<'_>) -> anyhow::Result<Vec<HostVolume>> {
+    let mount_one = |(index, (directory, mount)): (usize, &(String, Mount))| {
+        let opened = OpenVolume::open(Path::new(directory), Path::new(""), false, &[])?;
+        // Many images give their data directory to another user, which their root can only do with one of their own ids.
+        if opened.path().metadata()?.uid() == 0 {
+            chown(opened.path(), Some(bundle.id_base()), Some(bundle.id_base()))?;
+        }
+        let host_path = format!("{MOUNTS}/scratch-{index}");
+        opened.mount(Path::new(&host_path), !mount.is_read_only, false)?;
+        Ok(HostVolume { container_path: mount.path.clone(), host_path, is_writable: !mount.is_read_only })
+    };
+    bundle.plan.scratch.iter().enumerate().map(mount_one).collect()
 }
 
 /// Copies the task's device nodes below [`MOUNTS`], and returns them as volumes. A privileged container has all of the node.

@@ -3,7 +3,7 @@
 //! cannot reach it.
 
 use super::check::{kill_a_leaf, process_of};
-use super::container::{ID, crun_beside, keep_mounts_private};
+use super::container::{ID, crun_beside, keep_mounts_private, receive_terminal};
 use crate::exec::{Pipes, Place, Process, Unstarted};
 use anyhow::{Context, bail};
 use drover_agent::{Execution, NodeImages};
@@ -13,13 +13,11 @@ use drover_core::unit::container_directory;
 use nix::sched::{CloneFlags, setns};
 use nix::sys::prctl;
 use nix::unistd::{Gid, Uid, setgid, setgroups, setuid};
-use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, recvmsg};
 use rustix::process::Pid;
 use serde_json::{Value, json};
 use std::fs::{self, File};
-use std::io::{self, IoSliceMut};
-use std::mem::MaybeUninit;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::io;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
@@ -140,19 +138,4 @@ impl Place for Container<'_> {
     fn hang_up(&self, _command: Pid, _is_first: bool) {
         kill_a_leaf(rustix::process::getpid());
     }
-}
-
-/// Receives the master of the terminal that crun has opened in the container.
-fn receive_terminal(console: &UnixListener) -> anyhow::Result<OwnedFd> {
-    // crun has exited, so it has connected or will not.
-    console.set_nonblocking(true)?;
-    let (connection, _) = console.accept().context("crun has opened no terminal")?;
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-    let mut control = RecvAncillaryBuffer::new(&mut space);
-    recvmsg(&connection, &mut [IoSliceMut::new(&mut [0; 4096])], &mut control, RecvFlags::CMSG_CLOEXEC)?;
-    let master = control.drain().find_map(|message| match message {
-        RecvAncillaryMessage::ScmRights(mut streams) => streams.next(),
-        _ => None,
-    });
-    master.context("crun has sent no terminal")
 }

@@ -92,8 +92,13 @@ impl<'a> Bundle<'a> {
         self.plan.image.options.is_privileged
     }
 
-    pub(super) fn has_own_network(&self) -> bool {
-        self.plan.image.options.network != Network::Host
+    pub(super) fn is_in_network_of_node(&self) -> bool {
+        self.plan.image.options.network == Network::Host
+    }
+
+    /// Whether crun makes a network namespace for it.
+    fn has_own_network(&self) -> bool {
+        !self.is_in_network_of_node() && !self.plan.joins_network
     }
 
     /// The id of its root on the node.
@@ -108,12 +113,12 @@ impl<'a> Bundle<'a> {
 
     /// In a network of its own it must not have the node's name, with which it reaches the node (`$HOST`).
     pub(super) fn hostname(&self) -> String {
-        let default = || match self.has_own_network() {
-            true => {
+        let default = || match self.is_in_network_of_node() {
+            false => {
                 let id: Vec<char> = self.plan.task.as_str().chars().filter(char::is_ascii_alphanumeric).collect();
                 "task-".chars().chain(id[id.len().saturating_sub(12)..].iter().copied()).collect()
             }
-            false => droverd::config::host_name(),
+            true => droverd::config::host_name(),
         };
         self.options.hostname.clone().unwrap_or_else(default)
     }
@@ -152,6 +157,7 @@ impl<'a> Bundle<'a> {
 
         let host = self.hostname();
         let mut env = [("PATH", PATH), ("HOME", home), ("HOSTNAME", &host)].into_iter().collect_map();
+        env.extend(plan.has_terminal.then_some(("TERM", "xterm")));
         env.extend(image.env.iter().filter_map(|variable| variable.split_once('=')));
         env.extend(plan.env.iter().chain(&options.env).map(|(name, value)| (name.as_str(), value.as_str())));
         let env: Vec<String> = env.iter().map(|(name, value)| format!("{name}={value}")).collect();

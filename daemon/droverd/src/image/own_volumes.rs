@@ -27,15 +27,24 @@ pub(super) fn mount(
     volume: &PlannedVolume,
     target: &Path,
 ) -> anyhow::Result<()> {
-    let (directory, (uid, gid), base) = (Path::new(&volume.directory), bundle.owner(), bundle.id_base());
-    let user = Owner { uid, gid, ids: Some(base..base + node.settings.id_count) };
+    let directory = Path::new(&volume.directory);
     if !volume.is_own {
         fs::create_dir(target)?;
-        return view::mount(directory, target, &user, volume.is_read_only);
+        return view::mount(directory, target, &owner(node, bundle), volume.is_read_only);
     }
-    seed(node, image, volume).context("cannot copy the directory of the image")?;
-    owners::give(directory, &user).context("cannot change the owner of its files")?;
+    prepare(node, image, bundle, volume)?;
     OpenVolume::open(directory, Path::new(""), false, &[])?.mount(target, !volume.is_read_only, false)
+}
+
+/// Gives a volume of its own to the user of a container.
+pub(super) fn prepare(node: &NodeImages, image: &Image, bundle: &Bundle<'_>, volume: &PlannedVolume) -> anyhow::Result<()> {
+    seed(node, image, volume).context("cannot copy the directory of the image")?;
+    owners::give(Path::new(&volume.directory), &owner(node, bundle)).context("cannot change the owner of its files")
+}
+
+fn owner(node: &NodeImages, bundle: &Bundle<'_>) -> Owner {
+    let ((uid, gid), base) = (bundle.owner(), bundle.id_base());
+    Owner { uid, gid, ids: Some(base..base + node.settings.id_count) }
 }
 
 /// As in Docker, a new volume gets the owner, the mode and the content of the directory that it covers.

@@ -231,6 +231,7 @@ fn needs_committed_state(command: &Command) -> bool {
         | Command::ChangeCertificates { .. }
         | Command::SetBounds { .. }
         | Command::RaiseVersion { .. }
+        | Command::ChangeGroups { .. }
         | Command::PutContents { .. }
         | Command::AdvanceDeployment { .. }
         | Command::CancelDeployment { .. }
@@ -297,6 +298,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::SetBounds { .. }
         | Command::RaiseVersion { .. }
         | Command::ChangeApps { .. }
+        | Command::ChangeGroups { .. }
         | Command::PutContents { .. }
         | Command::AdvanceDeployment { .. }
         | Command::ChangeRollout { .. }

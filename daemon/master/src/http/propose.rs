@@ -142,6 +142,7 @@ fn is_always_logged(command: &Command) -> bool {
     matches!(
         command,
         Command::ChangeApps { .. }
+            | Command::ChangeGroups { .. }
             | Command::SetOwners { .. }
             | Command::RemoveAgent { .. }
             | Command::CordonAgent { .. }

@@ -4,6 +4,7 @@ use super::access::{self, session};
 use super::api::Api;
 use super::caller::{AuthMethod, Caller};
 use super::dialect::Dialect;
+use super::mesos_protocol::STREAM_ID;
 use super::request::{Origin, PREFER, allows_stale, is_read, request_id, without_double_slash};
 use super::routing::{self, Lookup, Match};
 use super::shared_responses::{RequestKey, can_wait};
@@ -18,12 +19,13 @@ use drover_api::routes::{Direct, Id, Kind, Mesos, Open};
 use drover_consensus::computing;
 use drover_core::ids::TaskId;
 use drover_pki::client::{self, Body};
+use drover_pki::records::one_per_chunk;
 use drover_telemetry::{Format, Samples};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::header::{ACCEPT, CONTENT_TYPE, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Method, Request, Response, StatusCode, Version};
 use std::ops::ControlFlow;
 use std::pin::pin;
 use std::sync::Arc;
@@ -55,11 +57,15 @@ impl Api {
         request.headers_mut().insert(HeaderName::from_static(REQUEST_ID_HEADER), id_value.clone());
         let span = info_span!("request", request_id = %id, principal = tracing::field::Empty);
         let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+        let has_chunks = request.version() < Version::HTTP_2;
         let in_flight = metrics::REQUESTS_IN_FLIGHT.inc_until_dropped([]);
         let mut response = self.authenticate_and_handle(request, lookup, origin).instrument(span.clone()).await;
         drop(in_flight);
         if is_call_of_mesos && response.status().is_success() {
             response.extensions_mut().insert(KeepConnection);
+            if has_chunks && response.headers().contains_key(STREAM_ID) {
+                response = response.map(one_per_chunk);
+            }
         }
         let took = started.elapsed();
         metrics::count_request(labels, response.status(), took);
@@ -117,6 +123,10 @@ impl Api {
         origin: &Origin,
     ) -> Response<Body> {
         let route = found.route;
+        // It only reads, so it gets the confirmed state, and is repeated at the next leader.
+        if matches!(route.id, Id::Mesos(_)) && route.methods.contains(&Method::GET) && request.method() == Method::POST {
+            *request.method_mut() = Method::GET;
+        }
         if let Id::Direct(route) = route.id {
             return match route {
                 Direct::Events | Direct::MarathonEvents => events::serve(&self, &request, caller, dialect),

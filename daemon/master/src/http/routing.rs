@@ -32,7 +32,15 @@ pub(super) struct Match {
 /// Finds the first row that matches. Double and trailing slashes are ignored.
 pub(super) fn find(method: &Method, path: &str) -> Lookup {
     let decode = |segment| percent_decode_str(segment).decode_utf8_lossy().into_owned();
-    let segments: Vec<String> = path.split('/').filter(|segment| !segment.is_empty()).map(decode).collect();
+    let mut segments: Vec<String> = path.split('/').filter(|segment| !segment.is_empty()).map(decode).collect();
+    // Marathon joins a word such as `::status` to the id of a pod.
+    if matches!(segments.as_slice(), [v2, pods, ..] if v2 == "v2" && pods == "pods")
+        && let Some((index, at)) = segments.iter().enumerate().find_map(|(index, it)| Some((index, it.find("::")?)))
+        && at > 0
+    {
+        let word = segments[index].split_off(at);
+        segments.insert(index + 1, word);
+    }
     let dialect = Dialect::of(&segments);
     let method = if *method == Method::HEAD { &Method::GET } else { method };
     let has_method = |route: &&Route| route.methods.is_empty() || route.methods.contains(method);
@@ -91,6 +99,9 @@ mod tests {
             ("GET /%762/apps/snapshot", "Marathon(GetApp) snapshot"),
             ("OPTIONS /v2/apps/a/restart", "405 GET, POST, PUT, PATCH, DELETE"),
             ("GET /v2/queue/a", "405 DELETE"),
+            ("GET /v2/pods//a/b%3A%3Astatus", "Marathon(GetPodStatus) a/b"),
+            ("GET /v2/pods/::status", "Marathon(GetPodStatuses)"),
+            ("DELETE /v2/pods/a::instances/a.instance-1", "Marathon(KillPodInstance) a a.instance-1"),
             ("POST /drover/v1/apply/", "Drover(Apply)"),
             ("PUT /v1/scheduler/job/a", "Chronos(StartJob) a"),
             ("GET /v1/scheduler/job/a/b/c", "404"),
@@ -99,6 +110,11 @@ mod tests {
             ("POST /api/v1/scheduler/x", "Mesos(Operator) scheduler/x"),
             ("GET /api/v1/scheduler", "405 POST"),
             ("POST /api/v11", "404"),
+            ("POST /tasks/", "Mesos(Tasks)"),
+            ("GET /master/slaves/a1/x", "Mesos(Agents) a1/x"),
+            ("DELETE /frameworks/f1", "405 GET, POST"),
+            ("POST /quota", "Mesos(SetQuota)"),
+            ("POST /weights", "405 GET, PUT"),
             ("GET /master/files/read", "404"),
             ("GET /version/", "Open(Version)"),
             ("GET /master/version", "Mesos(Version)"),

@@ -163,7 +163,13 @@ impl World {
             && !statuses.is_empty()
         {
             let terminal = statuses.iter().filter(|status| status.state.is_terminal());
-            self.reference.reported_terminal.extend(terminal.map(|status| status.task.clone()));
+            self.reference.reported_terminal.extend(terminal.clone().map(|status| status.task.clone()));
+            for status in terminal {
+                let machine = &self.agents[number];
+                let up: Vec<_> = machine.systemd.up().filter(|unit| !machine.changed_by_operator.contains(*unit)).collect();
+                let verdict = self.reference.steps.a_terminated_instance_has_no_unit(&status.task, &up);
+                self.check(verdict);
+            }
             self.send(conn, Direction::ToMaster, Item::ToMaster(SessionInput::Statuses(statuses)));
         }
     }

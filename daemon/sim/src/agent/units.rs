@@ -117,17 +117,27 @@ impl World {
             let of_command = self.reference.before_deploys.an_app_runs_one_at_a_time(task, &runs);
             let verdict = self.reference.runs_do_not_overlap(task, runs.into_iter());
             self.check(verdict.and(of_command));
+            let verdict = self.reference.steps.an_instance_starts_in_order(task);
+            self.check(verdict);
+            // Each unit of an instance may write its data, and has its address.
+            let (unit, task) = (task, &self.reference.steps.instance_of(task).clone());
             let machine = &self.agents[number];
             let neighbours = machine.systemd.up().filter(|other| !machine.changed_by_operator.contains(*other));
+            let neighbours = neighbours.map(|other| self.reference.steps.instance_of(other));
             let verdict = self.reference.writers.data_has_one_writer(task, neighbours);
             self.check(verdict);
             let machines = self.agents.iter().filter(|machine| machine.is_powered);
             let all =
                 machines.flat_map(|machine| machine.systemd.up().filter(|other| !machine.changed_by_operator.contains(*other)));
             let all: Vec<_> = all.collect();
-            let of_rollout = self.reference.rollout_allows_start(task, &all);
-            let of_address = self.reference.addresses.no_other_has_it(task, &mut all.iter().copied());
-            let verdict = self.reference.volumes.a_volume_has_one_writer(&id, task, all.into_iter());
+            let of_rollout = if unit == task { self.reference.rollout_allows_start(task, &all) } else { Ok(()) };
+            let all: Vec<TaskId> = all.into_iter().map(|other| self.reference.steps.instance_of(other).clone()).collect();
+            let of_address = self.reference.addresses.no_other_has_it(task, &mut all.iter());
+            // The step that makes the volumes writes no data.
+            let verdict = match unit.as_str().ends_with("._volumes") {
+                true => Ok(()),
+                false => self.reference.volumes.a_volume_has_one_writer(&id, task, all.iter()),
+            };
             self.check(verdict.and(of_address).and(of_rollout));
         }
         if let Some(task) = &output.succeeded {
@@ -140,7 +150,7 @@ impl World {
             let written = read_ledger(&machine.written).expect("only the last line of a ledger can be incomplete").ledger;
             let is_allowed = machine.changed_by_operator.contains(task)
                 || written.tasks.get(task).is_some_and(LedgerTask::is_killed_by_node);
-            let verdict = self.reference.unit_stopped(&id, task, is_allowed);
+            let verdict = self.reference.unit_stopped(&id, task, is_allowed, &machine.systemd.up().collect::<Vec<_>>());
             self.check(verdict);
         }
         let (machine, now) = (&mut self.agents[number], self.now);
@@ -187,8 +197,14 @@ impl World {
     pub(crate) fn handle_operator_command(&mut self, number: usize, output: Option<Output>) {
         let Some(output) = output else { return };
         for (unit, _) in &output.signals {
-            let tasks = self.reference.state.tasks.keys().filter(|task| unit_name(task) == *unit).cloned();
-            let tasks: Vec<TaskId> = tasks.collect();
+            // A change of one unit affects all of its instance.
+            let units = |task: &TaskId| self.reference.steps.units(task).chain([task]).cloned().collect::<Vec<_>>();
+            let known = self.agents[number].systemd.up().chain(self.reference.state.tasks.keys());
+            let known = known.filter(|task| {
+                self.reference.state.tasks.contains_key(*task) || self.reference.steps.instance_of(task) != *task
+            });
+            let tasks: Vec<TaskId> =
+                known.map(units).filter(|all| all.iter().any(|task| unit_name(task) == *unit)).flatten().collect();
             self.agents[number].changed_by_operator.extend(tasks);
         }
         self.handle_output(number, None, output);

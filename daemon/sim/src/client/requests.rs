@@ -38,6 +38,7 @@ impl World {
         }
         // Every second request is applied to a copy of the state, like those of `drover apply`.
         let is_list = id.is_multiple_of(2)
+            && !matches!(commands[0], Command::Atomic(_))
             && self.masters[leader].proc.as_ref().is_some_and(|proc| proc.state.has(Feature::AtomicChanges));
         let commands = if is_list { vec![Command::Atomic(commands)] } else { commands };
         self.propose(leader, commands, Proposer::Client(client));

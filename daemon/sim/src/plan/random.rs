@@ -1,7 +1,7 @@
 //! Generates the plan of a seed.
 
 use super::{
-    Checker, Crash, Fault, Ms, Place, Plan, Program, Request, frameworks, operators, policies, rollouts, spread, volumes,
+    Checker, Crash, Fault, Ms, Place, Plan, Program, Request, frameworks, operators, policies, rollouts, spread, steps, volumes,
 };
 use crate::rng::Rng;
 
@@ -61,6 +61,7 @@ impl Plan {
             change_cpus(&mut requests, faults_end_at, &mut Rng::new(seed ^ 0x0004_e512_ed01));
         }
         rollouts::add_requests(faults_end_at, &mut requests, &mut faults, &mut Rng::new(seed ^ 0x00ca_4a41_e538));
+        steps::add_to_apps(&mut requests, &mut Rng::new(seed ^ 0x0051_deca_4500));
         if Rng::new(seed ^ 0x0007_1f1e_45ed).chance(300) {
             requests.push((2_900, Request::PutNotifier));
         }
@@ -224,6 +225,7 @@ fn put_app(app: u8, rng: &mut Rng) -> Request {
         on_network: false,
         every_node: false,
         release: None,
+        steps: Vec::new(),
     }
 }
 

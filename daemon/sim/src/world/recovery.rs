@@ -342,12 +342,14 @@ impl World {
             // Tasks whose program exits are replaced again and again. Compare only the others.
             let assigned: BTreeSet<&TaskId> =
                 state.tasks_of_agent(&id).map(|task| &task.id).filter(|id| self.is_permanent(id)).collect();
-            let in_ledger: BTreeSet<&TaskId> = ledger.tasks.keys().filter(|id| self.is_permanent(id)).collect();
+            let steps = &self.reference.steps;
+            let in_ledger = ledger.tasks.keys().map(|id| steps.instance_of(id));
+            let in_ledger: BTreeSet<&TaskId> = in_ledger.filter(|id| self.is_permanent(id)).collect();
             if assigned != in_ledger {
                 return Some(format!("{id} has {in_ledger:?} in its ledger, and {assigned:?} is assigned"));
             }
-            let up: BTreeSet<&TaskId> = machine.systemd.up().filter(|id| self.is_permanent(id)).collect();
-            if up != assigned {
+            let up: BTreeSet<&TaskId> = machine.systemd.up().filter(|id| self.is_permanent(steps.instance_of(id))).collect();
+            if up != assigned.iter().flat_map(|id| steps.lasting(id).chain([*id])).collect::<BTreeSet<_>>() {
                 return Some(format!("{id} runs {up:?}, and {assigned:?} is assigned"));
             }
             let has_other_limit = |task: &&Task| {
@@ -458,16 +460,13 @@ impl World {
         let is_running = |id: &TaskId| state.tasks.get(id).is_some_and(Task::is_running);
         for machine in &self.agents {
             let ledger = machine.proc.as_ref().expect("the cluster has recovered").state.ledger();
-            if let Some(id) = ledger.tasks.keys().find(|id| !is_running(id)) {
+            if let Some(id) = ledger.tasks.keys().find(|id| !is_running(self.reference.steps.instance_of(id))) {
                 return Some(format!("{} still has {id} in its ledger", machine.id()));
             }
-            if machine.systemd.loaded() != ledger.tasks.len() {
-                return Some(format!(
-                    "{} has {} units for {} tasks",
-                    machine.id(),
-                    machine.systemd.loaded(),
-                    ledger.tasks.len()
-                ));
+            // The unit of a finished `init` is unloaded.
+            let count = ledger.tasks.values().filter(|task| !(task.is_step() && task.is_terminal())).count();
+            if machine.systemd.loaded() != count {
+                return Some(format!("{} has {} units for {count} tasks", machine.id(), machine.systemd.loaded()));
             }
         }
         None

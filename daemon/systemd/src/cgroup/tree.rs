@@ -152,6 +152,16 @@ impl Tree {
         processes
     }
 
+    /// Whether one of the first [processes](Self::processes) of a group has this effective user.
+    pub fn has_user(&self, control_group: &str, uid: u32) -> bool {
+        let user_of = |process: &Process| -> Option<u32> {
+            let status = std::fs::read(format!("/proc/{}/status", process.pid)).ok()?;
+            let status = String::from_utf8_lossy(&status);
+            status.lines().find_map(|line| line.strip_prefix("Uid:"))?.split_whitespace().nth(1)?.parse().ok()
+        };
+        self.processes(control_group, false).iter().any(|process| user_of(process) == Some(uid))
+    }
+
     fn group_of(&self, pid: u32) -> Option<PathBuf> {
         let text = std::fs::read_to_string(format!("/proc/{pid}/cgroup")).ok()?;
         text.lines().find_map(|line| line.strip_prefix("0::")).map(PathBuf::from)

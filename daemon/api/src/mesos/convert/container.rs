@@ -2,12 +2,13 @@
 
 use super::{Errors, NOT_SUPPORTED, wire};
 use crate::template::network::as_on_bridge;
-use drover_core::container::{ContainerOptions, HostVolume, Network, OptionPart, Parameter, PortMapping};
+use drover_core::container::{ContainerOptions, HostVolume, ITEMS_MAX, Network, OptionPart, Parameter, PortMapping};
 use drover_core::health::{AddressKind, Endpoint, PortRef};
 use drover_core::image::{ImageSource, TaskImage, check_reference};
 use drover_core::network::ClusterNetwork;
 use drover_core::resources::Ports;
 use drover_core::sandbox;
+use drover_core::unit::check_host_volume;
 use std::collections::BTreeMap;
 
 const DOCKER_MAPPINGS: &str = "container.docker.port_mappings";
@@ -15,12 +16,13 @@ const DOCKER_MAPPINGS: &str = "container.docker.port_mappings";
 /// Reads the place of a container on the cluster network, which every name of a network means. `ports`: those of the task. `None`:
 /// it is in another network.
 pub(super) fn read_network(container: &wire::ContainerInfo, ports: &Ports, errors: &mut Errors) -> Option<ClusterNetwork> {
-    let (docker, info) = (container.docker.as_ref(), container.network_infos.first());
+    let docker = container.docker.as_ref();
+    let info = container.network_infos.iter().find(|info| **info != wire::NetworkInfo::default());
     let is_user = docker.and_then(|docker| docker.network).map(|network| network == i32::from(wire::DockerNetwork::User));
-    if info.is_none() && is_user != Some(true) {
+    // As in Mesos, `network_infos` has no effect beside another network of Docker.
+    if !is_user.unwrap_or(info.is_some()) {
         return None;
     }
-    errors.add_if(is_user == Some(false), "container.docker.network", "must be USER with network_infos");
     errors.add_if(container.network_infos.len() > 1, "container.network_infos", "must have at most one network");
     let (mut field, mut given) = (DOCKER_MAPPINGS, docker.map_or(&[][..], |docker| &docker.port_mappings));
     if let Some(info) = info {
@@ -53,10 +55,9 @@ pub(super) fn read_image(
     is_on_cluster_network: bool,
     errors: &mut Errors,
 ) -> Option<TaskImage> {
-    // Each task has a control group of its own.
-    let own_group = wire::LinuxInfo { share_cgroups: Some(false), ..Default::default() };
-    errors.add_if(container.linux_info.as_ref().is_some_and(|info| *info != own_group), "container.linux_info", NOT_SUPPORTED);
-    errors.add_if(container.rlimit_info.is_some(), "container.rlimit_info", NOT_SUPPORTED);
+    errors.add_if(container.linux_info.as_ref().is_some_and(has_settings), "container.linux_info", NOT_SUPPORTED);
+    let has_rlimits = container.rlimit_info.as_ref().is_some_and(|info| !info.rlimits.is_empty());
+    errors.add_if(has_rlimits, "container.rlimit_info", NOT_SUPPORTED);
     errors.add_if(container.tty_info.is_some(), "container.tty_info", NOT_SUPPORTED);
     let image = container.mesos.as_ref().and_then(|mesos| mesos.image.as_ref());
     let kind = container.r#type.and_then(|kind| wire::ContainerType::try_from(kind).ok());
@@ -64,8 +65,7 @@ pub(super) fn read_image(
         (Some(wire::ContainerType::Docker), Some(docker), None) => read_docker(docker, ports, is_on_cluster_network, errors),
         (Some(wire::ContainerType::Mesos), None, Some(image)) => (read_source(image, errors), ContainerOptions::default()),
         (Some(wire::ContainerType::Mesos), None, None) => {
-            errors.add_if(!container.volumes.is_empty(), "container.volumes", "need an image");
-            errors.add_if(container.hostname.is_some(), "container.hostname", "needs an image");
+            errors.add_if(!container.hostname().is_empty(), "container.hostname", "needs an image");
             return None;
         }
         _ => {
@@ -73,8 +73,16 @@ pub(super) fn read_image(
             return None;
         }
     };
-    let parameter_count = options.parameters.len();
-    options.parameters.extend(container.hostname.clone().map(|value| Parameter { key: "hostname".to_owned(), value }));
+    // A driver only makes named volumes, and `local` is the default.
+    let is_idle = |driver: &str| ["", "local"].contains(&driver) || container.volumes.is_empty();
+    let driver = container.docker.as_ref().map_or("", |docker| docker.volume_driver());
+    errors.add_if(!is_idle(driver), "container.docker.volume_driver", NOT_SUPPORTED);
+    let all = std::mem::take(&mut options.parameters).into_iter().enumerate();
+    let (positions, parameters): (Vec<usize>, Vec<Parameter>) =
+        all.filter(|(_, parameter)| parameter.key != "volume-driver" || !is_idle(&parameter.value)).unzip();
+    let hostname = container.hostname.clone().filter(|name| !name.is_empty());
+    options.parameters = parameters;
+    options.parameters.extend(hostname.map(|value| Parameter { key: "hostname".to_owned(), value }));
     options.volumes = container.volumes.iter().enumerate().map(|(index, volume)| read_volume(index, volume, errors)).collect();
     let found = if is_on_cluster_network { as_on_bridge(Some(&options), &[]).check() } else { options.check() };
     for (part, why) in found {
@@ -85,8 +93,9 @@ pub(super) fn read_image(
             OptionPart::ContainerPath(index) => format!("volumes[{index}].container_path"),
             OptionPart::HostPath(index) => format!("volumes[{index}].host_path"),
             OptionPart::Parameters => "docker.parameters".to_owned(),
-            OptionPart::Parameter(index) if index == parameter_count => "hostname".to_owned(),
-            OptionPart::Parameter(index) => format!("docker.parameters[{index}]"),
+            OptionPart::Parameter(index) => {
+                positions.get(index).map_or("hostname".to_owned(), |position| format!("docker.parameters[{position}]"))
+            }
         };
         errors.add(&format!("container.{field}"), why);
     }
@@ -99,6 +108,42 @@ pub(super) fn read_image(
     Some(TaskImage { source, arguments, replaces_entrypoint, user, options })
 }
 
+/// Reads the volumes of a container without an image: directories that the node shares with the role of the task.
+pub(super) fn read_host_volumes(container: &wire::ContainerInfo, errors: &mut Errors) -> Vec<HostVolume> {
+    if container.volumes.len() > ITEMS_MAX {
+        errors.add("container.volumes", format_args!("must have at most {ITEMS_MAX} entries"));
+        return Vec::new();
+    }
+    let mut volumes: Vec<HostVolume> = Vec::new();
+    for (index, volume) in container.volumes.iter().enumerate() {
+        let mut volume = read_volume(index, volume, errors);
+        for path in [&mut volume.container_path, &mut volume.host_path].into_iter().filter(|path| path.len() > 1) {
+            path.truncate(path.trim_end_matches('/').len());
+        }
+        let is_taken = volumes.iter().any(|other| volume.overlaps(other));
+        let taken = is_taken.then(|| ("container_path", "must not overlap with another volume".to_owned()));
+        if let Some((field, why)) = check_host_volume(&volume).err().or(taken) {
+            errors.add(&format!("container.volumes[{index}].{field}"), why);
+        }
+        volumes.push(volume);
+    }
+    volumes
+}
+
+/// Whether it asks for more than the defaults. Each task has a control group of its own, whatever `share_cgroups` is.
+fn has_settings(info: &wire::LinuxInfo) -> bool {
+    let share_pid_namespace = info.share_pid_namespace.filter(|is_shared| *is_shared);
+    wire::LinuxInfo { share_cgroups: None, share_pid_namespace, ..info.clone() } != wire::LinuxInfo::default()
+}
+
+/// Whether a container asks for nothing, so that its task is the same without it.
+pub(super) fn is_empty(container: &wire::ContainerInfo) -> bool {
+    let (mut errors, ports) = (Errors::default(), Ports::default());
+    let has_network = read_network(container, &ports, &mut errors).is_some();
+    let has_image = read_image(container, None, &ports, has_network, &mut errors).is_some();
+    !has_network && !has_image && container.volumes.is_empty() && errors.0.is_empty()
+}
+
 fn read_docker(
     docker: &wire::DockerInfo,
     ports: &Ports,
@@ -106,7 +151,6 @@ fn read_docker(
     errors: &mut Errors,
 ) -> (ImageSource, ContainerOptions) {
     errors.check("container.docker.image", check_reference(&docker.image));
-    errors.add_if(!docker.volume_driver().is_empty(), "container.docker.volume_driver", NOT_SUPPORTED);
     let network = match docker.network.map_or(Ok(wire::DockerNetwork::Host), wire::DockerNetwork::try_from) {
         _ if is_on_cluster_network => Network::Host,
         Ok(wire::DockerNetwork::Host | wire::DockerNetwork::User) => Network::Host,

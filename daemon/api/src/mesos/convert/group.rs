@@ -1,5 +1,6 @@
 //! Reads a task group. If its executor has the type `DEFAULT`, systemd runs the tasks, so only the executor's id is used.
 
+use super::parent_volumes;
 use super::resource::read_resources;
 use super::task::{self, task_in_custom_group, task_info};
 use super::{Errors, NOT_SUPPORTED, wire};
@@ -48,11 +49,15 @@ pub fn group_info(
         errors.add_if(!ids.insert(task.task_id.value.clone()), "task_id", "must not be used twice in a group");
         let has_other_executor = task.executor.is_some() && task.executor != group.executor;
         errors.add_if(has_other_executor, "executor", "of a task must be that of its group");
-        let task = wire::TaskInfo { executor: None, ..task.clone() };
+        let mut task = wire::TaskInfo { executor: None, ..task.clone() };
+        let scratch = if is_custom { Vec::new() } else { parent_volumes::take(&mut task, &mut errors) };
         task_infos.extend(is_custom.then(|| task::encode("the task", &task, &mut errors)));
         let read: ReadTask = if is_custom { task_in_custom_group } else { task_info };
         match read_task(&wire::TaskInfo { executor: for_first.take(), ..task }, read) {
-            Ok(task) => errors.into_result().map(|()| task),
+            Ok(mut task) => {
+                task.options.scratch = scratch;
+                errors.into_result().map(|()| task)
+            }
             Err(why) => Err([errors.0, vec![why]].concat().join("; ")),
         }
     };
@@ -98,7 +103,8 @@ fn read_default_executor(executor: &wire::ExecutorInfo, errors: &mut Errors) -> 
     let is_default = executor.r#type() == wire::ExecutorType::Default;
     errors.add_if(!is_default, "executor.type", "must be DEFAULT or CUSTOM");
     errors.add_if(is_default && executor.command.is_some(), "executor.command", "must not be set with the type DEFAULT");
-    errors.add_if(executor.container.is_some(), "executor.container", NOT_SUPPORTED);
+    let has_container = executor.container.as_deref().is_some_and(|container| !super::container::is_empty(container));
+    errors.add_if(has_container, "executor.container", NOT_SUPPORTED);
     if !executor.resources.is_empty() {
         let mut own_errors = Errors::default();
         let parts = read_resources(&executor.resources, &mut own_errors);
@@ -160,6 +166,28 @@ mod tests {
         let group = read(&executor, &[task("x", &none), task("y", &json!({ "executor": executor }))]).unwrap();
         let tasks = group.tasks.iter().map(|task| (task.task.as_str(), task.resources.cpus_milli, task.executor.is_some()));
         assert_eq!((group.executor.as_str(), tasks.collect::<Vec<_>>()), ("e", vec![("x", 500, false), ("y", 500, false)]));
+    }
+
+    #[test]
+    fn the_directories_of_the_parent_are_scratch_directories() {
+        let volume = |(path, name, mode): (&str, &str, &str)| json!({ "container_path": path, "mode": mode, "source": { "sandbox_path": { "type": "PARENT", "path": name } } });
+        let mounts = |volumes: &[(&str, &str, &str)]| {
+            let container = json!({ "type": "MESOS", "volumes": volumes.iter().copied().map(volume).collect::<Value>() });
+            let group =
+                read(&executor(&json!({})), &[task("x", &json!({ "container": container }))]).map_err(|all| all.concat())?;
+            let mounts = group.tasks[0].options.scratch.iter().map(|it| format!("{} {} {}", it.path, it.name, it.is_read_only));
+            Ok::<_, String>(mounts.collect::<Vec<_>>())
+        };
+        assert_eq!(mounts(&[("./in/", "a", "RO"), ("/data", "b/", "RW")]).unwrap(), ["in a true", "/data b false"]);
+        for (volumes, expected) in [
+            (vec![("in", "../a", "RW")], "container.volumes[0].source.sandbox_path.path must be"),
+            (vec![("in", "a", "RW"), ("/etc", "b", "RW")], "container.volumes[1].container_path without an image it cannot"),
+            (vec![("/a", "a", "RW"), ("/a/b", "b", "RW")], "container.volumes[0].container_path must not overlap"),
+            (vec![("in", "a", "RW"); 17], "container.volumes must have at most 16"),
+        ] {
+            let error = mounts(&volumes).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
     }
 
     #[test]

@@ -3,12 +3,13 @@
 use super::wire;
 use crate::template::network::CLUSTER_NETWORK;
 use data_encoding::BASE64;
-use drover_core::framework::{Capability, Framework, StatusUpdate, StatusUpdates};
+use drover_core::framework::{Capability, Framework, StatusUpdate, StatusUpdates, TaskContainer};
 use drover_core::health::Verdict;
 use drover_core::ids::{AgentId, FrameworkTaskId, TaskId};
 use drover_core::leader::frameworks::LaunchError;
 use drover_core::task::{Reason, Task, TaskState};
 use drover_core::time::Timestamp;
+use prost::Message as _;
 use std::net::IpAddr;
 
 /// Converts a status update of a task. The framework must acknowledge it with its [`update_id`]. `current`: the task, if it still exists.
@@ -23,15 +24,27 @@ pub fn status(
     // drover reports a running task again when its health has changed.
     let is_change_of_health = update.state == TaskState::Running && update.healthy.is_some();
     let reason = if is_change_of_health { Some(wire::Reason::ReasonTaskHealthCheckStatusUpdated) } else { reason };
+    let decode = |encoded: &Option<String>| BASE64.decode(encoded.as_ref()?.as_bytes()).ok();
+    let sent = decode(&update.details).and_then(|sent| wire::TaskStatus::decode(sent.as_slice()).ok()).unwrap_or_default();
+    // In Mesos a command has an executor with the id of its task, of which the master knows nothing.
+    let executor = updates.executor.as_ref().or((source != wire::Source::SourceMaster).then_some(&updates.task));
+    let mut container = update.container.as_ref().map(wire_container).or_else(|| current.map(container_status));
+    // As in Mesos, an executor that manages addresses itself reports them.
+    if let Some(sent) = sent.container_status.filter(|sent| !sent.network_infos.is_empty()) {
+        container.get_or_insert_default().network_infos = sent.network_infos;
+    }
     wire::TaskStatus {
-        data: update.data.as_ref().and_then(|data| BASE64.decode(data.as_bytes()).ok()),
+        data: decode(&update.data),
         message: Some(update.message.clone()).filter(|message| !message.is_empty()),
-        executor_id: updates.executor.as_ref().map(|executor| executor.as_str().into()),
+        executor_id: executor.map(|executor| executor.as_str().into()),
         source: Some(source.into()),
-        reason: reason.map(Into::into),
+        reason: sent.reason.or(reason.map(Into::into)),
         uuid: Some(update_id(task, update.number).to_vec()),
         healthy: update.healthy,
-        container_status: current.and_then(on_cluster_network),
+        container_status: container.map(Box::new),
+        labels: sent.labels,
+        check_status: sent.check_status,
+        limitation: sent.limitation,
         unreachable_time: (update.state == TaskState::Unreachable).then(|| nanoseconds(update.at)),
         ..basic(updates.task.as_str(), Some(updates.agent.as_str()), update.state, framework, update.at)
     }
@@ -43,7 +56,7 @@ pub fn reconciled(task: &Task, name: &FrameworkTaskId, framework: &Framework, no
         message: Some(task.message.clone()).filter(|message| !message.is_empty()),
         executor_id: task.executor_id().map(|executor| executor.as_str().into()),
         healthy: is_healthy(task),
-        container_status: on_cluster_network(task),
+        container_status: Some(Box::new(container_status(task))),
         unreachable_time: task.unreachable_since.map(nanoseconds),
         ..by_master(
             wire::Reason::ReasonReconciliation,
@@ -54,24 +67,22 @@ pub fn reconciled(task: &Task, name: &FrameworkTaskId, framework: &Framework, no
 
 /// Where a task runs. The address is its own on the cluster network, or else that of its node.
 pub(in crate::mesos) fn container_status(task: &Task) -> wire::ContainerStatus {
-    let own = task.spec.cluster_address();
+    wire_container(&TaskContainer::of(task))
+}
+
+fn wire_container(container: &TaskContainer) -> wire::ContainerStatus {
     let network_info = |address: IpAddr| {
         let protocol = if address.is_ipv4() { wire::IpProtocol::IPv4 } else { wire::IpProtocol::IPv6 };
         wire::NetworkInfo {
             ip_addresses: vec![wire::IpAddress { protocol: Some(protocol.into()), ip_address: Some(address.to_string()) }],
-            name: own.map(|_| CLUSTER_NETWORK.to_owned()),
+            name: container.is_on_cluster_network.then(|| CLUSTER_NETWORK.to_owned()),
             ..wire::NetworkInfo::default()
         }
     };
-    let address = own.map(IpAddr::V4).or(task.address).or_else(|| task.host.parse().ok());
     wire::ContainerStatus {
-        container_id: task.invocation.as_deref().map(Into::into),
-        network_infos: address.map(network_info).into_iter().collect(),
+        container_id: container.id.as_deref().map(Into::into),
+        network_infos: container.address.map(network_info).into_iter().collect(),
     }
-}
-
-fn on_cluster_network(task: &Task) -> Option<Box<wire::ContainerStatus>> {
-    task.spec.cluster_address().map(|_| Box::new(container_status(task)))
 }
 
 /// Whether a task passes its health checks. `None`: it has none, or no result yet.

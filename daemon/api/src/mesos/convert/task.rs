@@ -1,11 +1,12 @@
 //! Reads the description of a task, and of its executor.
 
-use super::container::{check_endpoint, read_image, read_network};
+use super::container::{check_endpoint, is_empty, read_host_volumes, read_image, read_network};
 use super::resource::read_resources;
 use super::{Errors, MEGABYTE, NOT_SUPPORTED, duration, wire};
 use crate::template::resources::{CPUS_MAX, MEBIBYTES_MAX};
 use crate::validation::ITEMS_MAX;
 use data_encoding::BASE64;
+use drover_core::container::Network;
 use drover_core::download::{DOWNLOADS_MAX, Download, DownloadPart};
 use drover_core::framework::{EXECUTOR_DATA_BYTES_MAX, ExecutorInfo, TaskInfo};
 use drover_core::health::{AddressKind, Checks, Endpoint, HealthCheck, HttpRequest, PortRef, Probe};
@@ -62,7 +63,8 @@ pub(super) fn task_in_custom_group(info: &wire::TaskInfo) -> Result<TaskInfo, St
 
 /// `id`: the field that contains the id. `has_executor`: whether an executor runs it. Returns `None` only after an error.
 fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut Errors) -> Option<TaskInfo> {
-    errors.add_if(info.container.is_some() && has_executor, "container", "is not supported in a task with an executor");
+    let is_unusable = has_executor && info.container.as_deref().is_some_and(|container| !is_empty(container));
+    errors.add_if(is_unusable, "container", "is not supported in a task with an executor: give it to the executor");
     errors.add_if(info.check.is_some(), "check", NOT_SUPPORTED);
     errors.add_if(!info.limits.is_empty() && has_executor, "limits", "is not supported in a task with an executor");
     errors.add_if(info.command.is_some() && has_executor, "command", "must not be set with 'executor'");
@@ -84,6 +86,8 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
     let network = container.and_then(|container| read_network(container, &ports, errors));
     let image =
         container.and_then(|container| read_image(container, info.command.as_deref(), &ports, network.is_some(), errors));
+    let without_image = container.filter(|_| image.is_none());
+    let host_volumes = without_image.map(|container| read_host_volumes(container, errors)).unwrap_or_default();
     errors.add_if(has_volume && image.is_some(), "resources.disk.disk", "is not supported in a task with an image");
     errors.add_if(info.command.is_none() && !has_executor && image.is_none(), "command", "is missing");
     let is_reserved = |part: &NamedResources| part.volume.is_some() || !part.reservations.is_empty() && !part.scalars.is_zero();
@@ -124,7 +128,13 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
         checks: Checks { health: health.into_iter().collect(), readiness: None },
         executor: executor.map(Box::new),
         image: image.map(Box::new),
-        options: TaskOptions { limits, network, downloads: downloads.unwrap_or_default(), ..TaskOptions::default() },
+        options: TaskOptions {
+            limits,
+            network,
+            host_volumes,
+            downloads: downloads.unwrap_or_default(),
+            ..TaskOptions::default()
+        },
     })
 }
 
@@ -147,13 +157,13 @@ fn read_limits(limits: &BTreeMap<String, wire::Scalar>, reserved: &Scalars, erro
 /// Reads the executor of a task. Both are passed to the executor as the framework has sent them.
 pub(super) fn read_executor(executor: &wire::ExecutorInfo, task: &wire::TaskInfo, errors: &mut Errors) -> Option<ExecutorInfo> {
     errors.add_if(executor.r#type() == wire::ExecutorType::Default, "executor.type", "must be CUSTOM");
-    errors.add_if(executor.container.is_some(), "executor.container", NOT_SUPPORTED);
     let grace_period = executor.shutdown_grace_period.as_ref();
     let kill_grace = read_nanoseconds("executor.shutdown_grace_period", grace_period, errors).unwrap_or(SHUTDOWN_GRACE);
     let mut process = wire::TaskInfo {
         task_id: executor.executor_id.clone(),
         resources: executor.resources.clone(),
         command: executor.command.clone().map(Box::new),
+        container: executor.container.clone(),
         ..wire::TaskInfo::default()
     };
     if process.resources.is_empty() {
@@ -163,6 +173,9 @@ pub(super) fn read_executor(executor: &wire::ExecutorInfo, task: &wire::TaskInfo
     }
     let mut own_errors = Errors::default();
     let process = read_task(&process, "executor_id", false, &mut own_errors);
+    let image = process.as_ref().and_then(|process| process.image.as_ref());
+    let why = "must be HOST: the executor connects to its agent at the node's loopback address";
+    own_errors.add_if(image.is_some_and(|image| image.options.network != Network::Host), "container.docker.network", why);
     errors.0.extend(own_errors.0.into_iter().map(|error| format!("executor.{error}")));
     // The leader fills these in, so they do not distinguish executors.
     let mut info = wire::ExecutorInfo { framework_id: None, ..executor.clone() };
@@ -280,7 +293,8 @@ fn command_probe(command: &wire::CommandInfo) -> Result<Probe, &'static str> {
     if !command.shell() {
         return Err("must have a command with 'shell'");
     }
-    if !command.uris.is_empty() || command.environment.is_some() || command.user.is_some() {
+    let has_variables = command.environment.as_ref().is_some_and(|environment| !environment.variables.is_empty());
+    if !command.uris.is_empty() || has_variables || !command.user().is_empty() {
         return Err("must have a command without uris, environment and user: it has the environment and the user of the task");
     }
     if value.trim().is_empty() || value.contains('\0') {

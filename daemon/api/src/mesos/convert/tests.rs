@@ -341,7 +341,7 @@ fn all_that_a_task_cannot_have_is_named() {
         (json!({ "executor": executor(json!({})) }), "command must not be set with 'executor'"),
         (
             json!({ "command": null, "executor": executor(json!({ "type": "DEFAULT", "command": null, "container": {} })) }),
-            "executor.type must be CUSTOM; executor.container is not supported; executor.command is missing",
+            "executor.type must be CUSTOM; executor.container must have the type DOCKER and 'docker', or the type MESOS and no 'docker'; executor.command is missing",
         ),
         (
             json!({ "command": null, "executor": executor(json!({ "executor_id": { "value": "a/b" } })) }),
@@ -497,7 +497,17 @@ fn states_depend_on_the_capabilities() {
         unacknowledged: vec![],
     };
     let show = |state: TaskState, reason: Reason, healthy: Option<bool>, framework: Framework| {
-        let update = StatusUpdate { number: 3, state, reason, message: "why".into(), at: NOW, healthy, data: None };
+        let update = StatusUpdate {
+            number: 3,
+            state,
+            reason,
+            message: "why".into(),
+            at: NOW,
+            healthy,
+            data: None,
+            details: None,
+            container: None,
+        };
         let status = status(&task, None, &updates, &update, &framework);
         assert_eq!((status.agent_id, status.timestamp), (Some("a1".into()), Some(1_704_103_200.005)));
         assert_eq!(status.uuid.unwrap(), 0x8c76_da51_a84f_f78d_e62d_91b3_ca90_9dca_u128.to_be_bytes());
@@ -538,6 +548,49 @@ fn states_depend_on_the_capabilities() {
     ] {
         assert_eq!(found, expected);
     }
+}
+
+#[test]
+fn a_status_has_what_its_executor_has_sent_and_where_its_task_ran() {
+    use crate::mesos::executor::{Request, decode_call, request};
+    let passed_on = |executor: Option<&str>, sent: &Value| -> Value {
+        let mut all = json!({
+            "task_id": { "value": "t1" }, "state": "TASK_FAILED", "source": "SOURCE_EXECUTOR", "uuid": "AAECAwQFBgcICQoLDA0ODw==",
+        });
+        sent.as_object().unwrap().iter().for_each(|(name, value)| all[name] = value.clone());
+        let call = json!({
+            "type": "UPDATE", "executor_id": { "value": "e1" }, "framework_id": { "value": "demo-1" }, "update": { "status": all },
+        });
+        let call = decode_call(crate::mesos::Encoding::Json, call.to_string().as_bytes()).unwrap();
+        let Ok(Request::Update(read)) = request(&call) else { panic!("no update") };
+        let updates: StatusUpdates = serde_json::from_value(json!({
+            "framework": "demo-1", "task": "t1", "agent": "a1", "executor": executor, "count": 1,
+            "unacknowledged": [{
+                "number": 1, "state": read.state, "reason": "normal", "message": read.message, "at": 5, "data": read.update.data,
+                "healthy": read.update.healthy, "details": read.update.details, "container": { "id": "c1", "address": "10.0.0.7" },
+            }],
+        }))
+        .unwrap();
+        let status = status(&TaskId::new("t1.1"), None, &updates, &updates.unacknowledged[0], &framework([]));
+        serde_json::from_slice(&json::write(&status)).unwrap()
+    };
+    let networks = |address: &str| json!([{ "ip_addresses": [{ "protocol": "IPv4", "ip_address": address }] }]);
+    let mut sent = json!({
+        "data": "AQI=", "message": "why", "healthy": false, "reason": "REASON_CONTAINER_LIMITATION_DISK",
+        "labels": { "labels": [{ "key": "wallTime", "value": "1.5" }, { "key": "alone" }] },
+        "check_status": { "type": "HTTP", "http": { "status_code": 503 } },
+        "limitation": { "resources": [{ "name": "disk", "type": "SCALAR", "scalar": { "value": 1.5 } }] },
+        "container_status": { "network_infos": networks("192.168.0.2") },
+    });
+    let whole = passed_on(Some("e1"), &sent);
+    sent["container_status"]["container_id"] = json!({ "value": "c1" });
+    sent["executor_id"] = json!({ "value": "e1" });
+    sent.as_object().unwrap().iter().for_each(|(name, value)| assert_eq!(&whole[name], value, "{name}"));
+
+    let of_command = passed_on(None, &json!({}));
+    assert_eq!((&of_command["executor_id"], &of_command["labels"]), (&json!({ "value": "t1" }), &Value::Null));
+    let container = json!({ "container_id": { "value": "c1" }, "network_infos": networks("10.0.0.7") });
+    assert_eq!(of_command["container_status"], container);
 }
 
 #[test]

@@ -25,9 +25,17 @@ pub struct ContainerInfo {
     #[prost(message, optional, tag = "8")]
     pub linux_info: Option<LinuxInfo>,
     #[prost(message, optional, tag = "9")]
-    pub rlimit_info: Option<Unread>,
+    pub rlimit_info: Option<RlimitInfo>,
     #[prost(message, optional, tag = "10")]
     pub tty_info: Option<Unread>,
+}
+
+/// The limits of setrlimit(2) for a container.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct RlimitInfo {
+    #[prost(message, repeated, tag = "1")]
+    #[serde(default)]
+    pub rlimits: Vec<Unread>,
 }
 
 /// A network that a container joins, or has joined.
@@ -186,10 +194,23 @@ pub struct MesosInfo {
 /// Its image. Only one of the type `DOCKER` has `docker`.
 #[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
 pub struct Image {
+    /// Executors that read protobuf require it.
+    #[prost(enumeration = "ImageType", optional, tag = "1")]
+    #[serde(default, with = "OptionalName::<ImageType>")]
+    pub r#type: Option<i32>,
     #[prost(message, optional, tag = "3")]
     pub docker: Option<DockerImage>,
     #[prost(bool, optional, tag = "4", default = "true")]
     pub cached: Option<bool>,
+}
+
+/// The format of an image.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+#[repr(i32)]
+pub enum ImageType {
+    Appc = 1,
+    Docker = 2,
 }
 
 /// The reference of an image.

@@ -1,6 +1,6 @@
 //! The states of tasks and operations.
 
-use super::{ContainerStatus, Id, Nanoseconds};
+use super::{CheckType, ContainerStatus, Id, Labels, Nanoseconds, Resource};
 use crate::mesos::json::{Name, OptionalBase64, OptionalName};
 use serde::{Deserialize, Serialize};
 
@@ -45,10 +45,68 @@ pub struct TaskStatus {
     #[prost(message, optional, tag = "14")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unreachable_time: Option<Nanoseconds>,
-    /// For a task on the cluster network.
     #[prost(message, optional, boxed, tag = "13")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub container_status: Option<Box<ContainerStatus>>,
+    /// From its executor, like the next two.
+    #[prost(message, optional, tag = "12")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub labels: Option<Labels>,
+    #[prost(message, optional, boxed, tag = "15")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub check_status: Option<Box<CheckStatus>>,
+    #[prost(message, optional, tag = "16")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limitation: Option<Limitation>,
+}
+
+/// The result of a check that an executor runs. The field for its type is empty until there is one.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct CheckStatus {
+    #[prost(enumeration = "CheckType", optional, tag = "1")]
+    #[serde(default, with = "OptionalName::<CheckType>", skip_serializing_if = "Option::is_none")]
+    pub r#type: Option<i32>,
+    #[prost(message, optional, tag = "2")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub command: Option<CommandResult>,
+    #[prost(message, optional, tag = "3")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub http: Option<HttpResult>,
+    #[prost(message, optional, tag = "4")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tcp: Option<TcpResult>,
+}
+
+/// The result of a check with a command.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct CommandResult {
+    #[prost(int32, optional, tag = "1")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
+}
+
+/// The result of a check with a request.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct HttpResult {
+    #[prost(uint32, optional, tag = "1")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub status_code: Option<u32>,
+}
+
+/// The result of a check with a connection.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct TcpResult {
+    #[prost(bool, optional, tag = "1")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub succeeded: Option<bool>,
+}
+
+/// The resources whose limit a task has exceeded.
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct Limitation {
+    #[prost(message, repeated, tag = "1")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub resources: Vec<Resource>,
 }
 
 /// See [`drover_core::task::TaskState`].
@@ -83,22 +141,44 @@ pub enum Source {
     SourceExecutor = 2,
 }
 
-/// Why a task is in its state. Only the reasons that drover sends.
+/// Why a task is in its state. drover sends few of them itself, and passes on those of executors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 #[repr(i32)]
 pub enum Reason {
+    ReasonCommandExecutorFailed = 0,
     ReasonExecutorTerminated = 1,
+    ReasonExecutorUnregistered = 2,
+    ReasonFrameworkRemoved = 3,
+    ReasonGcError = 4,
+    ReasonInvalidFrameworkid = 5,
     ReasonInvalidOffers = 6,
+    ReasonMasterDisconnected = 7,
     ReasonContainerLimitationMemory = 8,
     ReasonReconciliation = 9,
+    ReasonAgentDisconnected = 10,
     ReasonAgentRemoved = 11,
     ReasonAgentRestarted = 12,
+    ReasonAgentUnknown = 13,
     ReasonTaskInvalid = 14,
+    ReasonTaskUnauthorized = 15,
+    ReasonTaskUnknown = 16,
+    ReasonContainerPreempted = 17,
+    ReasonResourcesUnknown = 18,
+    ReasonContainerLimitation = 19,
+    ReasonContainerLimitationDisk = 20,
     ReasonContainerLaunchFailed = 21,
+    ReasonContainerUpdateFailed = 22,
+    ReasonExecutorRegistrationTimeout = 23,
+    ReasonExecutorReregistrationTimeout = 24,
     ReasonTaskGroupInvalid = 25,
+    ReasonTaskGroupUnauthorized = 26,
+    ReasonIoSwitchboardExited = 27,
+    ReasonTaskCheckStatusUpdated = 28,
     ReasonTaskHealthCheckStatusUpdated = 29,
+    ReasonTaskKilledDuringLaunch = 30,
     ReasonAgentRemovedByOperator = 31,
+    ReasonAgentReregistered = 32,
     ReasonMaxCompletionTimeReached = 33,
     ReasonAgentDraining = 34,
 }

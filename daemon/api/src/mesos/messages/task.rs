@@ -62,8 +62,8 @@ pub struct ExecutorInfo {
     pub name: Option<String>,
     #[prost(string, optional, tag = "10")]
     pub source: Option<String>,
-    #[prost(message, optional, tag = "11")]
-    pub container: Option<Unread>,
+    #[prost(message, optional, boxed, tag = "11")]
+    pub container: Option<Box<ContainerInfo>>,
     /// Time between the request to exit and SIGKILL.
     #[prost(message, optional, tag = "13")]
     pub shutdown_grace_period: Option<Nanoseconds>,

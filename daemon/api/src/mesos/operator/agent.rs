@@ -55,9 +55,7 @@ impl<'a> AgentRow<'a> {
 
     /// `slave(1)@host:port`. Contains the address of its tasks, which mesos-dns reads here.
     pub(super) fn pid(&self) -> String {
-        let info = &self.agent.info;
-        let address = info.address.map_or_else(|| info.host.clone(), |address| address.to_string());
-        format!("slave(1)@{}", host_and_port(&address, AGENT_PORT))
+        pid(&self.agent.info)
     }
 
     /// How far it is drained, and since when. `None`: no operator has requested that.
@@ -67,6 +65,30 @@ impl<'a> AgentRow<'a> {
         let state = if self.tasks.is_empty() { DrainState::Drained } else { DrainState::Draining };
         Some((DrainInfo { state: state.into(), config: DrainConfig { max_grace_period, mark_gone: false } }, drain.since))
     }
+}
+
+fn pid(info: &agent::AgentInfo) -> String {
+    let address = info.address.map_or_else(|| info.host.clone(), |address| address.to_string());
+    format!("slave(1)@{}", host_and_port(&address, AGENT_PORT))
+}
+
+/// `/state` of an agent, in JSON. Every program on the node can read it, so it has no frameworks and no tasks.
+pub fn state_of_agent(info: &agent::AgentInfo) -> Vec<u8> {
+    let pools = &info.resources;
+    let state = serde_json::json!({
+        "id": info.id,
+        "hostname": info.host,
+        "pid": pid(info),
+        "version": MESOS_VERSION,
+        "attributes": info.attributes,
+        "resources": Resources::from(pools),
+        "reserved_resources": reserved(pools, |role| Resources::of_role(pools, role)),
+        "unreserved_resources": Resources::of_role(pools, &Role::any()),
+        "flags": {},
+        "frameworks": [],
+        "completed_frameworks": [],
+    });
+    state.to_string().into_bytes()
 }
 
 /// The registered agents. In Mesos, unreachable ones are not.

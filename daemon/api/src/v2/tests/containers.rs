@@ -4,7 +4,7 @@ use super::{App, Mode, Value, json, out, read, validation_errors};
 use drover_core::services::ServiceDefinition;
 
 /// An app with an image. `members` are added to it: each key is a path, such as `container/docker/network`.
-fn document(members: &Value) -> Value {
+pub(super) fn document(members: &Value) -> Value {
     let mut document = json!({ "id": "/a", "container": { "docker": { "image": "nginx" } } });
     for (path, value) in members.as_object().unwrap() {
         *path.split('/').fold(&mut document, |parent, name| &mut parent[name]) = value.clone();
@@ -117,7 +117,7 @@ fn what_a_container_cannot_have_is_rejected_by_name() {
     let checked = |check: Value| json!({ "networks": bridge(), "container/portMappings": web(), "healthChecks": [check] });
     let sysctl = json!([{ "key": "label", "value": "a" }, { "key": "sysctl", "value": "net.a=1" }]);
     for (members, expect) in [
-        (json!({ "container/type": "RKT", "container/docker/imag": "a" }), "/container/docker/imag /container/type"),
+        (json!({ "container/type": "RKT", "container/docker/imag": "a" }), "/container/type"),
         (json!({ "unit": { "PrivateTmp": "no" } }), "/unit/PrivateTmp"),
         (json!({ "container/pullConfig": { "secret": "s" } }), "/container/pullConfig"),
         (json!({ "container/docker/parameters": sysctl }), "/container/docker/parameters(1)"),
@@ -125,20 +125,14 @@ fn what_a_container_cannot_have_is_rejected_by_name() {
         (json!({ "container/docker/network": "HOST", "networks": bridge() }), "/container/docker/network"),
         (json!({ "networks": [{ "mode": "container/bridge", "name": "n" }, {}] }), "/networks /networks(0)/name"),
         (json!({ "networks": bridge(), "container": null, "cmd": "x" }), "/networks"),
-        (json!({ "networks": bridge(), "ports": [80] }), "/portDefinitions"),
-        (json!({ "networks": bridge(), "ports": [0, 0] }), "/portDefinitions"),
-        (json!({ "container/docker/portMappings": web() }), "/container/docker/portMappings"),
         (
-            json!({ "networks": bridge(), "container/portMappings": web(), "container/docker/portMappings": web() }),
+            json!({ "networks": bridge(), "container/portMappings": web(), "container/docker/portMappings": [{}] }),
             "/container/docker/portMappings",
         ),
         (mapped(json!([7, { "hostPort": 1 }, { "hostPort": 1 }])), "/container/portMappings(0) /container/portMappings(2)"),
         (mapped(json!([{ "hostPort": 1 }, { "hostPort": 1, "protocol": "udp" }])), "/container/portMappings(1)"),
         (mapped(json!([{ "servicePort": 1 }, { "servicePort": 1 }])), "/container/portMappings"),
-        (
-            mapped(json!([{ "networkNames": ["n", "m"], "port": 1 }])),
-            "/container/portMappings(0)/networkNames /container/portMappings(0)/port",
-        ),
+        (mapped(json!([{ "networkNames": ["n", "m"], "port": 1 }])), "/container/portMappings(0)/networkNames"),
         (json!({ "container/volumes": volume("external") }), "/container/volumes(0)/external"),
         (json!({ "container/volumes": volume("secret") }), "/container/volumes(0)/secret"),
         (

@@ -69,6 +69,9 @@ fn add_command(
 ) -> Result<(), LaunchError> {
     let Some(first) = new.iter().find(|launch| !launch.spec.is_executor()) else { return Ok(()) };
     let group = Box::new(TaskGroup { first: first.task.clone(), executor: info.executor.clone() });
+    for launch in new.iter_mut().filter(|launch| !launch.spec.options.scratch.is_empty()) {
+        Arc::make_mut(&mut launch.spec).options.scratch_of = Some(group.first.clone());
+    }
     if let Some(CustomGroup { task_infos, .. }) = info.custom.as_deref() {
         let tasks = new.iter_mut().filter(|launch| !launch.spec.is_executor()).zip(task_infos);
         for (position, (launch, task_info)) in tasks.enumerate() {

@@ -353,6 +353,7 @@ fn a_node_that_lies_cannot_fill_the_masters_memory() {
         checks: vec![result.clone(); 1000],
         readiness: Some(result.into()),
         response: Some(response.into()),
+        status_check: None,
         status_text: long.clone(),
     };
     let status = TaskStatus { health, message: long, ..sim.status(&task.id, 9, TaskState::Running) };

@@ -82,6 +82,18 @@ fn only_a_success_lets_the_new_version_start() {
 }
 
 #[test]
+fn a_rollback_is_remembered_until_the_configuration_changes() {
+    let mut sim = running();
+    deploy(&mut sim, "v2");
+    end(&mut sim, TaskState::Failed);
+    change(&mut sim, |app| app.instances = 2);
+    assert_eq!(programs(&sim), "v1 v1");
+    assert!(sim.state.apps["/web"].failed_rollout.as_ref().is_some_and(|failure| failure.restored.is_some()));
+    deploy(&mut sim, "v3");
+    assert_eq!(sim.state.apps["/web"].failed_rollout, None);
+}
+
+#[test]
 fn a_scaling_neither_repeats_it_nor_passes_it() {
     let mut sim = running();
     change(&mut sim, |app| app.instances = 2);
@@ -152,6 +164,20 @@ fn a_requested_task_only_writes_the_volume_of_a_stopped_app() {
         assert_eq!(sim.state.tasks.len(), instances as usize + 1);
         end(&mut sim, TaskState::Failed);
         assert_eq!(sim.state.apps["/web"].failures.count, 0);
+    }
+}
+
+#[test]
+fn one_that_does_not_start_in_time_is_killed() {
+    let mut sim = running();
+    assert_eq!(request(&mut sim, "late").result, Ok(()));
+    sim.decide_and_apply();
+    for (seconds, why) in [(299, None), (2, Some("it did not start in time"))] {
+        for _ in 0..seconds {
+            sim.pass(1000);
+            sim.decide_and_apply();
+        }
+        assert_eq!(one_off(&sim).kill.as_ref().map(|kill| &*kill.why), why);
     }
 }
 

@@ -191,4 +191,10 @@ fn a_restart_by_the_node_is_an_event_and_a_failure_and_a_provisional_status_is_n
     assert_eq!((ids(&sim), sim.state.tasks[&task.id].running_since), (before, Some(sim.now)));
     let app = &sim.state.apps["/web"];
     assert_eq!((app.failures.count, app.last_failure.as_ref().map(|failure| failure.message.as_str())), (2, Some("crash")));
+
+    let crashed_at = sim.now + Millis(1000);
+    sim.pass(600_000);
+    let status = TaskStatus { restarts: restarts(4, crashed_at), ..sim.status(&task.id, task.seq + 4, TaskState::Running) };
+    record(&mut sim, status);
+    assert_eq!(sim.state.apps["/web"].failures.last_at, crashed_at, "it counts from the crash, not from the masters' return");
 }

@@ -56,6 +56,15 @@ fn a_task_goes_where_its_image_has_run_or_was_pulled() {
     sim.scheduler.record_pull("web:3".into(), &agents[2]);
     sim.scheduler.record_pull("web:3".into(), &AgentId::new("removed"));
     assert_eq!(run(&mut sim, "third", "web:3", None), "c1");
+
+    // a1 has an earlier release, and b1 no Nix.
+    for (agent, has_nix, is_new) in [(0, true, false), (1, false, true), (2, true, true)] {
+        let info = std::sync::Arc::make_mut(&mut sim.state.agents.get_mut(&agents[agent]).unwrap().info);
+        info.has_nix = Some(has_nix);
+        info.abilities = if is_new { crate::ability::Ability::names_of_this_release() } else { Default::default() };
+    }
+    sim.new_leader();
+    assert_eq!(run(&mut sim, "archive", &crate::store_paths::tests::path('a', "web.tar.gz"), None), "c1");
 }
 
 #[test]

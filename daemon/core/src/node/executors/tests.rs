@@ -127,7 +127,7 @@ impl Node {
 
     /// The executor reports a state, with an id that is also the data.
     fn update(&mut self, task: &str, state: TaskState, id: &str) -> Vec<String> {
-        let update = ExecutorUpdate { id: id.to_owned(), data: Some(id.to_owned()), healthy: None };
+        let update = ExecutorUpdate { id: id.to_owned(), data: Some(id.to_owned()), healthy: None, details: None };
         self.send(ExecutorEvent::Updated(Box::new(ExecutorStatus { task: name(task), state, message: String::new(), update })))
     }
 

@@ -189,3 +189,26 @@ fn a_timeout_after_a_pause_of_the_agent_is_ignored() {
     schedule.record(&request.task, request.check, ProbeResult::TimedOut, at(63_000));
     assert_eq!(schedule.take_changes(at(63_000))[0].1.verdict(), Verdict::Failing);
 }
+
+#[test]
+fn a_status_check_is_reported_when_it_changes_and_has_no_verdict() {
+    let mut ledger = ledger(1, &tcp());
+    for task in ledger.tasks.values_mut() {
+        let mut spec = TaskSpec { checks: Checks::default(), ..TaskSpec::clone(&task.spec) };
+        spec.options.status_check = Some(Box::new(tcp()));
+        task.spec = spec.into();
+    }
+    let mut schedule = ProbeSchedule::default();
+    schedule.update(&ledger, at(0));
+    for (result, expect) in [
+        (ProbeResult::NotRun, None),
+        (ProbeResult::TimedOut, Some(false)),
+        (ProbeResult::Failed("refused".into()), None),
+        (ProbeResult::Connected, Some(true)),
+    ] {
+        let steps = (0..10).map(|_| step(&mut schedule, &result).expect("the check goes on"));
+        let reports: Vec<Health> = steps.flat_map(|(.., changes)| changes).map(|(_, health)| health).collect();
+        let expect = expect.map(|succeeded| Health { status_check: Some(CheckStatus::Tcp(succeeded)), ..Health::default() });
+        assert_eq!(reports, Vec::from_iter(expect), "{result:?}");
+    }
+}

@@ -11,6 +11,7 @@ use crate::unit::{ActiveState, FetchPlan, ListedUnit, UnitPatch, unit_name};
 use std::convert::Infallible;
 
 mod restarts;
+mod sidecars;
 
 fn at(millis: u64) -> Now {
     Now { time: Timestamp(1_000_000), monotonic: Duration::from_millis(millis) }
@@ -702,6 +703,26 @@ fn a_pull_with_a_secret_follows_the_contents_and_serves_no_task_without_it() {
     assert_eq!(states(&agent)[0].1, "pulling the image shop");
     let pulled = Completion::Pulled { source, secret, outcome: FetchOutcome::Present };
     assert_eq!(after(&mut agent, Input::Completed(pulled), 6100), ["start a"]);
+}
+
+#[test]
+fn the_archive_of_an_image_is_fetched_first_and_kept() {
+    let mut spec = contents_tests::in_image(contents_tests::spec(&[], &[]));
+    let (archive, inside) = (crate::store_paths::tests::path('a', "web.tar.gz"), crate::store_paths::tests::path('b', "web"));
+    let image = spec.image.as_mut().unwrap();
+    (image.source.reference, image.arguments) = (archive.clone(), vec![inside]);
+    let source = image.source.clone();
+    let mut agent = with_contents(Vec::new());
+    agent.facts.nix_store = Some("/usr/bin/nix-store".into());
+    let task =
+        TaskAssignment { id: TaskId::new("a"), spec: spec.into(), kill: None, committed_seq: 0, backoff: None, ports: vec![] };
+    assert_eq!(after(&mut agent, assigned(2, vec![task]), 100), ["fetch for a"]);
+    let paths = std::sync::Arc::new(source.archive().into_iter().collect());
+    let fetched = Completion::Fetched { paths, outcome: FetchOutcome::Present };
+    assert_eq!(after(&mut agent, Input::Completed(fetched), 200), ["pull for a with None"]);
+    let pulled = Completion::Pulled { source, secret: None, outcome: FetchOutcome::Present };
+    assert_eq!(after(&mut agent, Input::Completed(pulled), 300), ["start a"]);
+    assert_eq!(agent.store_paths().iter().map(ToString::to_string).collect::<Vec<_>>(), [archive]);
 }
 
 #[test]

@@ -26,6 +26,17 @@ fn which_ports_are_served() {
     // An error disables its port, and one that belongs to no port disables all.
     check(&[("HAPROXY_GROUP", "external"), ("HAPROXY_1_AUTH", "x")], "serves [0]");
     check(&[("HAPROXY_GROUP", "external"), ("HAPROXY_AUTH", "x")], "serves []");
+    // An idle label changes nothing.
+    for idle in [
+        ("HAPROXY_0_PATH", "/a"),
+        ("HAPROXY_0_STICKY", "true"),
+        ("HAPROXY_0_REDIRECT_TO_HTTPS", "true"),
+        ("HAPROXY_2_PORT", "1"),
+    ] {
+        let Labels { rules, errors, .. } = read(&[("HAPROXY_GROUP", "external"), idle]);
+        assert_eq!(rules, read(&[("HAPROXY_GROUP", "external")]).rules, "{idle:?}");
+        assert!(errors.len() == 1 && is_idle(&errors[0]), "{errors:?}");
+    }
     let groups = |labels: &[(&str, &str)]| -> Vec<String> {
         read(labels).rules.iter().map(|rule| rule.groups.iter().cloned().collect::<Vec<_>>().join("+")).collect()
     };
@@ -122,7 +133,7 @@ fn every_error_has_a_path_and_a_fix() {
     check("HAPROXY_0_AUTH", "realm:user:secret", "is not encrypted");
     check("HAPROXY_0_AUTH", "realm:user", "does not have three parts");
     super::tests::check(
-        &[("HAPROXY_0_STICKY", "true")],
+        &[("HAPROXY_0_INSTANCE_PROTOCOL", "h2")],
         "is for HTTP, and this port is served as plain TCP: set HAPROXY_n_MODE",
     );
 }

@@ -168,6 +168,13 @@ fn apps_with_the_same_name_are_merged() {
 }
 
 #[test]
+fn an_underscore_finds_a_hyphen() {
+    let zones = zones([service("/shop/my-db", &[(1, InstanceState::Ready)])]);
+    assert_eq!(ask(&zones, "my_db.shop.drover.internal A"), "10.0.0.1");
+    assert_eq!(ask(&zones, "my_web.shop.drover.internal A"), "no such name");
+}
+
+#[test]
 fn names_change_with_the_services() {
     let mut zones = zones([service("/web", &[(1, InstanceState::Ready)])]);
     zones.set_services(&services([service("/web", &[(2, InstanceState::Ready)])]));

@@ -125,8 +125,12 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
     Ok(with_progress(api, why.ok_or_else(missing)?, staging_task, parameters).await)
 }
 
-/// What the oldest one-off task of an app waits for that could be launched.
+/// What a one-off task of an app waits for: its unreachable node, or else what the oldest needs that could be launched.
 fn one_off_wait(state: &ClusterState, queue: &LaunchQueue, record: &AppRecord, now: Timestamp) -> Option<String> {
+    let mut launched = record.one_offs.iter().filter_map(|one| state.tasks.get(&one.task));
+    if let Some(task) = launched.find(|task| task.unreachable_since.is_some()) {
+        return Some(format!("{} is on {}, which does not answer, and may still run there", task.id, task.host));
+    }
     let task = &record.one_offs.iter().find(|one| record.may_launch(one))?.task;
     match ExplainedLaunch::find(state, queue, LaunchKey::OneOff(record.app.id.clone(), task.clone()), now) {
         Some(launch) => Some(format!("{task} waits for a node: {}", launch.explanation())),
@@ -199,7 +203,7 @@ fn in_progress(state: &ClusterState, app: &App, up: u32) -> String {
 
 /// What a staging task waits for on its node. `None` if none of these tasks waits. Sets `named` to that task.
 fn staging<'a>(mut tasks: impl Iterator<Item = &'a Task>, named: &mut Option<TaskId>) -> Option<String> {
-    let task = tasks.find(|task| task.is_fetching())?;
+    let task = tasks.find(|task| task.is_fetching() || task.waits_for_step())?;
     *named = Some(task.id.clone());
     Some(format!("{} on {}: {}", task.id, task.host, task.message))
 }

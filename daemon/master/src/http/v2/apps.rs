@@ -36,14 +36,15 @@ pub(super) fn list(request: &ParsedRequest, context: &RequestContext<'_>) -> Han
     };
     let lowercase = |name: &str| request.value(name).map(str::to_lowercase);
     let (cmd, id) = (lowercase("cmd"), lowercase("id"));
+    let embed = request.embed(Embed::list());
     let is_selected = |app: &app::App| {
-        id.as_ref().is_none_or(|part| app.id.as_str().contains(part))
+        (app.pod.is_none() || embed.pods || embed.settling)
+            && id.as_ref().is_none_or(|part| app.id.as_str().contains(part))
             && cmd
                 .as_ref()
                 .is_none_or(|part| matches!(&app.program, Program::Shell(line) if line.to_lowercase().contains(part)))
             && selector.as_ref().is_none_or(|selector| selector.matches(&app.labels))
     };
-    let embed = request.embed(Embed::list());
     let apps = context.state.apps.values().filter(|record| is_selected(&record.app));
     let apps: Vec<App<'_>> = apps.map(|record| App::of(context.state, record, &embed, context.now)).collect();
     ok(&Apps { apps }).into()
@@ -142,15 +143,6 @@ pub(super) fn remove(request: &ParsedRequest, context: &RequestContext<'_>, id: 
     plan_and_propose(context, Request { force: request.flag("force", true), ..change })
 }
 
-/// Removes several apps in one deployment.
-pub(super) fn remove_all(
-    request: &ParsedRequest,
-    context: &RequestContext<'_>,
-    apps: impl Iterator<Item = AppId>,
-) -> HandlerResult {
-    plan_and_propose(context, change_request(request, context, apps.map(|id| (id, Edit::Remove)).collect_map()))
-}
-
 /// Rejects a definition whose id is invalid, with all other errors in it.
 pub(super) fn reject_id(context: &RequestContext<'_>, error: String) -> HandlerResult {
     let mut faults = match context.updates.one() {
@@ -206,6 +198,11 @@ fn plan(
     plan_change(context.state, context.limits, change_request(request, context, edits), path_of)
 }
 
+/// Checks the preconditions of an app and plans its change.
+pub(super) fn plan_one(request: &ParsedRequest, context: &RequestContext<'_>, id: AppId, edit: Edit) -> Result<Plan, Error> {
+    plan(request, context, one_edit(id, edit), &|_| String::new())
+}
+
 fn one_edit(id: AppId, edit: Edit) -> BTreeMap<AppId, Edit> {
     [(id, edit)].into_iter().collect_map()
 }
@@ -220,7 +217,7 @@ fn plan_and_propose(context: &RequestContext<'_>, change: Request) -> HandlerRes
     Ok(propose(context, &plan, deployment_started(StatusCode::OK, &plan)))
 }
 
-fn propose(context: &RequestContext<'_>, plan: &Plan, response: ApiResponse) -> Decision<ApiResponse> {
+pub(super) fn propose(context: &RequestContext<'_>, plan: &Plan, response: ApiResponse) -> Decision<ApiResponse> {
     Decision::Propose { commands: vec![context.updates.contents.add_to(plan.command(), context.state)], response }
 }
 

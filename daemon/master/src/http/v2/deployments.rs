@@ -1,7 +1,7 @@
 //! Deployments: reading, reverting and stopping them.
 
 use super::context::{HandlerResult, RequestContext};
-use super::plan::plan_change;
+use super::plan::{group_error, plan_change};
 use super::request::ParsedRequest;
 use super::response::deployment_started;
 use crate::http::decision::Decision;
@@ -10,6 +10,7 @@ use drover_api::v2::Error;
 use drover_api::v2::deployment::Progress;
 use drover_core::change::{self, Edit};
 use drover_core::deployment::Deployment;
+use drover_core::group_change;
 use drover_core::ids::OwnerName;
 use drover_core::ordered::Collect;
 use drover_core::ownership::Ownership;
@@ -46,27 +47,29 @@ pub(super) fn cancel(request: &ParsedRequest, context: &RequestContext<'_>, id: 
         deployment: context.new_id.clone(),
         now: context.now,
     };
-    let mut plan = plan_change(context.state, context.limits, change, &|_| String::new())?;
     if is_stop {
+        let mut plan = plan_change(context.state, context.limits, change, &|_| String::new())?;
         plan.deployment.steps.clear();
         return Ok(Decision::Propose {
             commands: vec![stop, plan.command()],
             response: ApiResponse::empty(StatusCode::ACCEPTED),
         });
     }
-    let mut originals = deployment.originals.values().flatten().filter(|_| plan.changes.is_empty());
+    let planned = group_change::plan_revert(context.state, context.limits.of_apps(), deployment, change);
+    let mut plan = planned.map_err(|error| group_error(error, &|_| String::new()))?;
+    let mut originals = deployment.originals.values().flatten().filter(|_| plan.apps.changes.is_empty());
     if let Some(name) = originals.find_map(|app| context.state.replaced_secrets(&app.options).next()) {
         return Err(Error::BadRequest(format!(
             "This deployment cannot be reverted: the secret {name} has a new value. Return to the former one with `drover secrets rollback {name}`."
         )));
     }
-    return_to_owner(context.state, deployment, &mut plan.changes);
+    return_to_owner(context.state, deployment, &mut plan.apps.changes);
     let mut commands = vec![plan.command()];
     // The new deployment replaces the old one only if both change the same app.
-    if plan.deployment.apps().is_disjoint(&deployment.apps()) {
+    if plan.apps.deployment.apps().is_disjoint(&deployment.apps()) {
         commands.push(stop);
     }
-    Ok(Decision::Propose { commands, response: deployment_started(StatusCode::OK, &plan) })
+    Ok(Decision::Propose { commands, response: deployment_started(StatusCode::OK, &plan.apps) })
 }
 
 /// Gives restored apps their owner back. The state does not contain the owner of a removed app, but files change only apps of one owner: the

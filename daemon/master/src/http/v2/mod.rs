@@ -5,6 +5,7 @@ mod context;
 mod deployments;
 mod groups;
 mod plan;
+mod pods;
 mod request;
 mod response;
 mod route;
@@ -56,6 +57,7 @@ pub(super) async fn handle(
     let server = ServerInfo::new(api);
     let result = api.decide_and_propose(caller, &head.method, |state| decide(api, &request, &server, state)).await;
     let response = match result {
+        Ok((response, _)) if matches!(route, Marathon::DeleteLeader) => abdicate(api, caller, response),
         Ok((response, warning)) => response.with_warnings(warning),
         Err(DecisionError::Request(error)) => error_response(&error),
         Err(DecisionError::NoLeader) => return Dialect::Marathon.no_leader(),
@@ -63,6 +65,14 @@ pub(super) async fn handle(
         Err(DecisionError::Contended) => error_response(&Error::Contended),
     };
     with_marathon_headers(response, &server).into()
+}
+
+fn abdicate(api: &Api, caller: &Caller, response: ApiResponse) -> ApiResponse {
+    if !api.consensus.abdicate() {
+        return response.with_warnings(["no other master has a vote, so this one stays the leader"]);
+    }
+    tracing::info!(caller = %caller.name, "this master steps down as the leader on request");
+    response
 }
 
 fn decide(api: &Api, request: &ParsedRequest, server: &ServerInfo, state: &ClusterState) -> HandlerResult {

@@ -77,12 +77,12 @@ impl ParsedRequest {
         if is_allowed { Ok(()) } else { Err(Error::Changed(format!("App '{id}'"))) }
     }
 
-    /// The same for a group, whose version is the newest version of its apps.
+    /// The same for a group, with its version if it exists.
     ///
     /// # Errors
-    /// An app in the group has changed, or is new.
-    pub(super) fn check_group(&self, id: &GroupId, version: Timestamp) -> Result<(), Error> {
-        if self.preconditions.allow(Some(version)) { Ok(()) } else { Err(Error::Changed(format!("Group '{id}'"))) }
+    /// Something in the group has changed.
+    pub(super) fn check_group(&self, id: &GroupId, version: Option<Timestamp>) -> Result<(), Error> {
+        if self.preconditions.allow(version) { Ok(()) } else { Err(Error::Changed(format!("Group '{id}'"))) }
     }
 
     /// What the response includes: `default` and what the client asks for.

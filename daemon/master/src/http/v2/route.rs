@@ -3,7 +3,7 @@
 use super::context::{HandlerResult, RequestContext};
 use super::request::{ParsedRequest, group_id, unknown_app};
 use super::response::{message, ok};
-use super::{apps, deployments, groups, tasks};
+use super::{apps, deployments, groups, pods, tasks};
 use crate::http::decision::Decision;
 use crate::http::response::ApiResponse;
 use drover_api::routes::Marathon;
@@ -67,13 +67,33 @@ pub(super) fn decide(request: &ParsedRequest, context: &RequestContext<'_>) -> H
         Marathon::GetGroupVersions => groups::versions(context, &group_id(id)?),
         Marathon::GetGroupVersion => groups::show(request, context, &group_id(id)?, Some(second)),
         Marathon::GetGroup => groups::show(request, context, &group_id(id)?, None),
+        Marathon::CreateGroup => groups::write(request, context, &group_id(id)?, true),
+        Marathon::PutGroup => groups::write(request, context, &group_id(id)?, false),
+        Marathon::RestoreGroup => groups::restore(request, context, &group_id(id)?, second),
         // `.` and `shop/..` are the root, too.
         Marathon::DeleteGroup if group_id(id)? != GroupId::root() => groups::remove(request, context, &group_id(id)?),
-        Marathon::DeleteGroup | Marathon::NotOnGroup => {
-            Err(Error::MethodNotAllowed("Groups can only be deleted, and not the root: write their apps, at /v2/apps.".into()))
+        Marathon::DeleteGroup => {
+            Err(Error::MethodNotAllowed("The root group cannot be deleted: delete the groups in it.".into()))
         }
+        Marathon::NotOnGroup => method_not_allowed("GET, POST, PUT, DELETE"),
+        Marathon::GetPods => pods::list(context),
+        Marathon::CreatePod => pods::put(request, context, false),
+        Marathon::GetPodStatuses => pods::statuses(context),
+        Marathon::GetPodStatus => pods::status(context, id),
+        Marathon::GetPodVersions => pods::versions(context, id),
+        Marathon::GetPodVersion => pods::show_version(context, id, second),
+        Marathon::KillPodInstances => pods::kill_listed(request, context, id),
+        Marathon::KillPodInstance => pods::kill_one(request, context, id, second),
+        Marathon::GetPod => pods::show(context, id),
+        Marathon::PutPod => pods::put(request, context, true),
+        Marathon::DeletePod => pods::remove(request, context, id),
         Marathon::GetInfo => info(context),
         Marathon::GetPlugins => ok(&json!({ "plugins": [] })).into(),
+        Marathon::DeleteLeader if request.value("backup").or(request.value("restore")).is_some() => {
+            Err(Error::BadRequest("backup and restore are not supported here: use `drover cluster snapshot save`.".into()))
+        }
+        // `handle` has the effect.
+        Marathon::DeleteLeader => message(StatusCode::OK, "Leadership abdicated").into(),
         Marathon::GetLeader => match &context.server.leader {
             Some(leader) => ok(&json!({ "leader": leader })).into(),
             None => Err(Error::NotFound("There is no leader".into())),

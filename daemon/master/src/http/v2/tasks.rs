@@ -129,6 +129,17 @@ fn kill<'a>(
         return scale_down(request, context, &counts, kill_first);
     }
     let response = to_response(tasks.iter().filter_map(|task| task::Task::of(context.state, task)).collect());
+    kill_or_wipe(request, context, &tasks, response)
+}
+
+/// Kills tasks, which are then replaced. With `wipe`, their volumes are deleted.
+pub(super) fn kill_or_wipe(
+    request: &ParsedRequest,
+    context: &RequestContext<'_>,
+    tasks: &[&Task],
+    response: ApiResponse,
+) -> HandlerResult {
+    let wipe = request.flag("wipe", false);
     let kill = |task: &&Task| Command::KillTask { task: task.id.clone(), why: "requested by a client".into(), at: context.now };
     let own = tasks.iter().filter(|_| wipe).flat_map(|task| &task.spec.options.volumes).filter(|mount| mount.is_own());
     let wiped = own.filter_map(|mount| mount.id()).filter(|id| context.state.volumes.contains_key(*id));

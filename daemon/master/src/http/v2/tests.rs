@@ -1,5 +1,7 @@
 //! Requests and responses as clients see them. The commands that a request proposes are applied to the state of a small cluster.
 
+mod groups;
+
 use super::context::{RequestContext, ServerInfo};
 use super::request::ParsedRequest;
 use super::response::error_response;
@@ -778,7 +780,7 @@ fn groups_are_the_tree_of_app_paths() {
         assert_eq!(cluster.send(&format!("GET {missing}"), Value::Null).status, 404, "{missing}");
     }
     assert_eq!(Cluster::new().send("GET /v2/groups", Value::Null).body["groups"], json!([]), "the root is always there");
-    assert_eq!(cluster.send("PUT /v2/groups/p", json!({ "apps": [] })).status, 405);
+    assert_eq!(cluster.send("PATCH /v2/groups/p", json!({ "apps": [] })).status, 405);
 }
 
 #[test]
@@ -829,7 +831,7 @@ fn unknown_paths_and_methods() {
     for (line, status) in [
         ("GET /v2", 404),
         ("GET /v2/nonsense", 404),
-        ("GET /v2/pods", 404),
+        ("GET /v2/artifacts", 404),
         ("GET /v2/apps/none", 404),
         ("GET /v2/apps/Bad", 404),
         ("GET /v2/apps/none/tasks", 404),
@@ -844,7 +846,8 @@ fn unknown_paths_and_methods() {
         ("GET /v2/apps/a/restart", 405),
         ("PUT /v2/deployments", 405),
         ("POST /v2/queue", 405),
-        ("DELETE /v2/leader", 405),
+        ("DELETE /v2/leader", 200),
+        ("DELETE /v2/leader?backup=file:///b", 400),
         ("GET /v2/tasks/delete", 405),
         ("GET /v2/leader", 200),
         ("GET /v2/info", 200),
@@ -859,6 +862,7 @@ fn unknown_paths_and_methods() {
     assert_eq!(cluster.send("GET /v2/plugins", Value::Null).body, json!({ "plugins": [] }));
     let info = cluster.send("GET /v2/info", Value::Null).body;
     assert_eq!((&info["name"], &info["elected"], &info["leader"]), (&json!("marathon"), &json!(true), &json!("m1:7070")));
+    assert_eq!(info["marathon_config"]["mesos_leader_ui_url"], "http://m1:7070/");
     for map in ["marathon_config", "zookeeper_config", "http_config"] {
         assert!(info[map].is_object(), "{map}");
     }
@@ -905,4 +909,47 @@ fn prometheus_finds_all_targets() {
     assert_eq!((&task["host"], &task["ports"]), (&json!("10.0.0.7"), &json!([31000])));
     assert_eq!(task["ipAddresses"], json!([{"ipAddress": "10.0.0.7", "protocol": "IPv4"}]));
     assert!(task["id"].is_string());
+}
+
+#[test]
+fn the_status_of_a_pod_has_its_instances_and_these_can_be_killed() {
+    let mut cluster = Cluster::new();
+    let endpoints = json!([{ "name": "http", "hostPort": 0 }]);
+    let container = json!({ "name": "web", "exec": { "command": { "shell": "run" } }, "endpoints": endpoints });
+    let mut pod = json!({ "id": "/a/pod", "scaling": { "kind": "fixed", "instances": 2 }, "containers": [container] });
+    assert_eq!(cluster.send("POST /v2/pods", pod.clone()).status, 201);
+    let status = |cluster: &mut Cluster| cluster.send("GET /v2/pods/a/pod::status", Value::Null).body;
+    let first = cluster.run("/a/pod", "1", 31001);
+    assert_eq!(status(&mut cluster)["status"], "DEGRADED");
+    cluster.run("/a/pod", "2", 31002);
+    cluster.settle();
+    let found = status(&mut cluster);
+    for (pointer, expected) in [
+        ("/status", json!("STABLE")),
+        ("/instances/0/id", json!("a_pod.instance-1")),
+        ("/instances/0/agentHostname", json!("n1")),
+        ("/instances/0/resources", json!({ "cpus": 1, "mem": 128, "disk": 0, "gpus": 0 })),
+        ("/instances/0/containers/0/containerId", json!(first)),
+        ("/instances/0/containers/0/status", json!("TASK_RUNNING")),
+        ("/instances/1/containers/0/endpoints", json!([{ "name": "http", "allocatedHostPort": 31002 }])),
+    ] {
+        assert_eq!(found.pointer(pointer), Some(&expected), "{pointer} in {found}");
+    }
+    assert!(!found.to_string().contains("null"), "{found}");
+    let reference = format!("GET {}", found["instances"][0]["specReference"].as_str().unwrap());
+    assert_eq!(cluster.send(&reference, Value::Null).body, found["spec"]);
+
+    let killed = cluster.send("DELETE /v2/pods/a/pod::instances/a_pod.instance-1", Value::Null);
+    assert_eq!((killed.status, &killed.body["instanceId"]), (200, &json!("a_pod.instance-1")));
+    assert_eq!(cluster.state.tasks.values().map(|task| task.kill.is_some()).collect::<Vec<_>>(), [true, false]);
+
+    pod["containers"][0]["healthCheck"] = json!({ "tcp": { "endpoint": "http" } });
+    assert_eq!(cluster.send("PUT /v2/pods/a/pod", pod).status, 200);
+    cluster.run("/a/pod", "3", 31003);
+    let instances = status(&mut cluster)["instances"].take();
+    assert_eq!((&instances[1]["status"], &instances[1]["containers"][0]["conditions"]), (&json!("STABLE"), &json!([])));
+    assert_eq!(
+        (&instances[2]["status"], &instances[2]["containers"][0]["conditions"][0]["value"]),
+        (&json!("DEGRADED"), &json!("false"))
+    );
 }

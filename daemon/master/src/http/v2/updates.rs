@@ -6,6 +6,7 @@ use drover_api::members::{Search, ignored};
 use drover_api::routes::Marathon;
 use drover_api::v2::Error;
 use drover_api::v2::definition::{AppUpdate, Mode, read_app, read_apps};
+use drover_api::v2::pod::{Origins, read_pod};
 use drover_core::app::App;
 use drover_core::ids::AppId;
 use drover_core::ordered::Collect;
@@ -40,6 +41,8 @@ pub(super) struct Updates {
     pub(super) contents: Given,
     /// A warning about the unknown members, if there are any.
     pub(super) ignored: Option<String>,
+    /// If the document is a pod: where it has the members of its app.
+    pub(super) origins: Origins,
 }
 
 impl Updates {
@@ -57,7 +60,7 @@ impl Updates {
     /// Reads the updates from the document of a request.
     pub(super) fn read(request: &ParsedRequest, apps: CurrentApps) -> Self {
         let current = |id: &AppId| apps.get(id);
-        let mut search = Search::default();
+        let (mut search, mut origins) = (Search::default(), Origins::default());
         let mut one = |id, mode| read_app(request.document()?, id, mode, current, &mut search).map(|update| vec![update]);
         let mode = if request.flag("partialUpdate", true) { Mode::Partial } else { Mode::Full };
         let result = match request.route {
@@ -73,11 +76,20 @@ impl Updates {
                 Ok(id) => one(Some(&id), Mode::Partial),
                 Err(_) => Ok(Vec::new()),
             },
+            Marathon::CreatePod | Marathon::PutPod => request.document().and_then(|pod| {
+                let url = (request.route == Marathon::PutPod).then_some(request.path[0].as_str());
+                read_pod(pod, url, &mut origins, &mut search).map(|update| vec![update])
+            }),
             _ => Ok(Vec::new()),
         };
         let documents = request.document().ok().filter(|_| result.as_ref().is_ok_and(|updates| !updates.is_empty()));
         let documents = documents.map(|document| document.as_array().map_or(std::slice::from_ref(document), Vec::as_slice));
-        Self { result, contents: Given::in_definitions(documents.unwrap_or_default()), ignored: ignored(&search.ignored) }
+        Self {
+            result,
+            contents: Given::in_definitions(documents.unwrap_or_default()),
+            ignored: ignored(&search.ignored),
+            origins,
+        }
     }
 
     /// The update of each app in the document.

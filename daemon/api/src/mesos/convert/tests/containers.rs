@@ -73,6 +73,57 @@ fn the_options_of_a_container_are_read() {
 }
 
 #[test]
+fn fields_that_ask_for_nothing_change_nothing() {
+    let plain = docker(&json!({ "network": "HOST" }));
+    let mut full = docker(&json!({
+        "network": "HOST", "volume_driver": "local", "parameters": [{ "key": "volume-driver", "value": "local" }],
+    }));
+    let idle = json!({
+        "linux_info": { "share_cgroups": true, "share_pid_namespace": false }, "rlimit_info": {}, "hostname": "",
+        "network_infos": [{ "name": "default" }],
+    });
+    idle.as_object().unwrap().iter().for_each(|(name, value)| full[name] = value.clone());
+    assert_eq!(task(json!({ "container": full })).unwrap(), task(json!({ "container": plain })).unwrap());
+    let empty = json!({ "type": "MESOS", "mesos": {}, "linux_info": {}, "network_infos": [{}] });
+    assert_eq!(task(json!({ "container": empty })).unwrap(), task(json!({})).unwrap());
+    assert_eq!(task(json!({ "container": empty, "command": null, "executor": executor(json!({})) })).err(), None);
+    let check = |command: Value| task(json!({ "health_check": { "type": "COMMAND", "command": command } })).unwrap();
+    assert_eq!(check(json!({ "value": "true", "environment": {}, "user": "" })), check(json!({ "value": "true" })));
+}
+
+#[test]
+fn a_task_without_an_image_names_directories_of_its_node() {
+    let with = |volumes: &[(&str, &str)]| {
+        let volume = |(inside, outside): &(&str, &str)| json!({ "container_path": inside, "host_path": outside, "mode": "RW" });
+        task(json!({ "container": { "type": "MESOS", "volumes": volumes.iter().map(volume).collect::<Vec<_>>() } }))
+    };
+    let volume = HostVolume { container_path: "data".into(), host_path: "/srv/a".into(), is_writable: true };
+    assert_eq!(with(&[("data", "/srv/a/")]).unwrap().options.host_volumes, [volume]);
+    for (volumes, expect) in [
+        (&[("data", "a")][..], "container.volumes[0].host_path without an image"),
+        (&[("/etc/a", "/srv/a")], "container.volumes[0].container_path without an image"),
+        (&[("data", "/srv/a"), ("data", "/srv/b")], "container.volumes[1].container_path must not overlap"),
+        (&[("/data/l/new", "/srv/a"), ("/data", "/srv/a")], "container.volumes[1].container_path must not overlap"),
+        (&[("data", "/srv/a"); 65], "container.volumes must have at most 64"),
+    ] {
+        let error = with(volumes).unwrap_err();
+        assert!(error.starts_with(expect), "{error}");
+    }
+}
+
+#[test]
+fn an_executor_runs_in_an_image_in_the_network_of_its_node() {
+    let with = |container: Value| task(json!({ "command": null, "executor": executor(json!({ "container": container })) }));
+    for container in [docker(&json!({})), mesos()] {
+        let task = with(container).unwrap();
+        let process = task.executor.unwrap().process;
+        assert_eq!((task.image, process.image.unwrap().source.reference.as_str()), (None, "nginx"));
+    }
+    let error = with(docker(&json!({ "network": "BRIDGE" }))).unwrap_err();
+    assert!(error.starts_with("executor.container.docker.network must be HOST"), "{error}");
+}
+
+#[test]
 fn every_named_network_is_the_cluster_network() {
     let mappings = json!([{ "host_port": 31001, "container_port": 80 }]);
     let sysctl = json!([{ "key": "sysctl", "value": "net.a=1" }]);
@@ -140,7 +191,7 @@ fn what_a_container_cannot_have_is_named() {
     let disk = json!({ "persistence": { "id": "db" }, "volume": { "container_path": "db", "mode": "RW" } });
     let disk = json!({ "name": "disk", "type": "SCALAR", "scalar": { "value": 1 }, "disk": disk });
     for (fields, expect) in [
-        (with("network_infos", json!([{}, {}])), "container.network_infos must have at most one"),
+        (with("network_infos", json!([{ "name": "a" }, { "name": "b" }])), "container.network_infos must have at most one"),
         (with("network_infos", json!([{ "groups": ["a"] }])), "container.network_infos[0] must not have groups"),
         (
             with("network_infos", json!([{ "ip_addresses": [{ "ip_address": "10.208.0.9" }] }])),
@@ -158,7 +209,9 @@ fn what_a_container_cannot_have_is_named() {
             checked(mapped(31000, 80, "USER"), json!({ "port": 80, "protocol": "IPv6" })),
             "health_check must have the protocol IPv4:",
         ),
-        (with("linux_info", json!({})), "container.linux_info is not supported"),
+        (with("linux_info", json!({ "effective_capabilities": {} })), "container.linux_info is not supported"),
+        (with("linux_info", json!({ "share_pid_namespace": true })), "container.linux_info is not supported"),
+        (with("rlimit_info", json!({ "rlimits": [{ "type": "RLMT_CORE" }] })), "container.rlimit_info is not supported"),
         (with("docker", json!({ "image": "a" })), "container must have the type"),
         (with("hostname", json!("a b")), "container.hostname must have"),
         (with("mesos", json!({ "image": { "type": "APPC" } })), "container.mesos.image must have the type DOCKER"),
@@ -175,8 +228,10 @@ fn what_a_container_cannot_have_is_named() {
             "container.volumes[0].host_path must be a path",
         ),
         (
-            json!({ "container": { "type": "DOCKER", "docker": { "image": "a", "network": "HOST" }, "network_infos": [{}] } }),
-            "container.docker.network must be USER",
+            of_docker(
+                json!({ "parameters": [{ "key": "volume-driver", "value": "local" }, { "key": "pid", "value": "host" }] }),
+            ),
+            "container.docker.parameters[1] pid is not",
         ),
         (of_docker(json!({ "parameters": [{ "key": "pid", "value": "host" }] })), "container.docker.parameters[0] pid is not"),
         (mapped(22, 80, "BRIDGE"), "container.docker.port_mappings[0].host_port must be among"),

@@ -67,6 +67,28 @@ fn all_tasks_of_a_group_are_launched_or_none() {
 }
 
 #[test]
+fn the_tasks_of_one_group_have_the_same_scratch_directories() {
+    let sharing = |name: &str| {
+        let mut info = member(name, 1);
+        info.options.scratch = vec![crate::sidecar::Mount { name: "a".into(), path: name.into(), is_read_only: false }];
+        info
+    };
+    let mut cluster = Cluster::new(&[]);
+    cluster.admit(crate::agent::AgentInfo { abilities: ["sidecars".to_owned()].into(), ..agent("a", 4000, 8) });
+    cluster.subscribe(info("f", "*"));
+    cluster.settle();
+    let offer = cluster.offers_of("f").remove(0);
+    cluster.operate(&offer, vec![group(vec![member("w", 1), sharing("x"), sharing("y")]), group(vec![sharing("z")])], HOUR);
+    cluster.settle();
+    assert_eq!(running(&cluster), "w x y z");
+    let holders: Vec<_> = cluster.state.tasks.values().map(|task| task.spec.scratch_holder(&task.id)).collect();
+    assert!(
+        holders[0].is_none() && holders[1].is_some() && holders[1] == holders[2] && holders[2] != holders[3],
+        "{holders:?}"
+    );
+}
+
+#[test]
 fn a_group_needs_a_valid_offer_the_cluster_version_and_one_log_entry() {
     let operations = || vec![group(vec![member("x", 1), member("y", 1)])];
     check(|cluster| cluster.subscribe(info("f", "*")), operations(), "", "x y", &LaunchError::InvalidOffers);

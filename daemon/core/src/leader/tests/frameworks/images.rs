@@ -71,3 +71,31 @@ fn the_account_of_the_framework_does_not_apply_in_an_image() {
     let user = |info| crate::framework_spec::task_spec(&info, &FrameworkId::new("f"), &Role::any(), "alice", &agent).user;
     assert_eq!((user(task("t", "a", 1000, 1)).as_deref(), user(on_bridge())), (Some("alice"), None));
 }
+
+#[test]
+fn an_executor_in_an_image_needs_an_agent_that_gives_it_its_address() {
+    use crate::unit::{ContainerPlan, ImageFacts, NodeFacts, plan};
+    let mut task = task_in_executor("t", "x");
+    let image = TaskImage { options: ContainerOptions::default(), ..*on_bridge().image.unwrap() };
+    task.executor.as_mut().unwrap().process.image = Some(Box::new(image));
+    let launch = |ability: &str| {
+        let mut cluster = Cluster::new(&[]);
+        let abilities = [ability.to_owned()].into();
+        cluster.admit(AgentInfo { runs_executors: true, runs_images: true, abilities, ..agent("a", 8000, 8) });
+        cluster.subscribe(super::info("f", "*"));
+        cluster.settle();
+        let offer = cluster.offers_of("f").remove(0);
+        cluster.accept(&offer, vec![task.clone()], HOUR);
+        cluster.settle();
+        cluster
+    };
+    assert!(launch("files").take_sent("f").concat().contains("does not run executors in images"));
+    let cluster = launch("executor-images");
+    let executor = cluster.state.tasks.values().find(|task| task.spec.is_executor()).unwrap();
+    let images = Some(ImageFacts { droverd: "/usr/bin/droverd".into(), directory: "/srv/images".into(), has_bridge: false });
+    let facts = NodeFacts { images, executor_api: Some("127.0.0.1:7073".into()), ..NodeFacts::example() };
+    let unit = plan(&executor.id, &executor.spec, &facts, &Default::default()).unwrap();
+    let ContainerPlan { env, .. } = serde_json::from_str(&unit.environment.content).unwrap();
+    let found = ["MESOS_AGENT_ENDPOINT", "MESOS_DIRECTORY", "MESOS_EXECUTOR_ID"].map(|name| env[name].as_str());
+    assert_eq!(found, ["127.0.0.1:7073", "/mnt/mesos/sandbox", "e"]);
+}

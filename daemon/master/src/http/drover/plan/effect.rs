@@ -122,8 +122,7 @@ impl<'a> Effects<'a> {
             None => effect.push("no instance is started until it is scaled up".to_owned()),
             _ => {}
         }
-        let earlier: Vec<&str> =
-            app.dependencies.iter().map(String::as_str).filter(|path| self.is_changed_at_or_below(path)).collect();
+        let earlier: Vec<&str> = self.state.dependencies_of(app).filter(|path| self.is_changed_at_or_below(path)).collect();
         if !earlier.is_empty() {
             effect.push(format!("that begins once {} {} up", list(&earlier), if earlier.len() == 1 { "is" } else { "are" }));
         }

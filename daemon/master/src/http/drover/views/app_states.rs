@@ -102,6 +102,7 @@ impl<'a> AppStates<'a> {
     /// Converts an app to its API type.
     pub(super) fn to_api(&self, row: &AppRow<'_>) -> AppItem {
         let AppRow { record: AppRecord { app, ownership, .. }, state, tasks, .. } = row;
+        let resources = app.template().summed_resources();
         AppItem {
             id: app.id.to_string(),
             state: *state,
@@ -112,8 +113,8 @@ impl<'a> AppStates<'a> {
             running: tasks.running,
             up: tasks.up(),
             cells: self.cells(row),
-            cpus: app.resources.cpus_milli as f64 / 1000.0,
-            mem_bytes: app.resources.mem_bytes,
+            cpus: resources.cpus_milli as f64 / 1000.0,
+            mem_bytes: resources.mem_bytes,
             resource_limits: drover_api::drover::ResourceLimits::of(&app.options.limits),
             usage: None,
             version: app.version.into(),

@@ -17,6 +17,7 @@ mod masters;
 mod network;
 mod nodes;
 mod notifier_warnings;
+mod operator_warnings;
 mod progress;
 mod roles;
 mod routing_errors;

@@ -134,7 +134,7 @@ fn describe_wait(states: &AppStates<'_>, row: &AppRow<'_>, replacement: &Instanc
             let (wait, next) = (words::span(until.since(now)), words::ordinal(failures.saturating_add(1)));
             format!("{wait}, then a {next} attempt")
         }
-        WaitsFor::Start => match new_task.filter(|task| task.is_fetching()) {
+        WaitsFor::Start => match new_task.filter(|task| task.is_fetching() || task.waits_for_step()) {
             Some(task) => format!("its node, which is {}", task.message),
             None => "its unit to start".to_owned(),
         },

@@ -85,6 +85,7 @@ pub(super) fn summary(
     warnings::add_nodes(state, now, &mut warnings);
     warnings::add_loopback_nodes(state, &mut warnings);
     warnings::add_cordoned_nodes(state, now, &mut warnings);
+    super::operator_warnings::add(state, now, &mut warnings);
     warnings::add_runs(state, queue, now, &mut warnings);
     grants::add_warnings(state, &mut warnings);
     let Warnings { list: warnings, left_out } = warnings.sorted();

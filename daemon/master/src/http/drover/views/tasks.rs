@@ -220,7 +220,7 @@ fn task_to_api(state: &ClusterState, task: &task::Task, up: bool) -> Task {
         address: task.reachable_address().into_owned(),
         cluster_address: task.spec.cluster_address().map(|address| address.to_string()),
         ports: task.allocation.ports.clone(),
-        limits: Some(Amounts::from(task.spec.resources.clone())),
+        limits: Some(Amounts::from(task.spec.template().summed_resources())),
         resource_limits: drover_api::drover::ResourceLimits::of(&task.spec.options.limits),
         usage: None,
         staged_at: task.staged_at.into(),

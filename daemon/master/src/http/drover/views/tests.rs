@@ -368,6 +368,47 @@ fn a_rollout_has_the_replacement_of_each_instance() {
 }
 
 #[test]
+fn a_waiting_canary_and_a_rollback_lead_to_warnings() {
+    let messages = |cluster: &Cluster| cluster.warnings().into_iter().map(|warning| warning.message).collect::<Vec<_>>();
+    let mut cluster = Cluster::new(&["n1", "n2"]);
+    cluster.put("/web", |app| (app.rollout.canary, app.rollout.rollback) = (1, true));
+    cluster.run(10);
+    assert!(messages(&cluster).is_empty());
+    cluster.put("/web", |app| app.program = Program::Shell("new".into()));
+    cluster.run(10);
+    assert_eq!(
+        cluster.warnings().iter().map(text).collect::<String>(),
+        "the rollout of /web waits for you\nIts canaries are up, and wait to be promoted.\ndrover apps promote /web\n"
+    );
+    cluster.put("/web", |app| app.program = Program::Shell("false".into()));
+    cluster.run(120);
+    assert_eq!(messages(&cluster), ["/web was rolled back"]);
+    cluster.pass(86_400_000);
+    assert!(messages(&cluster).is_empty());
+}
+
+#[test]
+fn a_failed_upgrade_leads_to_a_warning_for_a_day() {
+    let mut cluster = Cluster::new(&["n1"]);
+    let at = cluster.now.time;
+    let upgrade = json!({
+        "id": "u", "revision": 2, "started_at": at, "changed_at": at, "unhealthy": {}, "is_cancelled": false,
+        "settings": {"parallel": 1, "reboot": "needed", "deadline": 1000, "timeout": 1000},
+        "nodes": [{
+            "agent": "n1", "host": "n1", "step": "failed", "since": at,
+            "failure": {"step": "upgrading", "why": "its unit exited with 1", "log": ["secret"]},
+        }],
+    });
+    cluster.state.upgrade = Some(Arc::new(serde_json::from_value(upgrade).unwrap()));
+    assert_eq!(
+        cluster.warnings().iter().map(text).collect::<String>(),
+        "the upgrade of node n1 has failed\nIts unit exited with 1.\ndrover nodes upgrade --status\n"
+    );
+    cluster.pass(86_400_000);
+    assert_eq!(cluster.warnings(), []);
+}
+
+#[test]
 fn nodes_that_are_not_up_lead_to_warnings() {
     let mut cluster = Cluster::new(&["n1", "n2"]);
     cluster.put("/web", two);

@@ -7,7 +7,7 @@ use drover_core::time::{Millis, Timestamp};
 use std::net::IpAddr;
 use std::sync::OnceLock;
 
-pub(super) async fn server_info(api: &Api) -> ServerInfo {
+pub(in crate::http::mesos) async fn server_info(api: &Api) -> ServerInfo {
     let port = api.config.api_port();
     let leadership = api.consensus.leadership().borrow().clone();
     let host = ip_address(api, &api.config.advertise).await;
@@ -49,6 +49,6 @@ async fn ip_address(api: &Api, listener: &str) -> String {
 }
 
 /// The IP address of a master's host: `host` itself, or what the agent on the same machine has reported.
-pub(in crate::http::mesos) fn known_address(api: &Api, host: &str) -> Option<IpAddr> {
+fn known_address(api: &Api, host: &str) -> Option<IpAddr> {
     host.parse().ok().or_else(|| api.read(|state| state.agent_by_host(host)?.info.address))
 }

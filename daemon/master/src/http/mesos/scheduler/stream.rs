@@ -7,7 +7,7 @@ use crate::clock;
 use crate::frameworks::{End, Message, Subscription};
 use crate::http::api::{Api, without_port};
 use crate::http::frame_sender::FrameSender;
-use crate::http::mesos::operator::server_info::known_address;
+use crate::http::mesos::operator::server_info::server_info;
 use crate::http::mesos::record_stream::{leadership_lost, response};
 use crate::http::token_shares::TokenShare;
 use drover_api::mesos::messages::{Event, MasterInfo, Offer};
@@ -95,7 +95,7 @@ impl Stream {
 
     /// Sends messages until the stream is over. Returns the reason.
     async fn send_messages(&mut self) -> &'static str {
-        let subscribed = Event::subscribed(&self.subscription.framework, master_info(&self.api));
+        let subscribed = Event::subscribed(&self.subscription.framework, master_info(&self.api).await);
         let mut sent = self.send(&subscribed).await;
         loop {
             if let Err(reason) = sent {
@@ -214,13 +214,10 @@ fn offer_records(offers: Vec<Offer>, encoding: Encoding) -> Vec<Vec<u8>> {
 }
 
 /// This master, as Mesos describes it.
-fn master_info(api: &Api) -> MasterInfo {
-    // An IPv6 address has brackets here.
-    let host_in_pid = without_port(&api.config.advertise);
-    let host = host_in_pid.trim_matches(['[', ']']);
-    let port = api.config.api_port();
-    let pid = format!("master@{host_in_pid}:{port}");
-    operator::master_info(&api.config.name, host, pid, known_address(api, host), port)
+async fn master_info(api: &Api) -> MasterInfo {
+    let master = server_info(api).await.master;
+    let host = without_port(&api.config.advertise).trim_matches(['[', ']']);
+    operator::master_info(&master.name, host, format!("master@{}", master.address()), master.host.parse().ok(), master.port)
 }
 
 #[cfg(test)]

@@ -1,0 +1,382 @@
+//! Reads, checks and shows the `init`, the `sidecars` and the `scratch` of an app.
+
+use super::container::{self, ContainerView};
+use super::error::ValidationErrors;
+use super::{Decimal, secrets};
+use crate::drover::resource_limits::ResourceLimits;
+use crate::read::{Dialect, JsonField};
+use crate::secret::Secret;
+use crate::template::downloads::{self, DownloadView};
+use crate::template::resources::{self, MEBIBYTES_MAX};
+use crate::template::secrets::{ValueView, read_pull_config};
+use crate::template::{self, program, volumes};
+use crate::units::period;
+use drover_core::app::App;
+use drover_core::container::{ContainerOptions, Network};
+use drover_core::ids::TaskId;
+use drover_core::kernel_limits::{self, TooLarge};
+use drover_core::ordered::Collect;
+use drover_core::permissions::is_within;
+use drover_core::sidecar::{ENTRIES_MAX, Mount, SCRATCH, Sidecar, StepKind};
+use drover_core::task::{Program, TaskSpec};
+use drover_core::unit::{check_file_path, check_volume_path};
+use drover_core::{app_spec, sandbox};
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What a sidecar reserves unless it says otherwise.
+const CPUS_MILLI_DEFAULT: u64 = 100;
+const MEM_BYTES_DEFAULT: u64 = 64 << 20;
+
+/// Longest name, in bytes.
+const NAME_BYTES_MAX: usize = 63;
+
+/// The members of a document. `None`: it is missing.
+pub(super) struct SidecarMembers {
+    init: Option<Vec<Sidecar>>,
+    sidecars: Option<Vec<Sidecar>>,
+    scratch: Option<Vec<Mount>>,
+}
+
+impl SidecarMembers {
+    /// `at` is the app. Items with errors are kept, so that the errors of the others have their positions.
+    pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Self {
+        let [init, sidecars] = [("init", true), ("sidecars", false)].map(|(name, is_init)| {
+            let items = at.get(name)?.list_up_to(ENTRIES_MAX, errors)?;
+            Some(items.iter().map(|item| read_sidecar(item, is_init, errors)).collect())
+        });
+        Self { init, sidecars, scratch: at.get("scratch").and_then(|list| read_mounts(&list, errors)) }
+    }
+
+    /// Replaces what the document has.
+    pub(super) fn set(self, app: &mut App) {
+        let options = &mut app.options;
+        for (list, new) in [(&mut options.init, self.init), (&mut options.sidecars, self.sidecars)] {
+            if let Some(new) = new {
+                *list = new;
+            }
+        }
+        if let Some(new) = self.scratch {
+            options.scratch = new;
+        }
+    }
+}
+
+/// Checks them against the rest of the complete app at `path`.
+pub(super) fn check(app: &App, path: &str, errors: &mut ValidationErrors) {
+    if !app.options.has_steps() && app.options.scratch.is_empty() {
+        return;
+    }
+    let task = TaskId::new("task");
+    let spec = app_spec::largest_spec(app);
+    check_scratch(&spec, path, errors);
+    if app.options.has_steps() && app.properties.contains_key("PrivateNetwork") {
+        errors.push(&format!("{path}/unit/PrivateNetwork"), OWN_NETWORK);
+    }
+    if let Some(container) = app.container.as_ref().filter(|_| app.options.has_steps()) {
+        check_sysctls(&container.options, path, errors);
+    }
+    let item_path = |list: &str, index| Dialect::Marathon.item_path(&format!("{path}/{list}"), index);
+    let init = (0..app.options.init.len()).map(|index| item_path("init", index));
+    let paths = init.chain((0..app.options.sidecars.len()).map(|index| item_path("sidecars", index)));
+    let steps = spec.steps(&task).into_iter().map(|(_, step)| step);
+    let steps = steps.filter(|step| !matches!(step.step_kind(), Some(StepKind::Volumes | StepKind::Network)));
+    let mut names = BTreeSet::new();
+    for ((one, path), step) in app.options.all_sidecars().zip(paths).zip(steps) {
+        if !one.name.is_empty() && !names.insert(&one.name) {
+            errors.push(&format!("{path}/name"), "must not be that of another entry of 'init' or 'sidecars'");
+        }
+        check_sidecar(app, one, &step, &path, errors);
+    }
+}
+
+const OWN_NETWORK: &str = "must be left out, because all programs of an instance share one network; use 'network' of the app";
+
+/// `step` is what a node makes of `one`.
+fn check_sidecar(app: &App, one: &Sidecar, step: &TaskSpec, path: &str, errors: &mut ValidationErrors) {
+    let has_image = step.image.is_some();
+    if one.container.is_none() && one.program == Program::Argv(Vec::new()) {
+        errors.push(path, "must have 'cmd', 'args' or an 'image' of its own");
+    }
+    if let Some(container) = &one.container {
+        let is_on_node = app.options.network.is_none() && *app.network() == Network::Host;
+        let network = if is_on_node { Network::Host } else { Network::None };
+        let options = ContainerOptions { network, ..container.options.clone() };
+        crate::container::check(&options, Dialect::Marathon, &format!("{path}/container"), "", errors);
+        check_sysctls(&options, path, errors);
+    }
+    let check_sandbox = if has_image { sandbox::check_with_image } else { sandbox::check_with_user };
+    for error in check_sandbox(&one.properties, one.user.as_deref()) {
+        let parent = if one.properties.contains_key(&error.property) { "/unit" } else { "" };
+        errors.push(&format!("{path}{parent}/{}", error.property), error.why);
+    }
+    if one.properties.contains_key("PrivateNetwork") {
+        errors.push(&format!("{path}/unit/PrivateNetwork"), OWN_NETWORK);
+    }
+    resources::check(&one.limits, &step.resources, &one.properties, path, errors);
+    downloads::check(&step.options, has_image, path, errors);
+    for (index, mount) in one.volumes.iter().flatten().enumerate() {
+        if !mount.name.is_empty() && app.options.volume_named(&mount.name).is_none() {
+            let item = Dialect::Marathon.item_path(&format!("{path}/volumes"), index);
+            errors.push(&format!("{item}/name"), "must be that of an entry of the app's 'volumes'");
+        }
+    }
+    for (index, volume) in step.options.volumes.iter().enumerate().filter(|(_, volume)| !volume.path.is_empty()) {
+        let others = step.options.volumes[..index].iter().map(|other| other.path.as_str());
+        if let Err(why) = check_path(&volume.path, has_image, others) {
+            let why = format!("must give the volume {} another path than {}: {why}", volume.name, volume.path);
+            errors.push(&format!("{path}/volumes"), why);
+        }
+    }
+    check_scratch(step, path, errors);
+    for file in step.options.files.iter().filter(|_| !has_image) {
+        if let Err(why) = check_file_path(&file.path, &step.options.volumes, &step.properties) {
+            errors.push(path, format!("gets the app's file {}, whose path {why}", file.path));
+        }
+    }
+    for too_large in kernel_limits::check(step) {
+        match too_large {
+            // The readers of `cmd` and `env` have reported these.
+            TooLarge::Argument | TooLarge::Variable(_) => {}
+            TooLarge::Environment(why) | TooLarge::Arguments(why) => errors.push(path, format!("must be smaller: {why}")),
+        }
+    }
+}
+
+/// `path` is that of the app or of the entry that `spec` describes.
+fn check_scratch(spec: &TaskSpec, path: &str, errors: &mut ValidationErrors) {
+    let mounts = spec.scratch_mounts();
+    for (index, mount) in mounts.iter().enumerate().filter(|(_, mount)| !mount.path.is_empty()) {
+        let volumes = spec.options.volumes.iter().map(|volume| volume.path.as_str());
+        let others = volumes.chain(mounts[..index].iter().map(|other| other.path.as_str()));
+        // Only a container can have a file in it, and must make its place there.
+        let can_have_files = spec.image.is_some() && !mount.is_read_only;
+        let files = spec.options.files.iter().map(|file| file.path.as_str());
+        let files = files.filter(|file| !can_have_files || is_within(&mount.path, file));
+        let Err(why) = check_path(&mount.path, spec.image.is_some(), others.chain(files)) else { continue };
+        let list = format!("{path}/scratch");
+        match index < spec.options.scratch.len() {
+            true => errors.push(&format!("{}/path", Dialect::Marathon.item_path(&list, index)), why),
+            false => errors.push(&list, format!("must give the directory {SCRATCH} another path than {SCRATCH}: it {why}")),
+        }
+    }
+}
+
+fn check_path<'a>(path: &str, has_image: bool, mut others: impl Iterator<Item = &'a str>) -> Result<(), String> {
+    check_volume_path(path, has_image)?;
+    if is_within(path, "/proc") {
+        return Err("must not be in /proc".to_owned());
+    }
+    let overlaps = |other: &&str| !other.is_empty() && (is_within(path, other) || is_within(other, path));
+    others
+        .find(overlaps)
+        .map_or(Ok(()), |other| Err(format!("must not overlap with {other}, which is the path of another mount or of a file")))
+}
+
+/// No container owns the network that they share.
+fn check_sysctls(options: &ContainerOptions, path: &str, errors: &mut ValidationErrors) {
+    if options.parameters.iter().any(|parameter| parameter.key == "sysctl") {
+        let why = "must have no sysctl, because all programs of an instance share one network";
+        errors.push(&format!("{path}/container/docker/parameters"), why);
+    }
+}
+
+fn read_sidecar(at: &JsonField<'_>, is_init: bool, errors: &mut ValidationErrors) -> Sidecar {
+    // Any program, so that there is no second error.
+    let placeholder = || Program::Shell("true".to_owned());
+    if !at.is_object(errors) {
+        return Sidecar::new("", placeholder());
+    }
+    at.reject_unknown();
+    let name = read_required(at, "name", errors);
+    let is_valid = name.len() <= NAME_BYTES_MAX
+        && !name.starts_with('-')
+        && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
+    if !is_valid {
+        let why = format!("must be at most {NAME_BYTES_MAX} lower-case letters, digits and '-', and not begin with '-'");
+        errors.push(&format!("{}/name", at.path), why);
+    }
+    let has_program = at.get("cmd").or(at.get("args")).is_some();
+    let program =
+        program::of_app(at, errors).unwrap_or_else(|| if has_program { placeholder() } else { Program::Argv(Vec::new()) });
+    let (given, image) = (at.get("container").filter(|container| !container.is_blank()), at.get("image"));
+    let is_on_node = image.as_ref().is_some_and(JsonField::is_empty_text);
+    let container = match (&given, image) {
+        (Some(given), image) => container::read_of_sidecar(given, image, errors),
+        (None, Some(image)) if !is_on_node => Some(crate::container::of_image(&image, errors)),
+        (None, _) => None,
+    };
+    let (env, secret_env) = at.get("env").and_then(|env| template::read_env(&env, errors)).unwrap_or_default();
+    let cpus_milli = at.get("cpus").and_then(|cpus| template::read_cpus(&cpus, errors));
+    let mem_bytes = at.get("mem").and_then(|mem| mem.scaled(errors, f64::from(1 << 20), 0.0..=MEBIBYTES_MAX));
+    let or_default =
+        |amount: Option<u64>, default| amount.filter(|amount| *amount > 0).unwrap_or(if is_init { 0 } else { default });
+    let flag = |name, errors: &mut ValidationErrors| at.get(name)?.boolean(errors);
+    Sidecar {
+        user: at.get("user").and_then(|user| user.text(errors)).filter(|user| !user.is_empty()).map(str::to_owned),
+        container,
+        is_on_node,
+        pull_secret: given.and_then(|container| read_pull_config(&container, errors)),
+        cpus_milli: or_default(cpus_milli, CPUS_MILLI_DEFAULT),
+        mem_bytes: or_default(mem_bytes, MEM_BYTES_DEFAULT),
+        limits: at.get("resourceLimits").and_then(|limits| resources::read_limits(&limits, errors)).unwrap_or_default(),
+        env,
+        secret_env,
+        omits_app_env: flag("inheritEnv", errors) == Some(false),
+        volumes: at.get("volumes").and_then(|list| read_mounts(&list, errors)),
+        scratch: at.get("scratch").and_then(|list| read_mounts(&list, errors)).unwrap_or_default(),
+        downloads: downloads::read(at, errors).unwrap_or_default(),
+        properties: at.get("unit").and_then(|unit| unit.texts(errors)).unwrap_or_default(),
+        kill_grace: at.get("taskKillGracePeriodSeconds").and_then(|value| template::read_seconds(&value, errors)),
+        timeout: if is_init { at.get("timeout").and_then(|value| value.timeout(errors)) } else { None },
+        may_finish: !is_init && flag("mayFinish", errors) == Some(true),
+        ..Sidecar::new(name, program)
+    }
+}
+
+fn read_mounts(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Vec<Mount>> {
+    Some(at.list_up_to(ENTRIES_MAX, errors)?.iter().map(|item| read_mount(item, errors)).collect())
+}
+
+fn read_mount(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Mount {
+    if !at.is_object(errors) {
+        return Mount::default();
+    }
+    at.reject_unknown();
+    let [name, path] = ["name", "path"].map(|member| read_required(at, member, errors));
+    if let Some(Err(why)) = (!name.is_empty()).then(|| volumes::check_name(name)) {
+        errors.push(&format!("{}/name", at.path), why);
+    }
+    Mount {
+        name: name.to_owned(),
+        path: path.strip_suffix('/').filter(|rest| !rest.is_empty()).unwrap_or(path).to_owned(),
+        is_read_only: at.get("readOnly").and_then(|value| value.boolean(errors)).unwrap_or(false),
+    }
+}
+
+/// Empty after an error.
+fn read_required<'a>(at: &JsonField<'a>, member: &'static str, errors: &mut ValidationErrors) -> &'a str {
+    let value = at.get(member).filter(|value| !value.is_empty_text());
+    if value.is_none() {
+        errors.push(&format!("{}/{member}", at.path), "must be given");
+    }
+    value.and_then(|value| value.text(errors)).unwrap_or_default()
+}
+
+/// The three members as they are returned. They are extensions of drover.
+#[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub(super) struct SidecarsView<'a> {
+    /// What runs to success before each instance starts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    init: Vec<SidecarView<'a>>,
+    /// What runs beside the program of each instance.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    sidecars: Vec<SidecarView<'a>>,
+    /// The scratch directories that the app's program mounts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    scratch: Vec<MountView<'a>>,
+}
+
+/// An entry of `init` or of `sidecars`.
+#[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Sidecar"))]
+#[serde(rename_all = "camelCase")]
+struct SidecarView<'a> {
+    name: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cmd: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    args: Option<&'a [String]>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    user: Option<&'a str>,
+    /// Only if it is empty: the program runs on the node. An image is in `container`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    image: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    container: Option<ContainerView<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cpus: Option<Decimal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mem: Option<Decimal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    resource_limits: Option<Box<ResourceLimits>>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    env: BTreeMap<&'a str, ValueView<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    inherit_env: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    volumes: Option<Vec<MountView<'a>>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    scratch: Vec<MountView<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    fetch: Vec<DownloadView<'a>>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    unit: &'a BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    task_kill_grace_period_seconds: Option<Decimal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    timeout: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    may_finish: bool,
+}
+
+#[derive(Debug, Clone, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "SidecarMount"))]
+#[serde(rename_all = "camelCase")]
+struct MountView<'a> {
+    name: &'a str,
+    path: &'a str,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    read_only: bool,
+}
+
+impl<'a> SidecarsView<'a> {
+    pub(super) fn of(app: &'a App) -> Self {
+        let list = |all: &'a [Sidecar]| all.iter().map(|one| SidecarView::of(app, one)).collect();
+        Self {
+            init: list(&app.options.init),
+            sidecars: list(&app.options.sidecars),
+            scratch: MountView::of(&app.options.scratch),
+        }
+    }
+}
+
+impl<'a> SidecarView<'a> {
+    fn of(app: &'a App, one: &'a Sidecar) -> Self {
+        let (cmd, args) = match &one.program {
+            Program::Shell(line) => (Some(line.as_str()), None),
+            Program::Argv(args) => (None, Some(args.as_slice()).filter(|args| !args.is_empty())),
+        };
+        let plain = one.env.iter().map(|(name, value)| (name.as_str(), ValueView::Plain(Secret(value.as_str()))));
+        let named =
+            one.secret_env.iter().map(|(name, secret)| (name.as_str(), ValueView::Named(secrets::reference(app, secret))));
+        let pull_config = one.pull_secret.as_ref().map(|secret| secrets::reference(app, secret));
+        Self {
+            name: &one.name,
+            cmd,
+            args,
+            user: one.user.as_deref(),
+            image: one.is_on_node.then_some(""),
+            container: one.container.as_ref().map(|container| ContainerView::of_image(container, pull_config)),
+            cpus: (one.cpus_milli > 0).then(|| Decimal::milli(one.cpus_milli)),
+            mem: (one.mem_bytes > 0).then(|| Decimal::mebibytes(one.mem_bytes)),
+            resource_limits: ResourceLimits::of(&one.limits),
+            env: plain.chain(named).collect_map(),
+            inherit_env: one.omits_app_env.then_some(false),
+            volumes: one.volumes.as_deref().map(MountView::of),
+            scratch: MountView::of(&one.scratch),
+            fetch: one.downloads.iter().map(DownloadView::of_app).collect(),
+            unit: &one.properties,
+            task_kill_grace_period_seconds: one.kill_grace.map(|span| Decimal::milli(span.0)),
+            timeout: one.timeout.map(period),
+            may_finish: one.may_finish,
+        }
+    }
+}
+
+impl<'a> MountView<'a> {
+    fn of(mounts: &'a [Mount]) -> Vec<Self> {
+        mounts.iter().map(|Mount { name, path, is_read_only }| Self { name, path, read_only: *is_read_only }).collect()
+    }
+}

@@ -1,0 +1,134 @@
+//! The `init`, the `sidecars` and the `scratch` of apps, and what a node makes of them.
+
+use crate::members::Search;
+use crate::v2::definition::{AppUpdate, Mode, read_app};
+use crate::v2::{Error, app::App as View, embed::Embed};
+use drover_core::app::App;
+use drover_core::app_spec::task_spec;
+use drover_core::ids::TaskId;
+use drover_core::task::TaskSpec;
+use serde_json::{Value, json};
+
+fn read(members: &Value, mode: Mode, current: Option<&App>) -> Result<App, Vec<String>> {
+    let mut document = json!({"id": "/shop/web"});
+    document.as_object_mut().unwrap().extend(members.as_object().unwrap().clone());
+    match read_app(&document, None, mode, |_| current, &mut Search::default()) {
+        Ok(AppUpdate::Definition(app)) => Ok(*app),
+        Err(Error::Invalid(errors)) => Err(errors.iter().map(|(path, _)| path.to_string()).collect()),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn example() -> App {
+    let proxy = json!({
+        "name": "proxy", "container": {"docker": {"image": "envoy", "pullConfig": {"secret": "registry"}}}, "mem": "32M", "inheritEnv": false,
+        "env": {"KEY": {"secret": "key"}}, "volumes": [], "scratch": [{"name": "run", "path": "/sockets", "readOnly": true}],
+    });
+    let logs = json!({
+        "name": "logs", "image": "", "args": ["ship"], "cpus": 0.5, "env": {"MODE": "logs"}, "mayFinish": true, "unit": {"Type": "notify"},
+        "volumes": [{"name": "data", "path": "in", "readOnly": true}], "taskKillGracePeriodSeconds": 3,
+    });
+    let members = json!({
+        "image": "web", "user": "www", "network": "bridge", "cpus": 1, "mem": 100, "env": {"MODE": "web", "PASSWORD": {"secret": "password"}},
+        "volumes": [{"name": "data", "path": "/data"}], "scratch": [{"name": "run", "path": "/run/web"}],
+        "init": [{"name": "migrate", "cmd": "migrate", "timeout": "5min"}], "sidecars": [proxy, logs],
+    });
+    read(&members, Mode::Apply, None).unwrap()
+}
+
+#[test]
+fn they_are_the_same_after_get_and_put() {
+    let app = example();
+    let mut shown = crate::secret::reveal(true, || serde_json::to_value(View::definition(&app, &Embed::default())).unwrap());
+    shown.as_object_mut().unwrap().remove("version");
+    for mode in [Mode::Full, Mode::Partial, Mode::Apply] {
+        assert_eq!(read(&shown, mode, Some(&app)).unwrap().options, app.options, "{mode:?} {shown}");
+    }
+    assert_eq!(read(&json!({"instances": 0}), Mode::Partial, Some(&app)).unwrap().options, app.options);
+    let without = read(&json!({"sidecars": []}), Mode::Partial, Some(&app)).unwrap().options;
+    assert_eq!((without.init.len(), without.sidecars.len()), (1, 0));
+}
+
+#[test]
+fn each_takes_from_its_app_what_it_does_not_set() {
+    let (app, task) = (example(), TaskId::new("web.1"));
+    let room = app.template().room();
+    assert_eq!((room.cpus_milli, room.mem_bytes >> 20), (1600, 196));
+    let describe = |(id, step): &(TaskId, TaskSpec)| {
+        let place =
+            step.image.as_ref().map(|image| format!("{}@{}", image.user.as_deref().unwrap_or("-"), image.source.reference));
+        let volumes = step.options.volumes.iter().map(|volume| volume.path.clone());
+        let paths: Vec<String> = volumes.chain(step.scratch_mounts().into_iter().map(|mount| mount.path)).collect();
+        let secrets: Vec<&str> = step.options.secrets().map(|secret| secret.name.as_str()).collect();
+        let (place, mode) = (place.as_deref().unwrap_or("node"), step.env.get("MODE").unwrap_or("-"));
+        let (mem, joins) = (step.resources.mem_bytes >> 20, step.network_holder(id).is_some());
+        format!("{id} {place} {mem} {mode} [{}] [{}] {joins}", paths.join(" "), secrets.join(" "))
+    };
+    let steps = task_spec(&app, &task, &[31000], "n1").steps(&task);
+    assert_eq!(
+        steps.iter().map(describe).collect::<Vec<_>>(),
+        [
+            "web.1._volumes www@web 0 - [/data] [] false",
+            "web.1._network www@web 0 - [] [] false",
+            "web.1.migrate www@web 100 web [/data scratch] [/shop/password] true",
+            "web.1.proxy -@envoy 32 - [/sockets scratch] [/shop/key /shop/registry] true",
+            "web.1.logs node 64 logs [in scratch] [/shop/password] true",
+        ]
+    );
+    assert_eq!(steps[3].1.env.get("MESOS_TASK_ID"), Some("web.1"));
+}
+
+#[test]
+fn its_own_user_variables_and_mounts_come_before_those_of_the_app() {
+    let parameters = [("user", "root"), ("env", "A=1"), ("env", "B=2")].map(|(key, value)| json!({"key": key, "value": value}));
+    for (own, expect, files) in [
+        (json!({}), "root A=1 B=2", 1),
+        (json!({"user": "nobody", "env": {"A": "3"}}), "B=2", 1),
+        (json!({"inheritEnv": false, "volumes": [{"name": "data", "path": "/data", "readOnly": true}]}), "root", 0),
+    ] {
+        let mut own = own;
+        (own["name"], own["cmd"]) = ("a".into(), "x".into());
+        let members = json!({
+            "container": {"docker": {"image": "web", "parameters": parameters}}, "volumes": [{"name": "data", "path": "/data"}],
+            "files": [{"path": "/data/a.conf", "text": "a"}], "sidecars": [own],
+        });
+        let (app, task) = (read(&members, Mode::Apply, None).unwrap(), TaskId::new("web.1"));
+        let (_, step) = task_spec(&app, &task, &[], "n1").steps(&task).pop().unwrap();
+        let values: Vec<&str> = step.image.iter().flat_map(|image| &image.options.parameters).map(|one| &*one.value).collect();
+        assert_eq!((values.join(" ").as_str(), step.options.files.len()), (expect, files), "{members}");
+    }
+}
+
+#[test]
+fn all_errors_are_reported_together() {
+    let mount = |name: &str, path: &str| json!({"name": name, "path": path});
+    let many = vec![json!({"name": "a", "cmd": "x"}); 17];
+    for (members, expect) in [
+        (
+            json!({"init": [{"cmd": "x"}, {"name": "a.b", "cmd": "x"}, {"name": "c"}, 1]}),
+            "/init(0)/name /init(1)/name /init(2) /init(3)",
+        ),
+        (
+            json!({"init": [{"name": "a", "cmd": "x", "mayFinish": true}], "sidecars": [{"name": "a", "cmd": "x"}]}),
+            "/init(0)/mayFinish /sidecars(0)/name",
+        ),
+        (json!({"sidecars": many}), "/sidecars"),
+        (json!({"scratch": [mount("a", "/data")], "files": [{"path": "/data/a", "text": "a"}]}), "/scratch(0)/path"),
+        (json!({"sidecars": [{"name": "a", "cmd": "x", "volumes": [mount("none", "in")]}]}), "/sidecars(0)/volumes(0)/name"),
+        (
+            json!({"scratch": [mount("a", "/etc/a"), mount("../b", "b"), mount("c", "b")]}),
+            "/scratch(0)/path /scratch(1)/name /scratch(2)/path",
+        ),
+        (json!({"volumes": [mount("data", "scratch")], "init": [{"name": "a", "cmd": "x", "volumes": []}]}), "/scratch"),
+        (
+            json!({"init": [{"name": "a", "cmd": "x", "unit": {"PrivateNetwork": "yes", "Slice": "x"}}]}),
+            "/init(0)/unit/PrivateNetwork /init(0)/unit/Slice",
+        ),
+    ] {
+        let mut members = members;
+        members["cmd"] = "x".into();
+        let mut paths = read(&members, Mode::Full, None).unwrap_err();
+        paths.sort();
+        assert_eq!(paths.join(" "), expect, "{members}");
+    }
+}

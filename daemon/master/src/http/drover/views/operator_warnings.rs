@@ -1,0 +1,46 @@
+//! Warnings about rollouts and upgrades of machines that wait for an operator, or have ended without their result.
+
+use super::warnings::{Warnings, warning};
+use super::words::sentence;
+use drover_api::drover::{RolloutStatus, Severity, SubjectKind, Warning};
+use drover_core::node_upgrade::UpgradedNode;
+use drover_core::state::{AppRecord, ClusterState};
+use drover_core::time::{Millis, Timestamp};
+
+/// How long a failure that has left nothing behind leads to a warning.
+const REMEMBERED: Millis = Millis::from_secs(86_400);
+
+pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings) {
+    warnings.add(state.apps.values().filter_map(|record| of_rollout(record, now)).collect(), Some);
+    let nodes = state.upgrade.iter().flat_map(|upgrade| &upgrade.nodes);
+    warnings.add(nodes.filter_map(|node| of_upgrade(state, node, now)).collect(), Some);
+}
+
+fn of_rollout(record: &AppRecord, now: Timestamp) -> Option<Warning> {
+    let (id, status) = (record.app.id.as_str(), RolloutStatus::of(record)?);
+    let build = |message| warning(SubjectKind::App, id, Severity::Warning, message);
+    if status.continue_with.is_some() {
+        let because = Some(sentence(&status.summary));
+        return Some(Warning { because, remedy: status.continue_with, ..build(format!("the rollout of {id} waits for you")) });
+    }
+    let failure = record.failed_rollout.as_ref().filter(|it| it.restored.is_some() && now.since(it.at) < REMEMBERED)?;
+    Some(Warning {
+        since: Some(failure.at.into()),
+        because: Some(sentence(&failure.reason)),
+        next: Some("It keeps its last healthy definition until it is changed or applied again.".to_owned()),
+        remedy: Some(format!("drover why {id}")),
+        ..build(format!("{id} was rolled back"))
+    })
+}
+
+fn of_upgrade(state: &ClusterState, node: &UpgradedNode, now: Timestamp) -> Option<Warning> {
+    let (host, failure) = (&node.host, node.failure.as_ref()?);
+    let is_drained = node.current_drain(state.agents.get(&node.agent)?).is_some();
+    (is_drained || now.since(node.since) < REMEMBERED).then(|| Warning {
+        since: Some(node.since.into()),
+        because: Some(sentence(&failure.why)),
+        next: is_drained.then(|| "It stays drained until it is upgraded again or resumed.".to_owned()),
+        remedy: Some("drover nodes upgrade --status".to_owned()),
+        ..warning(SubjectKind::Node, host, Severity::Warning, format!("the upgrade of node {host} has failed"))
+    })
+}
