@@ -20,7 +20,24 @@ let
       utils
       ;
   };
+  modular = import ./modular.nix {
+    inherit
+      config
+      lib
+      pkgs
+      service
+      ;
+  };
   json = pkgs.formats.json { };
+
+  # `dockerTools.streamLayeredImage` is a program that prints the archive. `buildLayeredImage` inherits its mark. Without compression,
+  # Nix would find the store paths of the image in the archive, and nodes would fetch them as well.
+  archiveOf =
+    image:
+    if image.isExe or false && !image ? stream then
+      pkgs.runCommand "${lib.removePrefix "stream-" image.name}.tar.gz" { } "${image} | gzip --no-name > $out"
+    else
+      image;
 
   # An option for a field of the definition. If it is null, the definition omits the field, and drover's default applies.
   mkMember =
@@ -38,6 +55,14 @@ let
 
   data = import ./data.nix { inherit lib mkMember withUnit; };
   resources = import ./resources.nix { inherit lib mkMember withUnit; };
+  sidecars = import ./sidecars.nix {
+    inherit
+      lib
+      mkMember
+      withUnit
+      common
+      ;
+  };
   policies = import ./policies.nix { inherit lib mkMember; };
   notifications = import ./notifiers.nix {
     inherit lib mkMember withUnit;
@@ -94,6 +119,8 @@ let
     documentation = "use `description`";
     healthChecks = "only apps have health checks; a run succeeds if its program exits with 0";
     instances = "a job has runs instead; for one on each node, use `everyNode`, and for a program that keeps running, use services.drover.apps";
+    init = "only apps have them; use `preStart`, or another job and `after`";
+    sidecars = "only apps have sidecars";
     labels = "only apps have labels";
     routes = "only apps have routes";
     ports = "only apps have ports; for a server, use services.drover.apps";
@@ -139,11 +166,13 @@ let
       '';
     };
 
-    image = mkMember types.nonEmptyStr {
+    image = mkMember (types.either types.nonEmptyStr types.path) {
+      apply = archiveOf;
       example = "postgres:17";
       description = ''
-        An OCI image to run in, on nodes with {option}`services.drover.agent.images.enable`. Without {option}`cmd` and {option}`args`,
-        the task runs the program of the image.
+        An OCI image to run in, on nodes with {option}`services.drover.agent.images.enable`: its name in a registry, or an image of
+        `pkgs.dockerTools`, which nodes get through the Nix store. Without {option}`cmd` and {option}`args`, the task runs the program of
+        the image.
       '';
     };
 
@@ -345,6 +374,7 @@ let
       options =
         mkRefused refusedForApps
         // common
+        // sidecars
         // {
           id = lib.mkOption {
             type = types.nonEmptyStr;
@@ -557,8 +587,10 @@ let
       command = service.commandOf name (task // { command = lib.findFirst (value: value != null) null (lib.attrVals programs task); });
       environment = service.environmentOf task // task.env;
     };
+  services = lib.mapAttrs modular.convert cfg.apps;
+  ofServices = member: lib.concatMap (one: lib.optionals one.app.enable one.${member}) (lib.attrValues services);
   rendered = import ./render.nix {
-    apps = lib.mapAttrs (plain refusedForApps) cfg.apps;
+    apps = lib.mapAttrs (name: one: plain refusedForApps name one.app) services;
     jobs = lib.mapAttrs (plain refusedForJobs) cfg.jobs;
     inherit (cfg) notifiers secrets;
     inherit (config.time) timeZone;
@@ -598,7 +630,7 @@ in
     inherit (resources) settings;
 
     apps = lib.mkOption {
-      type = types.attrsOf (types.submodule app);
+      type = types.attrsOf (modular.typeWith app);
       default = { };
       example = lib.literalExpression ''
         {
@@ -613,7 +645,7 @@ in
       '';
       description = ''
         Apps of the cluster. drover keeps them running, on nodes with enough free resources. A name can contain groups: `"shop/web"` is
-        the app `/shop/web`.
+        the app `/shop/web`. An app can be a modular service of nixpkgs: `imports = [ pkgs.ghostunnel.services.default ]`.
       '';
     };
 
@@ -637,11 +669,13 @@ in
   };
 
   config = lib.mkIf cfg.enable {
-    assertions = map (message: {
-      assertion = false;
-      inherit message;
-    }) (faultsOf "apps" refusedForApps ++ faultsOf "jobs" refusedForJobs ++ rendered.faults);
-    inherit (rendered) warnings;
+    assertions =
+      ofServices "assertions"
+      ++ map (message: {
+        assertion = false;
+        inherit message;
+      }) (faultsOf "apps" refusedForApps ++ faultsOf "jobs" refusedForJobs ++ ofServices "faults" ++ rendered.faults);
+    warnings = ofServices "warnings" ++ rendered.warnings;
 
     # The option of each definition. `lib.testCluster` compares the definitions of all machines.
     system.build.droverOptions = rendered.options;

@@ -8,6 +8,7 @@
 # | `upgrade.nix`             | how `drover nodes upgrade` switches it        |
 # | `apps.nix`, `apply.nix`   | apps and jobs, and how a switch applies them  |
 # | `data.nix`                | their volumes, files and secrets              |
+# | `sidecars.nix`            | the init and the sidecars of apps             |
 # | `resources.nix`           | their limits, devices and downloads           |
 # | `policies.nix`            | when jobs catch up, overlap and are retried   |
 # | `notifiers.nix`           | where their failures are reported             |
@@ -313,6 +314,19 @@ in
                   Files on this machine that tasks may load as credentials. The attribute name is the path of an app or a group, or the
                   name of a job. A directory includes everything below it. systemd follows links in it, so list only directories to
                   which root alone can write.
+                '';
+              };
+
+              shared = lib.mkOption {
+                type = types.attrsOf (types.listOf types.externalPath);
+                default = { };
+                example = {
+                  workflows = [ "/srv/workflows" ];
+                };
+                description = ''
+                  Directories to which the tasks and executors of Mesos frameworks may write, such as a network file system. The attribute
+                  name is a role, which includes its subroles; `"*"` is the role of frameworks that name none. The directories must
+                  exist, and their permissions still apply.
                 '';
               };
             };

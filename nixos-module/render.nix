@@ -94,6 +94,9 @@ let
       instances = null;
       everyNode = null;
       beforeDeploy = { };
+      init = [ ];
+      sidecars = [ ];
+      scratch = [ ];
       rollout = { };
       ports = null;
       routes = [ ];
@@ -249,7 +252,6 @@ let
       disk
       enforceDisk
       gpus
-      image
       mem
       network
       notify
@@ -257,6 +259,8 @@ let
       reachableFrom
       taskKillGracePeriodSeconds
       ;
+    # An archive is a derivation or a path.
+    image = if declared.image == null then null else "${declared.image}";
     resourceLimits = withoutNull declared.resourceLimits;
     devices = map (device: if isAttrs device then withoutNull device else device) declared.devices;
     fetch = map withoutNull declared.fetch;
@@ -264,6 +268,30 @@ let
     files = map fileOf declared.files;
     unit = unitOf declared;
   };
+
+  # An entry of `init` or `sidecars`. An empty `image` and empty `volumes` are not the defaults.
+  sidecarOf =
+    {
+      env ? { },
+      fetch ? [ ],
+      image ? null,
+      resourceLimits ? { },
+      scratch ? [ ],
+      serviceConfig ? { },
+      volumes ? null,
+      ...
+    }@declared:
+    withoutEmpty (removeAttrs declared [ "image" "serviceConfig" "volumes" ] // {
+      env = environmentOf { environment = env; };
+      fetch = map withoutNull fetch;
+      resourceLimits = withoutNull resourceLimits;
+      scratch = map withoutNull scratch;
+      unit = mapAttrs (_: property) (withoutNull serviceConfig);
+    })
+    // withoutNull {
+      image = if image == null then null else "${image}";
+      volumes = if volumes == null then null else map withoutNull volumes;
+    };
 
   renderApp =
     app:
@@ -273,6 +301,9 @@ let
       args = if isList app.command then app.command else null;
       inherit (app) instances everyNode labels user;
       beforeDeploy = withoutNull app.beforeDeploy;
+      init = map sidecarOf app.init;
+      sidecars = map sidecarOf app.sidecars;
+      scratch = map withoutNull app.scratch;
       rollout = withoutNull app.rollout;
       env = environmentOf app;
       routes = map withoutNull app.routes;

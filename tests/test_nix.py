@@ -91,6 +91,34 @@ class NixFiles(unittest.TestCase):
                 self.assertEqual(len(case["said"]), 1, case["said"])
                 self.assertEqual(case["said"][0][: len(case["expect"])], case["expect"])
 
+    def test_a_modular_service_becomes_a_definition(self):
+        cases, store = evaluated("services.nix"), f"/nix/store/{'a' * 32}"
+        argv = [f"{store}-tunnel/bin/tunnel", "100% $HOME"]
+        file = {"path": "/etc/system-services/web/a.conf", "source": f"{store}-a.conf"}
+        for name, more in {
+            "plain": {},
+            "files": {"files": [{"path": "own", "text": "x"}, file], "env": {"DROVER_CONFIG_DATA": file["source"]}},
+            "image": {"files": [file], "image": f"{store}-web.tar.gz"},
+            "unit": {
+                "args": ["/bin/sh", "-c", 'exec "$@" "--key=${CREDENTIALS_DIRECTORY}/key" "-v"', "sh", *argv],
+                "env": {"A": "unit", "B": "app"},
+                "unit": {"Type": "notify", "Nice": "5", "LoadCredential": "key:/run/secrets/key"},
+            },
+        }.items():
+            with self.subTest(name):
+                self.assertEqual(cases[name], {"definition": {"id": "/web", "args": argv, **more}, "faults": []})
+
+    def test_what_a_modular_service_cannot_have_is_reported_by_name(self):
+        cases = evaluated("services.nix")
+        units = ["services.timer", "sockets", "service.requires", "service.serviceConfig.StateDirectory"]
+        for name, options in {
+            "specifier": ["systemd.mainExecStart"],
+            "other-command": ["systemd.mainExecStart"],
+            "everything-else": ["services.helper", "cmd", *(f"systemd.{option}" for option in units)],
+        }.items():
+            with self.subTest(name):
+                self.assertEqual([fault.split(": ")[0] for fault in cases[name]["faults"]], [f"web.{option}" for option in options])
+
     def test_a_changed_source_is_a_changed_definition(self):
         def source_of(file):
             render = f'import {ROOT}/nixos-module/render.nix {{ jobs = {{ }}; apps.web.files = [ {{ path = "a"; source = {file}; }} ]; }}'

@@ -34,6 +34,7 @@
         writable = [ "/srv/backup" ];
         volumes."/shop" = [ "/etc/ssl" ];
         writable_volumes."/shop" = [ "/srv/shop" ];
+        shared.workflows = [ "/srv/workflows" ];
         privileged = [ "/infra" ];
       };
     };

@@ -1,4 +1,4 @@
-# A database with a volume and a generated password, an app with files and a key from the secret store, and a backup.
+# A database with a volume, a generated password and a sidecar, an app with files and a key from the secret store, and a backup.
 { pkgs, ... }:
 {
   imports = [ ./one-machine.nix ];
@@ -20,6 +20,19 @@
           name = "data";
           path = "/var/lib/postgresql/data";
           size = "10G";
+        }
+      ];
+      sidecars = [
+        {
+          name = "metrics";
+          image = "quay.io/prometheuscommunity/postgres-exporter";
+          inheritEnv = false;
+          env = {
+            DATA_SOURCE_URI = "localhost/shop?sslmode=disable";
+            DATA_SOURCE_USER = "shop";
+            DATA_SOURCE_PASS.secret = "/shop/db-password";
+          };
+          volumes = [ ];
         }
       ];
     };
