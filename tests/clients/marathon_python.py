@@ -9,7 +9,7 @@ Marathon.
 The token needs the role `deployer`. It is the password for HTTP Basic, because the client supports nothing else.
 
 Works on a cluster without agents. If there is an agent, tasks are started and killed too. The test only uses apps below /client-test,
-and removes all of them at the end.
+and removes all of them at the end. It fails if it has not used every public method of the client.
 """
 
 import collections
@@ -24,7 +24,7 @@ collections.Iterable = collections.abc.Iterable
 
 import marathon  # noqa: E402
 import requests  # noqa: E402
-from marathon.models import MarathonApp  # noqa: E402
+from marathon.models import MarathonApp, MarathonGroup  # noqa: E402
 from marathon.models.app import MarathonUpgradeStrategy  # noqa: E402
 
 GROUP = "/client-test"
@@ -51,6 +51,16 @@ def rejected(error, status, call):
     raise AssertionError(f"expected status {status}")
 
 
+class Client(marathon.MarathonClient):
+    """Records which methods are used."""
+
+    used = set()
+
+    def __getattribute__(self, name):
+        Client.used.add(name)
+        return super().__getattribute__(name)
+
+
 class Events:
     """Collects the event stream in the background, through the client's own parser."""
 
@@ -58,7 +68,7 @@ class Events:
         self.seen = []
         self.failure = None
         self.attached = threading.Event()
-        self.client = marathon.MarathonClient(address, **login)
+        self.client = Client(address, **login)
         threading.Thread(target=self._read, daemon=True).start()
         assert self.attached.wait(TIMEOUT), "no event_stream_attached"
 
@@ -149,6 +159,8 @@ def check_definitions(client, has_agent):
         item = wait_for("it is queued", lambda: [item for item in client.list_queue() if item.app.id == created.id])[0]
         assert item.count == 1 and item.delay.overdue and item.app.id == created.id, item
         assert client.list_queue(embed_last_unused_offers=True)
+        client.reset_delay(created.id)
+        assert client.list_tasks(created.id) == [] and client.kill_tasks(created.id) == []
         error = rejected(marathon.exceptions.ConflictError, 409, lambda: client.scale_app(created.id, instances=2))
         deployment = deployments(client)[0]
         assert deployment.affected_apps == [created.id] and "locked" in error.error_message, error
@@ -156,6 +168,60 @@ def check_definitions(client, has_agent):
         assert back["deploymentId"] != deployment.id
         wait_for_deployments(client)
         assert client.get_app(created.id).instances == 0
+
+
+def check_groups(client, has_agent):
+    name, count = f"{GROUP}/shop", int(has_agent)
+
+    def app(id, release="1"):
+        return MarathonApp(id=id, cmd="sleep 600", cpus=0.1, mem=32, instances=count, env={"RELEASE": release})
+
+    def deployed(result):
+        assert result["deploymentId"] and result["version"], result
+        wait_for_deployments(client)
+        apps = [app for group in client.get_group(name).groups for app in group.apps]
+        assert all(len(client.list_tasks(app.id)) == app.instances for app in apps)
+        return {app.id.removeprefix(name): (app.instances, app.env["RELEASE"]) for app in apps}
+
+    data = MarathonGroup(id="data", apps=[app("db")])
+    front = MarathonGroup(id="front", dependencies=["../data"], apps=[app("web")])
+    shop = MarathonGroup(id=name, groups=[data, front, MarathonGroup(id="empty")])
+    created = client.create_group(shop)
+    first = deployed(created)
+    assert first == {"/data/db": (count, "1"), "/front/web": (count, "1")}, first
+    if has_agent:
+        db, web = (client.list_tasks(name + id)[0] for id in first)
+        assert db.started_at <= web.staged_at, (db, web)
+    shown = client.get_group(name)
+    assert [(group.id, group.dependencies) for group in shown.groups] == [
+        (f"{name}/data", []), (f"{name}/empty", []), (f"{name}/front", [f"{name}/data"])], shown.groups
+    rejected(marathon.exceptions.ConflictError, 409, lambda: client.create_group(shop))
+
+    # Writing the unmodified group changes nothing.
+    assert deployed(client.update_group(name, shown)) == first and client.get_group(name).version == created["version"]
+    assert deployed(client.scale_group(name, 1.5)) == {id: (2 * count, "1") for id in first}
+    smaller = MarathonGroup(groups=[MarathonGroup(id="front", apps=[app("web", "2")])])
+    assert deployed(client.update_group(name, smaller)) == {"/front/web": (count, "2")}
+    assert deployed(client.rollback_group(name, created["version"])) == first
+    assert len(client.get_group(name).groups) == 3
+
+    assert client.delete_group(name)["deploymentId"]
+    wait_for_deployments(client)
+    rejected(marathon.NotFoundError, 404, lambda: client.get_group(name))
+    assert not [task for task in client.list_tasks() if task.app_id.startswith(name)]
+
+
+def check_server(client, has_token):
+    assert "gauges" in client.get_metrics()
+    # Marathon 1.5 has removed callbacks.
+    rejected(marathon.NotFoundError, 404, client.list_event_subscriptions)
+    for call in [client.create_event_subscription, client.delete_event_subscription]:
+        rejected(marathon.NotFoundError, 404, lambda call=call: call("http://127.0.0.1:1/"))
+    if has_token:
+        # Only an administrator may do that.
+        rejected(marathon.MarathonHttpError, 403, client.delete_leader)
+    else:
+        assert client.delete_leader() == {"message": "Leadership abdicated"}
 
 
 def check_tasks(client):
@@ -166,6 +232,9 @@ def check_tasks(client):
     assert len(tasks) == 2 and all(task.state == "TASK_RUNNING" and len(task.ports) == 1 for task in tasks), tasks
     assert client.get_app(name, embed_tasks=True, embed_task_stats=True).tasks_running == 2
 
+    endpoints = {(endpoint.task_id, endpoint.task_port) for endpoint in client.list_endpoints() if endpoint.app_id == name}
+    assert endpoints == {(task.id, task.ports[0]) for task in tasks}, endpoints
+
     killed = client.kill_task(name, tasks[0].id)
     assert killed.id == tasks[0].id
     wait_for("it is replaced", lambda: {task.id for task in client.list_tasks(name) if task.state == "TASK_RUNNING"}
@@ -174,6 +243,11 @@ def check_tasks(client):
     wait_for_deployments(client)
     assert client.get_app(name).instances == 1
     assert len(client.list_tasks()) >= 1
+    client.scale_app(name, delta=1)
+    wait_for_deployments(client)
+    assert client.get_app(name).tasks_running == 2
+    client.scale_app(name, instances=1)
+    wait_for_deployments(client)
     client.kill_tasks(name)
     wait_for("they are replaced", lambda: client.get_app(name).tasks_running == 1)
 
@@ -182,6 +256,17 @@ def check_tasks(client):
     failure = wait_for("a failure is reported", lambda: client.get_app(failing, embed_last_task_failure=True).last_task_failure)
     assert failure.state == "TASK_FAILED" and failure.task_id, failure
     wait_for("the queue contains the delayed app", lambda: any(item.app.id == failing for item in client.list_queue()))
+
+    def is_reset():
+        """The app is not in the queue while its next instance runs."""
+        try:
+            return client.reset_delay(failing) is None
+        except marathon.NotFoundError:
+            return False
+
+    wait_for("the delay is reset", is_reset)
+    [stuck] = deployments(client)
+    assert client.delete_deployment(stuck.id, force=True) == {} and not deployments(client)
     client.delete_app(failing, force=True)
 
 
@@ -189,6 +274,8 @@ def clean_up(client):
     for app in client.list_apps():
         if app.id.startswith(f"{GROUP}/"):
             client.delete_app(app.id, force=True)
+    if any(group.id == GROUP for group in client.list_groups()):
+        client.delete_group(GROUP, force=True)
     wait_for("everything is gone", lambda: not [app for app in client.list_apps() if app.id.startswith(GROUP)])
     wait_for_deployments(client)
 
@@ -208,7 +295,7 @@ def main(address, token_file=None):
     if token_file:
         login = {"username": "marathon-python", "password": pathlib.Path(token_file).read_text().strip()}
         check_login(address, login)
-    client = marathon.MarathonClient(address, **login)
+    client = Client(address, **login)
     auth = tuple(login.values()) or None
     nodes = requests.get(f"{address}/drover/v1/nodes", auth=auth, timeout=10).json()["nodes"]
     has_agent = any(node["state"] == "up" for node in nodes)
@@ -218,12 +305,16 @@ def main(address, token_file=None):
     clean_up(client)
     events = Events(address, login)
     check_definitions(client, has_agent)
+    check_groups(client, has_agent)
     if has_agent:
         check_tasks(client)
     clean_up(client)
     for kind in ["api_post_event", "group_change_success", "deployment_info", "deployment_step_success", "deployment_success",
                  "app_terminated_event"] + (["status_update_event", "instance_changed_event"] if has_agent else []):
         wait_for(f"{kind} is in the event stream", lambda kind=kind: kind in events.kinds())
+    check_server(client, bool(token_file))
+    unused = {name for name in vars(marathon.MarathonClient) if not name.startswith("_")} - Client.used
+    assert unused == (set() if has_agent else {"kill_task", "kill_given_tasks", "list_endpoints"}), unused
     print(f"marathon-python {'with tasks' if has_agent else 'without tasks'}: {len(events.seen)} events, all responses are valid")
 
 

@@ -12,7 +12,8 @@ import pymesos
 
 class Executor(pymesos.Executor):
     def report(self, driver, task_id, state, data=b""):
-        driver.sendStatusUpdate({"task_id": task_id, "state": state, "data": pymesos.encode_data(data)})
+        labels = {"labels": [{"key": "state", "value": state}]}
+        driver.sendStatusUpdate({"task_id": task_id, "state": state, "data": pymesos.encode_data(data), "labels": labels})
 
     def launchTask(self, driver, task):
         self.report(driver, task.task_id, "TASK_RUNNING", pymesos.decode_data(task.data).upper())

@@ -247,6 +247,7 @@ def check_tasks(framework, cluster):
         states = [ORDER.index(status.state) for status in updates]
         assert states == sorted(set(states)), updates
         assert all(status.uuid and status.agent_id and status.timestamp for status in updates), updates
+        assert all(status.executor_id.value == task and status.container_status.network_infos for status in updates), updates
     running = {task for task, state in expected.items() if state == "TASK_RUNNING"}
     wait_for("the API shows its running tasks", lambda: set(cluster.invocations(framework.id)) == running)
     return running
@@ -410,6 +411,7 @@ def check_executor(framework):
     for name in names:
         status = framework.wait_for_state(name, "TASK_RUNNING")
         assert status.executor_id.value == "echo" and pymesos.decode_data(status.data) == name.upper().encode(), status
+        assert status.labels.labels == [{"key": "state", "value": "TASK_RUNNING"}], status
 
     def send(message):
         framework.driver.sendFrameworkMessage(executor_id, offer.agent_id, pymesos.encode_data(message))

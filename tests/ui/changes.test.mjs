@@ -9,7 +9,7 @@ const { html } = await import("../../ui/lib/html.js");
 const { who } = await import("../../ui/lib/live.js");
 const { ConfirmDialog } = await import("../../ui/lib/parts.js");
 const { usePlan } = await import("../../ui/lib/drafts.js");
-const { DeleteGroup } = await import("../../ui/screens/group-changes.js");
+const { DeleteGroup, RollBackGroup, ScaleGroup } = await import("../../ui/screens/group-changes.js");
 const { Delete } = await import("../../ui/screens/app-changes.js");
 const { default: Editor } = await import("../../ui/screens/editor.js");
 
@@ -72,6 +72,22 @@ test("if deleting a group fails, the dialog shows its current apps", async (test
   await until(() => page.textContent.includes("0 apps"));
   assert.deepEqual(requests.filter(({ request }) => request.startsWith("DELETE")).map(({ headers }) => headers["If-Match"]), ['"v1"', '"v2"']);
   await until(() => isOff(button) && button.attributes.title === "The group contains no apps");
+});
+
+test("a group is scaled or rolled back only in the version whose steps the dialog shows", async (test) => {
+  const [newer, older] = ["2026-11-22T12:00:00.000Z", "2026-11-22T11:00:00.000Z"];
+  const steps = [["StopApplication", "/shop/new"], ["StartApplication", "/shop/old"], ["ScaleApplication", "/shop/old"]].map(([action, app]) => ({ actions: [{ action, app }] }));
+  for (const [dialog, label, body] of [[ScaleGroup, "Scale all", { scaleBy: 2 }], [RollBackGroup, "Roll back", { version: older }]]) {
+    const requests = serve({ "GET /v2/groups/shop/versions": () => [newer, older], "PUT /v2/groups/shop": () => ({ steps }) });
+    let isClosed = false;
+    const page = await draw(test, dialog, { group: "/shop", close: () => (isClosed = true) }), button = page.find("button", label);
+    await until(() => !isOff(button));
+    assert.match(page.textContent, /\/shop\/new is deleted.*\/shop\/old is created/s);
+    button.dispatch("click");
+    await until(() => isClosed);
+    const writes = requests.filter(({ request }) => request.startsWith("PUT"));
+    assert.deepEqual(writes.map((write) => [write.body, write.headers["If-Match"]]), [[body, undefined], [body, `"${newer}"`]]);
+  }
 });
 
 test("the dialog for deleting an app names the deployment that it cancels", async (test) => {

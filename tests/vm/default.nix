@@ -109,6 +109,7 @@ let
     || (headerOf file).systemd or "" == "nixos"
     || lib.hasInfix "run_version(" (builtins.readFile file)
     || lib.hasInfix "install_release(" (builtins.readFile file)
+    || lib.hasInfix "install_toil(" (builtins.readFile file)
     || lib.hasInfix "lab-modules" (builtins.readFile file)
     || lib.hasInfix "make_edges(" (builtins.readFile file);
   scenarios = lib.filter (file: !needsLab file) (filesOf ./scenarios ".*\\.py");

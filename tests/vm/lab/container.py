@@ -14,7 +14,7 @@ import time
 import uuid
 from pathlib import Path
 
-from . import nixos, releases
+from . import nixos, releases, toil
 from .enclosure import mount, remove_cgroup
 from .host import LabError, run
 from .machine import ENVIRONMENT, Machine, copy_tree
@@ -60,6 +60,10 @@ class Container(Machine):
             mount("tmpfs", str(disk), "tmpfs", 0, f"size={megabytes}m,mode=755")
         self._disks[path] = disk
 
+    def share_disk(self, path: str, owner: "Container") -> None:
+        """Mounts the disk that another node has at `path`, like a network file system. Call it before the node starts."""
+        self._disks[path] = owner.disk_at(path)
+
     def disk_at(self, path: str) -> Path:
         """The path of such a file system outside of the node. It also exists while the node is off."""
         return self._disks[path]
@@ -71,6 +75,10 @@ class Container(Machine):
     def install_release(self, commit: str | None) -> None:
         """Replaces drover by a release, or with `None` by the current programs: see `releases.install`."""
         releases.install(self, commit)
+
+    def install_toil(self) -> None:
+        """See `toil.install`."""
+        toil.install(self)
 
     # Power.
 

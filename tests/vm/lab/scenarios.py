@@ -73,7 +73,7 @@ class Scenario:
     def is_vm_test(self) -> bool:
         """Whether the flake exports it. `default.nix` has the same rule."""
         text = self.path.read_text()
-        needs_lab = any(f"{function}(" in text for function in ("run_version", "install_release", "make_edges")) or "lab-modules" in text
+        needs_lab = any(f"{function}(" in text for function in ("run_version", "install_release", "install_toil", "make_edges")) or "lab-modules" in text
         return not (self.bare or self.nix or self.images or self.cron or self.mail or self.exporter or self.systemd == NIXOS or needs_lab)
 
     @property

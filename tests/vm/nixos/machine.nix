@@ -74,15 +74,19 @@ let
   keyOf = key: if builtins.match "[a-z_]+" key == null then toJSON key else key;
   configText = lines (table [ ] (removeAttrs settings (filter (role: !cfg.${role}.enable) [ "master" "agent" "edge" ])));
 
-  # Apps and jobs, each with a script.
+  # Apps and jobs, each with a script, an image, or the values of a modular service.
   scriptOf = task: "#!${pkgs.bash}/bin/bash\nset -e\n\n${task.script}";
   plain =
-    _: task:
-    removeAttrs task [ "script" "path" "env" ]
-    // {
-      command = [ (storePath "unit-script" (scriptOf task)) ];
-      environment = task.env or { } // { PATH = pathOf (task.path or [ ] ++ packagesOf units.defaultPackages); };
-    };
+    name: task:
+    if task ? script then
+      removeAttrs task [ "script" "path" "env" ]
+      // {
+        command = [ (storePath "unit-script" (scriptOf task)) ];
+        environment = task.env or { } // { PATH = pathOf (task.path or [ ] ++ packagesOf units.defaultPackages); };
+      }
+    else
+      (import ../../../nixos-module/render-service.nix { option = name; app = task; }).app;
+  scriptFile = _: task: only (task ? script) (file (storePath "unit-script" (scriptOf task)) (scriptOf task));
   rendered = import ../../../nixos-module/render.nix {
     inherit (cfg) notifiers secrets;
     apps = mapAttrs plain cfg.apps;
@@ -162,8 +166,8 @@ in
     ++ unitFiles "socket" machine.sockets
     ++ unitFiles "slice" machine.slices
     ++ each machine.dropIns (path: file "/etc/systemd/system/${path}")
-    ++ each cfg.apps (_: task: file (storePath "unit-script" (scriptOf task)) (scriptOf task))
-    ++ each cfg.jobs (_: task: file (storePath "unit-script" (scriptOf task)) (scriptOf task))
+    ++ each cfg.apps scriptFile
+    ++ each cfg.jobs scriptFile
     ++ file (storePath "drover-apps.json" appsText) appsText
     ++ file (storePath "set-secrets.sh" secretsText) secretsText
     ++ file "/etc/drover/drover.toml" configText

@@ -30,7 +30,11 @@ with subtest("a migration that fails replaces nothing"):
     assert "migrating to 2" in output and "beforeDeploy has failed" in output, output
     drover("apps rollback /web")
     assert task_ids() == first and len(first) == 2, task_ids()
+    drover("apps restart /web")
+    assert "rolled back already" in drover("apps rollback /web")
+    assert "failed: " in drover("apps history /web") and "/web was rolled back" in drover("status")
     assert ask("GET", "/v2/apps/web")["app"]["env"] == {"VERSION": "1"}
+    first = task_ids()
 
 with subtest("each new version has one, and a scaling or a rollback has none"):
     apply(web("3"))
@@ -39,6 +43,13 @@ with subtest("each new version has one, and a scaling or a rollback has none"):
     drover("apps rollback /web")
     lines = drover("logs /web --raw -n all").splitlines()
     assert [line for line in lines if line.startswith("migrating")] == [f"migrating to {n}" for n in "123"], lines
+
+with subtest("a requested command is stopped on request, and at its timeout"):
+    task = drover_on(masters[0], "apps run /web --no-block -- sleep 1000", 0)[0].strip()
+    masters[0].wait_until_succeeds(f"drover --addr {ADDRESSES} exec {task} -- true")
+    drover(f"tasks stop {task}")
+    masters[0].wait_until_succeeds(f"drover --addr {ADDRESSES} apps show /web | grep -q killed")
+    drover("apps run /web --timeout 1s -- sleep 1000", 143)
 
 with subtest("a requested command only writes the volume of a stopped app"):
     volumes = [{"name": "data", "path": "data"}]

@@ -25,6 +25,7 @@ shared = ["/dev/lab/unplugged"]
 
 def app(name, docker=None, container=None, **more):
     container = {"docker": {"image": f"{REGISTRY}/tools", **(docker or {})}, **(container or {})}
+    container["type"] = "MESOS" if "user" in more else "DOCKER"
     return {"id": name, "container": container, "cpus": 0.1, "mem": 32, "settlingSeconds": 0, "backoffSeconds": 60, "taskKillGracePeriodSeconds": 0, **more}
 
 

@@ -6,7 +6,7 @@ import itertools
 
 node = agents[0]
 VOLUMES = f"{STATE}/volumes"
-IMAGE = {"docker": {"image": f"{REGISTRY}/tools"}}
+IMAGE = {"type": "MESOS", "docker": {"image": f"{REGISTRY}/tools"}}
 steps = itertools.count()
 
 # The node's root is an overlay, which has no id-mapped mounts.

@@ -1,0 +1,8 @@
+services:
+  mail:
+    image: mail:${MAIL_TAG}
+    volumes:
+      - ./compose.yaml:/etc/mail.yaml:ro
+      - spool:/spool
+volumes:
+  spool:
