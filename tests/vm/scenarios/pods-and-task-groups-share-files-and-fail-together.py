@@ -127,6 +127,9 @@ with subtest("the tasks of a group share the directories of their parent, and an
         return {"type": "LAUNCH_GROUP", "launch_group": {"executor": executor, "task_group": {"tasks": tasks}}}
 
     framework.accept(offer, [group("a"), group("b")])
-    seen = lambda: sorted(line for line in journal(node, f"DROVER_FRAMEWORK={framework.id}") if " sees " in line)
+
+    def seen():
+        return sorted(line for line in journal(node, f"DROVER_FRAMEWORK={framework.id}") if " sees " in line)
+
     expected = [f"{kind} sees {name} done" for kind in ("image", "plain") for name in "ab"]
     eventually("each reader sees the files of its own group", lambda: seen() == expected, timeout=60)
