@@ -71,7 +71,8 @@ class Lab:
 
     def _make_network(self) -> None:
         run("ip", "link", "set", "lo", "up")
-        run("ip", "link", "add", BRIDGE, "type", "bridge")
+        # Otherwise a bridge has the lowest address of its ports, and the nodes still send to it when that node has lost its power.
+        run("ip", "link", "add", BRIDGE, "address", "02:00:0a:4d:00:fe", "type", "bridge")
         run("ip", "address", "add", f"{OWN_ADDRESS}/24", "dev", BRIDGE)
         run("ip", "link", "set", BRIDGE, "up")
 
