@@ -28,7 +28,7 @@ def measure(enclosure) -> Report:
     every = []
     count = 0
     for instances, times in CASES:
-        nodes.deploy("/lost", instances, constraints=[["hostname", "GROUP_BY"]])
+        scale(nodes, instances)
         firsts, alls, lost_at_once = [], [], set()
         for _ in range(times):
             node = nodes.agents[count % len(nodes.agents)]
@@ -43,6 +43,12 @@ def measure(enclosure) -> Report:
     median = statistics.median(every)
     report.ratios.append(Ratio("nodeloss", median / FLOOR, TARGET, f"median of all cases until the lost instances run on other nodes, divided by agent_timeout ({FLOOR:g} s)", True))
     return report
+
+
+def scale(nodes, instances: int) -> None:
+    """Also waits for the end of the deployment, during which the leader may reject the next change."""
+    nodes.deploy("/lost", instances, constraints=[["hostname", "GROUP_BY"]])
+    nodes.wait("no deployment is in progress", lambda: not nodes.ask("GET", "/v2/deployments"))
 
 
 def lose(nodes, node, instances: int) -> tuple[int, float, float]:
@@ -65,6 +71,6 @@ def lose(nodes, node, instances: int) -> tuple[int, float, float]:
     nodes.story.power_on(node)
     nodes.story.wait_whole()
     # Start the instances again, so that they are distributed over all nodes for the next round.
-    nodes.deploy("/lost", 0, constraints=[["hostname", "GROUP_BY"]])
-    nodes.deploy("/lost", instances, constraints=[["hostname", "GROUP_BY"]])
+    scale(nodes, 0)
+    scale(nodes, instances)
     return len(before) - len(remaining), first, last
