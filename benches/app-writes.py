@@ -41,6 +41,6 @@ def measure(enclosure) -> Report:
             latency = [number(statistics.median(found[key] for found in rounds) / 1000) for key in ("p50_us", "p99_us")]
             table.add(str(clients), name, spread([found["rate"] for found in rounds]), *latency)
         ratios = [apps["rate"] / jobs["rate"] for apps, jobs in zip(results["drover-apps", clients], results["drover", clients])]
-        meaning = f"changes of apps per second with {clients} clients, divided by those of jobs"
+        meaning = f"changes of apps per second with {clients} clients, divided by those of jobs; rounds {number(min(ratios))}–{number(max(ratios))}"
         report.ratios.append(Ratio(f"app-writes-{clients}", statistics.median(ratios), TARGET, meaning))
     return report

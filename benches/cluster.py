@@ -93,9 +93,9 @@ class Cluster:
         return next(master for master in self.masters if master.name == name)
 
 
-def request(address: str, method: str, path: str, body=None, timeout: float = 30, accept: str = "application/json"):
+def request(address: str, method: str, path: str, body=None, timeout: float = 30, accept: str = "application/json", port: int = 7070):
     """Sends a request on a new connection. Returns the status and the body."""
-    connection = http.client.HTTPConnection(address, 7070, timeout=timeout)
+    connection = http.client.HTTPConnection(address, port, timeout=timeout)
     try:
         headers = {"Content-Type": "application/json", "Accept": accept}
         connection.request(method, path, None if body is None else json.dumps(body), headers)

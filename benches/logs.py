@@ -8,7 +8,6 @@ The journal library maps the journal files into the agent's memory. The kernel c
 separately. The target applies to the daemon's own memory (RssAnon).
 """
 
-import os
 import re
 import shlex
 import statistics
@@ -18,8 +17,7 @@ import cluster
 from lab import host
 from report import Ratio, Report, Table, number, spread
 
-# Use fewer lines for a fast test.
-LINES = int(os.environ.get("DROVER_BENCH_LINES", "1000000"))
+LINES = 1_000_000
 ROUNDS = 3
 # Agents send a message at least every five seconds, and become unreachable after three times that.
 CONTACT_TARGET = 6

@@ -19,16 +19,17 @@ ETCD_PACKAGE = "etcd-server"
 
 
 def prepare(needs_cluster: bool = True) -> None:
-    """Builds release versions of drover and of the load generators."""
+    """Builds drover and the load generators."""
     host.require_root()
-    if not needs_cluster:
+    if not needs_cluster and not host.LIKE_TESTS:
         host.build_drover("-p", "droverd", "-p", "drover", "-p", "drover-load")
         return
     host.require_tools({**host.CONTAINER_TOOLS, "dpkg-deb": "dpkg"})
     # Build all packages together, so that cargo compiles common dependencies only once.
     packages = ["droverd", "drover", "drover-load", "drover-systemd", "drover-agent", "drover-discovery"]
     examples = ["--example", "bare_starts", "--example", "probes", "--example", "edge"]
-    host.build_drover(*(word for package in packages for word in ("-p", package)), "--bins", *examples)
+    selection = host.LIKE_TESTS or [word for package in packages for word in ("-p", package)]
+    host.build_drover(*selection, "--bin", "drover-load", *examples)
 
 
 def etcd() -> Path:
@@ -74,6 +75,7 @@ def facts() -> dict:
         "memory": f"{memory:.0f} GiB",
         "kernel": platform.release(),
         "disk": f"{syncs_per_second(host.CACHE):.0f} fdatasyncs of 256 B per second",
+        "build": host.PROFILE,
     }
 
 
@@ -81,3 +83,11 @@ def cpu_seconds(pid: int) -> float:
     """CPU time that a process has used so far, including threads that have exited."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def read(path: str) -> str:
+    """A file of a process or a cgroup. Empty if that is gone."""
+    try:
+        return Path(path).read_text(errors="replace")
+    except OSError:
+        return ""

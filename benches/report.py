@@ -106,14 +106,17 @@ def write_page(names: list[str]) -> None:
     sections = {section.partition("\n")[0]: "### " + section.strip() for section in sections}
     rows = {row.split("`")[1]: row for row in summary.splitlines() if row.startswith("| `")}
     for report in filter(None, map(saved, names)):
-        rows = {name: row for name, row in rows.items() if name != report.name and not name.startswith(report.name + "-")}
+        rows = {name: row for name, row in rows.items() if not _belongs(name, report.name)}
         rows |= {ratio.name: ratio.row for ratio in report.ratios}
         sections[report.name] = report.section()
-    order = {name: at for at, name in enumerate(names)}
-    rows = sorted(rows.items(), key=lambda row: order.get(row[0].partition("-")[0], len(order)))
+    rows = sorted(rows.items(), key=lambda row: next((at for at, name in enumerate(names) if _belongs(row[0], name)), len(names)))
     lines = ["| Benchmark | Ratio | Target | Meaning |", "|---|---|---|---|", *(row for _, row in rows)]
     parts = ["\n".join(lines), *(sections[name] for name in names if name in sections)]
     PAGE.write_text(before + BEGIN + "\n" + "\n\n".join(parts) + "\n" + END + after)
+
+
+def _belongs(ratio: str, benchmark: str) -> bool:
+    return f"{ratio}-".startswith(f"{benchmark}-")
 
 
 def number(value: float) -> str:

@@ -17,6 +17,7 @@ from typing import Any
 import cluster
 import machine
 from images import ratio, seconds_of
+from machine import read
 from report import Report, Table, number, spread
 
 MOVE_TARGET, MEMORY_TARGET, PAUSE_TARGET, START_TARGET = 1.2, 64, 0.1, 1.1
@@ -198,11 +199,3 @@ def resident(pid: int) -> int:
     """In KiB, without the pages of the program, which all its processes share."""
     found = re.search(r"^RssAnon:\s+(\d+)", read(f"/proc/{pid}/status"), re.M)
     return int(found[1]) if found else 0
-
-
-def read(path: str) -> str:
-    """Empty if the process has exited."""
-    try:
-        return Path(path).read_text(errors="replace")
-    except OSError:
-        return ""

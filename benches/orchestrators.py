@@ -1,0 +1,253 @@
+"""drover and Nomad on the nodes of one lab, behind the same functions. Used by the benchmark `nomad`."""
+
+import http.client
+import json
+import os
+import shutil
+import tempfile
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import cluster
+from failover import all_follow
+from lab import host
+from machine import read
+
+NOMAD_VERSION = "1.11.3"
+NOMAD_DATA = "/var/lib/nomad"
+# It restarts after the same time as drover's units.
+NOMAD_UNIT = """\
+[Unit]
+After=network.target
+StartLimitIntervalSec=0
+[Service]
+ExecStart=/usr/local/bin/nomad agent -config /etc/nomad.hcl
+Restart=always
+RestartSec=2s
+LimitNOFILE=65536
+TasksMax=infinity
+[Install]
+WantedBy=multi-user.target
+"""
+NOMAD_COMMON = """
+data_dir = "{data}"
+bind_addr = "{address}"
+disable_update_check = true
+consul {{
+  auto_advertise = false
+  server_auto_join = false
+  client_auto_join = false
+}}
+vault {{ enabled = false }}
+# All requests come from one address.
+limits {{ http_max_conns_per_client = 0 }}
+# On a node without cgroup controllers, the executor of each task would read all of /proc every second.
+telemetry {{ collection_interval = "1h" }}
+"""
+NOMAD_SERVER = """
+server {{
+  enabled = true
+  bootstrap_expect = 3
+  server_join {{
+    retry_join = {servers}
+    retry_interval = "1s"
+  }}
+}}
+"""
+NOMAD_CLIENT = """
+client {{
+  enabled = true
+  servers = {servers}
+  network_interface = "host0"
+  cpu_total_compute = 64000
+  memory_total_mb = 65536
+  options {{
+    # Not those that would ask Consul, Vault or the metadata service of a cloud.
+    "fingerprint.allowlist" = "arch,cgroup,cpu,host,memory,network,nomad,signal,storage"
+    "driver.allowlist" = "raw_exec"
+  }}
+}}
+plugin "raw_exec" {{
+  config {{ enabled = true }}
+}}
+"""
+
+
+class Orchestrator(ABC):
+    name: str
+    port: int
+    master_unit: str
+    agent_unit: str
+    jobs_path: str
+
+    def __init__(self, nodes: cluster.Cluster) -> None:
+        self.nodes = nodes
+
+    @abstractmethod
+    def leader(self) -> Any:
+        """The node of the leader."""
+
+    @abstractmethod
+    def is_whole(self) -> bool:
+        """Whether all masters vote and have the complete log, and all agents can start tasks."""
+
+    @abstractmethod
+    def start(self, leader: Any, app: str, count: int, argv: list[str]) -> None:
+        """Requests a new app whose tasks are spread over the agents."""
+
+    @abstractmethod
+    def running(self, app: str) -> int:
+        """The number of tasks that the leader reports as running."""
+
+    @abstractmethod
+    def stop(self, leader: Any, app: str) -> None:
+        """Requests that all tasks of an app stop."""
+
+    @abstractmethod
+    def clean_up(self) -> bool:
+        """Removes what stopped tasks have left on the nodes. Returns whether all of it is gone."""
+
+    @abstractmethod
+    def job(self, name: str) -> dict[str, Any]:
+        """The request to `jobs_path` for a disabled periodic job, which causes no scheduling."""
+
+    def daemons(self) -> list[tuple[Any, str]]:
+        return [(node, self.master_unit) for node in self.nodes.masters] + [(node, self.agent_unit) for node in self.nodes.agents]
+
+    def ask(self, node: Any, method: str, path: str, body: Any = None) -> Any:
+        status, response = cluster.request(node.address, method, path, body, port=self.port)
+        if status >= 300:
+            raise host.LabError(f"{self.name} on {node.name}: {method} {path}: {status} {response}")
+        return response
+
+    def wait(self, what: str, check: Callable[[], Any], seconds: float = 120) -> Any:
+        """Waits until check() returns a true value. A request that fails counts as false."""
+        deadline, last = time.monotonic() + seconds, None
+        while time.monotonic() < deadline:
+            try:
+                if result := check():
+                    return result
+            except (OSError, http.client.HTTPException, host.LabError) as error:
+                last = error
+            time.sleep(0.1)
+        raise self.failure(f"not within {seconds} s: {what}; last error: {last}")
+
+    def failure(self, reason: str) -> host.LabError:
+        return host.LabError("\n".join([f"{self.name}: {reason}", *(node.journal(10, "-u", unit) for node, unit in self.daemons())]))
+
+
+class Drover(Orchestrator):
+    name, port, master_unit, agent_unit, jobs_path = "drover", 7070, "droverd-master", "droverd-agent", "/v1/scheduler/iso8601"
+
+    def leader(self) -> Any:
+        name = self.wait("there is a leader", lambda: self.nodes.ask("GET", "/drover/v1/status").get("leader"))["name"]
+        return next(master for master in self.nodes.masters if master.name == name)
+
+    def is_whole(self) -> bool:
+        states = [self.ask(master, "GET", "/drover/v1/status")["agents"]["states"] for master in self.nodes.masters]
+        return all(each == {"up": len(self.nodes.agents)} for each in states) and all_follow(self.nodes)
+
+    def start(self, leader: Any, app: str, count: int, argv: list[str]) -> None:
+        self.ask(leader, "POST", "/v2/apps", {"id": f"/{app}", "args": argv, "instances": count, "cpus": 0.1, "mem": 32, "portDefinitions": []})
+
+    def running(self, app: str) -> int:
+        return len(self.nodes.running(f"/{app}"))
+
+    def stop(self, leader: Any, app: str) -> None:
+        self.ask(leader, "DELETE", f"/v2/apps/{app}?force=true")
+
+    def clean_up(self) -> bool:
+        return not self.nodes.ask("GET", "/drover/v1/tasks")["tasks"] and not any(map(self.nodes.story.task_units, self.nodes.agents))
+
+    def job(self, name: str) -> dict[str, Any]:
+        return cluster.disabled_job(name)
+
+
+class Nomad(Orchestrator):
+    name, port, master_unit, agent_unit, jobs_path = "Nomad", 4646, "nomad", "nomad", "/v1/jobs"
+
+    def __init__(self, nodes: cluster.Cluster) -> None:
+        super().__init__(nodes)
+        with host.step("starting Nomad on the same nodes"):
+            for node, _ in self.daemons():
+                node.copy_from_host(str(nomad_program()), "/usr/local/bin/nomad")
+            # Otherwise the kernel would write the copies during a measurement.
+            os.sync()
+            self._install(nodes.masters, NOMAD_SERVER)
+            # A client that finds no leader tries again only after 15 s.
+            self.leader()
+            self._install(nodes.agents, NOMAD_CLIENT)
+            self.wait("the cluster is whole", self.is_whole)
+
+    def leader(self) -> Any:
+        masters = {f"{master.address}:4647": master for master in self.nodes.masters}
+        return self.wait("there is a leader", lambda: masters.get(self._get("/v1/status/leader")))
+
+    def is_whole(self) -> bool:
+        logs = {self.ask(master, "GET", "/v1/agent/self")["stats"]["raft"]["applied_index"] for master in self.nodes.masters}
+        voters = [server for server in self._get("/v1/operator/raft/configuration")["Servers"] if server["Voter"]]
+        ready = [node for node in self._get("/v1/nodes") if node["Status"] == "ready" and (node["Drivers"] or {}).get("raw_exec", {}).get("Healthy")]
+        return len(logs) == 1 and len(voters) == len(self.nodes.masters) and len(ready) == len(self.nodes.agents)
+
+    def start(self, leader: Any, app: str, count: int, argv: list[str]) -> None:
+        spread = [{"Attribute": "${node.unique.id}", "Weight": 100}]
+        self.ask(leader, "POST", self.jobs_path, self._job(app, count, argv, Type="service", Spreads=spread))
+
+    def running(self, app: str) -> int:
+        return int(self._get(f"/v1/job/{app}/summary")["Summary"]["main"]["Running"])
+
+    def stop(self, leader: Any, app: str) -> None:
+        self.ask(leader, "DELETE", f"/v1/job/{app}")
+
+    def clean_up(self) -> bool:
+        if any(each["ClientStatus"] in ("pending", "running") for each in self._get("/v1/allocations?task_states=false")):
+            return False
+        # A stopped task keeps its mounts until it is collected, and each mount of a node makes the starts of both sides slower.
+        for agent in self.nodes.agents:
+            self.ask(agent, "GET", "/v1/client/gc")
+        own = [pid for pid in processes(self.nodes.agents) if read(f"/proc/{pid}/comm") == "nomad\n"]
+        return len(own) == len(self.nodes.agents) and not any(NOMAD_DATA in read(f"/proc/{pid}/mounts") for pid in own)
+
+    def job(self, name: str) -> dict[str, Any]:
+        return self._job(name, 1, ["/bin/true"], Type="batch", Periodic={"Enabled": False, "SpecType": "cron", "Spec": "0 0 * * *"})
+
+    def _job(self, name: str, count: int, argv: list[str], **more: Any) -> dict[str, Any]:
+        task = {
+            "Name": "main", "Driver": "raw_exec", "Config": {"command": argv[0], "args": argv[1:]},
+            "Resources": {"CPU": 100, "MemoryMB": 32}, "LogConfig": {"MaxFiles": 1, "MaxFileSizeMB": 1},
+        }  # fmt: skip
+        # With the default of 300 MB for each task, the free disk of this machine would limit their number.
+        return {"Job": {"ID": name, "TaskGroups": [{"Name": "main", "Count": count, "EphemeralDisk": {"SizeMB": 10}, "Tasks": [task]}], **more}}
+
+    def _get(self, path: str) -> Any:
+        return self.ask(self.nodes.masters[0], "GET", path)
+
+    def _install(self, machines: list[Any], role: str) -> None:
+        servers = json.dumps([master.address for master in self.nodes.masters])
+        for node in machines:
+            self.nodes.story.write_file(node, "/etc/nomad.hcl", (NOMAD_COMMON + role).format(data=NOMAD_DATA, address=node.address, servers=servers))
+            self.nodes.story.write_file(node, "/etc/systemd/system/nomad.service", NOMAD_UNIT)
+            node.succeed("systemctl enable --now nomad")
+
+
+def nomad_program() -> Path:
+    """Returns the path of conda-forge's Nomad, which is fetched once for each machine."""
+    program = host.CACHE / f"nomad-{NOMAD_VERSION}"
+    if not program.exists():
+        if not shutil.which("micromamba"):
+            raise host.LabError("micromamba is missing. It is a single program that installs Nomad: put it on the PATH")
+        host.CACHE.mkdir(parents=True, exist_ok=True)
+        with host.step(f"fetching Nomad {NOMAD_VERSION}"), tempfile.TemporaryDirectory(dir=host.CACHE) as place:
+            source = ["--override-channels", "--channel", "conda-forge", f"nomad=={NOMAD_VERSION}"]
+            host.run("micromamba", "create", "--quiet", "--yes", "--prefix", f"{place}/conda", *source)
+            Path(place, "conda/bin/nomad").rename(program)
+    return program
+
+
+def processes(machines: list[Any]) -> set[int]:
+    """All processes of these nodes, in the PID namespace of the lab."""
+    groups = [directory for node in machines for top in node.cgroups for directory, _, _ in os.walk(top)]
+    return {int(pid) for group in groups for pid in read(f"{group}/cgroup.procs").split()}

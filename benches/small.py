@@ -1,0 +1,39 @@
+"""The sizes of `./bench --small`, which only shows that each benchmark still runs."""
+
+from types import ModuleType
+from typing import Any
+
+# For each benchmark, the constants of its module that get another value.
+SIZES: dict[str, dict[str, Any]] = {
+    "nomad": {
+        "TASKS": 6, "JOBS": 64, "IDLE_SECONDS": 1,
+        "ROUNDS": dict.fromkeys(["idle", "many", "loss", "failover", "jobs"], (1, 1, 0)) | {"one": (2, 2, 0)},
+    },
+    "writes": {"TARGETS": {1: 1.0, 8: 1.0}, "ROUNDS": 1, "SECONDS": 1, "MORE_JOBS": 20},
+    "app-writes": {"CLIENTS": [1, 8], "ROUNDS": 1, "SECONDS": 1},
+    "starts": {"CASES": [(0, 4, 2), (2, 4, 1)]},
+    "images": {"START_ROUNDS": 2, "PULL_ROUNDS": 1, "APPS": 3},
+    "volumes": {"MOVE_ROUNDS": 1, "START_ROUNDS": 1, "SIZE": {"megabytes": 16}},
+    "network": {"TUNNEL_ROUNDS": 1, "START_ROUNDS": 1},
+    "exec": {"FIRST_BYTE_ROUNDS": 2, "THROUGHPUT_ROUNDS": 1, "SIZE": {"megabytes": 4}},
+    "jobs": {"AGENTS": 5, "QUERIES": 5, "SIZE": {"slots": 10, "seconds": 3, "runs": 3000}},
+    "idle": {"CASES": [(0, 1), (5, 1)]},
+    "failover": {"KILLS": 1, "CUTS": 1, "JOBS": 20},
+    "nodeloss": {"CASES": [(3, 1), (6, 1)]},
+    "idletraffic": {"CASES": [(1, 3), (2, 3)], "AGENTS": 2},
+    "logs": {"LINES": 2000, "ROUNDS": 1},
+    "growth": {"SIZES": [30, 300], "ROUNDS": 1},
+    "decide": {"SIZES": [100, 110]},
+    "allocate": {"SIZES": [50, 100], "AGENTS": 20, "WARM_UP_SECONDS": 0.5, "SECONDS": 1},
+    "probes": {"TASKS": 50, "ROUNDS": 1},
+    "edge": {"ROUNDS": 1, "APPS": 20, "CHANGES": 10},
+    "agents": {"CASES": [(20, 5), (20, 20)], "INSTANCES": 50, "IDLE_SECONDS": 1},
+    "page": {"SIZE": {"agents": 20, "tasks": 200}, "PAGES": [0, 2], "ROUNDS": 1, "SECONDS": 2, "OPEN_SECONDS": 1},
+}  # fmt: skip
+
+
+def shrink(benchmark: ModuleType) -> None:
+    for constant, value in SIZES[benchmark.__name__].items():
+        if not hasattr(benchmark, constant):
+            raise AttributeError(f"benches/small.py sets {constant}, which the benchmark {benchmark.__name__} does not have")
+        setattr(benchmark, constant, value)
