@@ -1,6 +1,7 @@
 //! Health and readiness checks: their definitions and results.
 
 use super::error::ValidationErrors;
+use super::fields::keyword;
 use super::{Decimal, Time};
 use crate::read::JsonField;
 use drover_core::app::{App, PortDefinition};
@@ -62,7 +63,7 @@ pub(super) fn health_checks(at: &JsonField<'_>, errors: &mut ValidationErrors) -
 fn health_check(at: &JsonField<'_>, errors: &mut ValidationErrors) -> HealthCheck {
     at.is_object(errors);
     let protocol = at.get("protocol").and_then(|protocol| {
-        let text = protocol.text(errors)?;
+        let text = keyword(&protocol, &PROTOCOLS.map(|(name, ..)| name), errors)?;
         let known = PROTOCOLS.into_iter().find(|(name, ..)| *name == text);
         if known.is_none() {
             let names = PROTOCOLS.map(|(name, ..)| name).join(", ");
@@ -92,8 +93,14 @@ fn health_check(at: &JsonField<'_>, errors: &mut ValidationErrors) -> HealthChec
         Kind::Tcp => Probe::Tcp(endpoint),
         Kind::Command => Probe::Command(read_command(at, errors)),
     };
+    // Mesos repeats such a check without a pause.
+    let no_pause = at.get("intervalSeconds").filter(|value| !is_run_by_marathon && value.as_number() == Some(0.0));
+    if let Some(value) = &no_pause {
+        value.tolerate(errors, "is less than the shortest interval, which is 1 second");
+    }
     let mut seconds = |key: &'static str, least: f64, default: u64| read_seconds(at, key, least, default, errors);
-    let (grace, interval) = (seconds("gracePeriodSeconds", 0.0, 300), seconds("intervalSeconds", 1.0, 60));
+    let grace = seconds("gracePeriodSeconds", 0.0, 300);
+    let interval = if no_pause.is_some() { Millis::from_secs(1) } else { seconds("intervalSeconds", 1.0, 60) };
     let (timeout, delay) = (seconds("timeoutSeconds", 0.1, 20), seconds("delaySeconds", 0.0, 15));
     let max_failures = at.get("maxConsecutiveFailures").and_then(|value| value.whole(errors, 0..=1_000_000)).unwrap_or(3);
     HealthCheck { probe, grace, interval, timeout, max_failures, delay }
@@ -123,8 +130,8 @@ fn readiness_check(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
             text.to_owned()
         }
     };
-    let protocol = text("protocol", "HTTP", errors);
-    if !["HTTP", "HTTPS"].contains(&protocol.as_str()) {
+    let protocol = at.get("protocol").and_then(|value| keyword(&value, &["HTTP", "HTTPS"], errors)).unwrap_or("HTTP");
+    if !["HTTP", "HTTPS"].contains(&protocol) {
         errors.push(&format!("{}/protocol", at.path), "must be HTTP or HTTPS");
     }
     let (name, port_name) = (text("name", "readinessCheck", errors), text("portName", "http-api", errors));
@@ -188,7 +195,7 @@ pub(super) fn read_port(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Po
 }
 
 fn read_address(at: &JsonField<'_>, is_run_by_marathon: bool, errors: &mut ValidationErrors) -> AddressKind {
-    let is_v6 = at.get("ipProtocol").is_some_and(|protocol| match protocol.text(errors) {
+    let is_v6 = at.get("ipProtocol").is_some_and(|protocol| match keyword(&protocol, &["IPv4", "IPv6"], errors) {
         Some("IPv6") if is_run_by_marathon => {
             protocol.error(errors, "must be IPv4, or the protocol MESOS_HTTP, MESOS_HTTPS or MESOS_TCP");
             false

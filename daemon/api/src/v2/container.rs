@@ -1,6 +1,7 @@
 //! The `container` of an app, in requests and in responses. [`super::network`] has its network and its port mappings.
 
 use super::error::ValidationErrors;
+use super::fields::keyword;
 use super::network::MappingView;
 use super::persistent::PersistentView;
 use super::secrets::{self, SecretVolumeView};
@@ -32,7 +33,7 @@ pub(super) fn read<'a>(at: &JsonField<'a>, image: Option<JsonField<'a>>, errors:
     if let Some(misplaced) = at.get("pullConfig").filter(|config| !config.is_blank()) {
         misplaced.error(errors, "must be in `docker`");
     }
-    let kind = match at.get("type").map(|kind| (kind.text(errors), kind)) {
+    let kind = match at.get("type").map(|kind| (keyword(&kind, &["DOCKER", "MESOS"], errors), kind)) {
         None | Some((None | Some("DOCKER"), _)) => ContainerKind::Docker,
         Some((Some("MESOS"), _)) => ContainerKind::Mesos,
         Some((Some(_), kind)) => {
@@ -101,8 +102,9 @@ fn read_list<T>(
 
 fn read_volume(at: &JsonField<'_>, errors: &mut ValidationErrors) -> HostVolume {
     at.is_object(errors);
-    let [container_path, host_path, mode] =
-        ["containerPath", "hostPath", "mode"].map(|name| at.get(name).and_then(|at| at.word(errors)).unwrap_or_default());
+    let [container_path, host_path] =
+        ["containerPath", "hostPath"].map(|name| at.get(name).and_then(|at| at.word(errors)).unwrap_or_default());
+    let mode = at.get("mode").and_then(|mode| keyword(&mode, &["RO", "RW"], errors)).unwrap_or_default();
     let secret = secrets::placeholder(at);
     if let Some(kind) = at.get("external").filter(|kind| !kind.is_blank()) {
         kind.error(errors, HOST_VOLUMES_ONLY);
@@ -112,7 +114,7 @@ fn read_volume(at: &JsonField<'_>, errors: &mut ValidationErrors) -> HostVolume 
     if let Some(placeholder) = secret {
         return placeholder;
     }
-    let is_writable = is_writable(&mode).map_err(|why| errors.push(&format!("{}/mode", at.path), why)).unwrap_or(false);
+    let is_writable = is_writable(mode).map_err(|why| errors.push(&format!("{}/mode", at.path), why)).unwrap_or(false);
     // `super::persistent` reads such an entry, and removes it from this list.
     let is_persistent = at.get("persistent").is_some_and(|persistent| !persistent.is_blank());
     HostVolume { host_path: if is_persistent { container_path.clone() } else { host_path }, container_path, is_writable }

@@ -27,6 +27,12 @@ pub(super) fn reject_unsupported(at: &JsonField<'_>, errors: &mut ValidationErro
     }
 }
 
+/// Reads a value of an enumeration. Marathon ignores its case, so in that API it is returned as `known` spells it.
+pub(super) fn keyword<'a>(at: &JsonField<'a>, known: &[&'static str], errors: &mut ValidationErrors) -> Option<&'a str> {
+    let text = at.text(errors)?;
+    Some(known.iter().copied().find(|known| !at.is_own() && known.eq_ignore_ascii_case(text)).unwrap_or(text))
+}
+
 /// The port of an app that does not define any.
 pub(super) fn default_port() -> PortDefinition {
     PortDefinition { name: Some("default".into()), ..port(0) }
@@ -99,7 +105,7 @@ pub(super) fn port_definition(
     let [number, protocol, name, labels] = [number, "protocol", "name", "labels"].map(|member| at.get(member));
     let mut definition = port(number.map_or(Some(0), |number| port_number(&number, errors))?);
     if let Some(protocol) = protocol {
-        match protocol.text(errors)? {
+        match keyword(&protocol, &["tcp", "udp", "udp,tcp"], errors)? {
             known @ ("tcp" | "udp" | "udp,tcp") => definition.protocol = known.into(),
             "tcp,udp" => definition.protocol = "udp,tcp".into(),
             _ => protocol.error(errors, "must be 'tcp', 'udp' or 'udp,tcp'"),
@@ -120,7 +126,7 @@ pub(super) fn port_definition(
 }
 
 pub(super) fn kill_selection(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<KillSelection> {
-    match at.text(errors)? {
+    match keyword(at, &["YOUNGEST_FIRST", "OLDEST_FIRST"], errors)? {
         "YOUNGEST_FIRST" => Some(KillSelection::YoungestFirst),
         "OLDEST_FIRST" => Some(KillSelection::OldestFirst),
         _ => {

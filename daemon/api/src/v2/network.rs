@@ -297,7 +297,7 @@ fn read_networks(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Ne
 }
 
 fn read_docker_network(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<NetworkMode> {
-    match at.text(errors)? {
+    match fields::keyword(at, &["HOST", "BRIDGE", "USER", "NONE"], errors)? {
         "HOST" => Some(NetworkMode::Host),
         "BRIDGE" => Some(NetworkMode::Bridge),
         "USER" => Some(NetworkMode::Cluster),

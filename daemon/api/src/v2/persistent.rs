@@ -44,7 +44,7 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
         requests.push(VolumeRequest {
             path: mount.map_or_else(|| name.clone(), |mount| text(mount, "containerPath").trim_end_matches('/').to_owned()),
             size: read_options(&persistent, errors),
-            is_read_only: text(mount.unwrap_or(item), "mode") == "RO",
+            is_read_only: text(mount.unwrap_or(item), "mode").eq_ignore_ascii_case("RO"),
             is_persistent: true,
             name,
             ..VolumeRequest::default()

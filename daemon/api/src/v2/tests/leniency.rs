@@ -46,6 +46,11 @@ fn a_member_without_effect_is_dropped_with_a_warning_and_rejected_in_files() {
             json!({ "healthChecks": [{ "protocol": "COMMAND", "command": command }] }),
             "/healthChecks(0)/portIndex",
         ),
+        (
+            json!({ "healthChecks": [{ "protocol": "COMMAND", "command": command, "intervalSeconds": 0 }] }),
+            json!({ "healthChecks": [{ "protocol": "COMMAND", "command": command, "intervalSeconds": 1 }] }),
+            "/healthChecks(0)/intervalSeconds",
+        ),
     ] {
         let (given, meant) = (document(&given), with_warnings(&document(&meant), Mode::Full, None));
         let (app, warned) = with_warnings(&given, Mode::Full, None);
@@ -55,6 +60,27 @@ fn a_member_without_effect_is_dropped_with_a_warning_and_rejected_in_files() {
         for mode in [Mode::Full, Mode::Apply] {
             assert_eq!(with_warnings(&out(&app), mode, Some(&app)), meant, "{given}");
         }
+    }
+}
+
+#[test]
+fn marathons_api_ignores_the_case_of_keywords() {
+    let spelled = |spell: fn(&str) -> String| {
+        document(&json!({
+            "container/type": spell("MESOS"), "container/docker/network": spell("HOST"),
+            "container/volumes": [
+                { "containerPath": "/a", "hostPath": "/srv/a", "mode": spell("RW") },
+                { "containerPath": "b", "persistent": { "size": 1 }, "mode": spell("RO") },
+            ],
+            "portDefinitions": [{ "name": "http-api", "protocol": spell("udp,tcp") }], "killSelection": spell("OLDEST_FIRST"),
+            "healthChecks": [{ "protocol": spell("MESOS_TCP"), "ipProtocol": spell("IPv6") }],
+            "readinessChecks": [{ "protocol": spell("HTTPS") }],
+        }))
+    };
+    let meant = read(&spelled(str::to_owned), Mode::Apply, None).unwrap();
+    for given in [spelled(str::to_lowercase), spelled(str::to_uppercase)] {
+        assert_eq!(with_warnings(&given, Mode::Full, None), (meant.clone(), String::new()));
+        assert!(read(&given, Mode::Apply, None).is_err(), "{given}");
     }
 }
 
