@@ -169,6 +169,11 @@ pub fn is_within(path: &str, above: &str) -> bool {
     above == EVERYTHING || path.strip_prefix(above).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
+/// Whether one of two paths [is within](is_within) the other.
+pub fn overlaps(path: &str, other: &str) -> bool {
+    is_within(path, other) || is_within(other, path)
+}
+
 /// Formats the message that a node does not allow it.
 impl std::fmt::Display for Privilege {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -16,7 +16,7 @@ use super::volumes::{check_volumes, mount_volumes};
 use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK};
 use crate::ids::TaskId;
 use crate::ordered::Collect;
-use crate::permissions::is_within;
+use crate::permissions::overlaps;
 use crate::reservation::check_container_paths;
 use crate::sandbox::{self, Manager, PropertyError, PropertyValue};
 use crate::sidecar_spec::lasting;
@@ -105,7 +105,7 @@ pub fn plan_with_devices(
     errors.extend(missing.map(|privilege| PropertyError { property: privilege.key().to_owned(), why: privilege.to_string() }));
     let images = facts.images.as_ref().map(|images| &images.directory);
     let own: Vec<&str> = [&facts.runtime, &facts.data_dir].into_iter().chain(images).map(String::as_str).collect();
-    let is_own = |path: &str| own.iter().any(|own| is_within(path, own) || is_within(own, path));
+    let is_own = |path: &str| own.iter().any(|own| overlaps(path, own));
     let of_drover = sandbox::credentials(&spec.properties).into_iter().filter(|(_, path)| is_own(path));
     errors.extend(of_drover.map(|(name, path)| PropertyError {
         property: "credentials".into(),

@@ -74,14 +74,8 @@ fn with_volumes<'a>(
     })
 }
 
-/// The owner counts also if it only reads: its start may change the owners of the files.
 fn written_volumes(task: &LedgerTask) -> impl Iterator<Item = &VolumeId> {
-    task.spec
-        .options
-        .volumes
-        .iter()
-        .filter(|request| request.is_own() || !request.is_read_only)
-        .filter_map(|request| request.id())
+    task.spec.options.volumes.iter().filter(|request| request.may_write()).filter_map(|request| request.id())
 }
 
 fn orphan<'a>(ledger: &Ledger, units: &'a BTreeMap<String, ObservedUnit>) -> Option<&'a TaskId> {

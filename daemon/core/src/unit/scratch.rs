@@ -3,10 +3,10 @@
 
 use super::facts::NodeFacts;
 use super::name::sandbox_directory;
-use super::volumes::{check_volume_path, real_sandbox};
+use super::volumes::{bind, check_volume_path, real_sandbox};
 use crate::ids::TaskId;
 use crate::image::SANDBOX;
-use crate::permissions::is_within;
+use crate::permissions::{is_within, overlaps};
 use crate::sandbox::{Manager, PropertyError, PropertyValue, plain_path};
 use crate::sidecar::{Mount, SCRATCH, SCRATCH_VARIABLE};
 use crate::task::TaskSpec;
@@ -30,7 +30,7 @@ pub(super) fn check(spec: &TaskSpec, facts: &NodeFacts, own: &[&str]) -> Vec<Pro
             "its name is invalid"
         } else if facts.manager == Manager::User {
             "this node runs tasks under a user's own systemd, which cannot mount: use $DROVER_SCRATCH"
-        } else if is_of_node && own.iter().any(|own| is_within(path, own) || is_within(own, path)) {
+        } else if is_of_node && own.iter().any(|own| overlaps(path, own)) {
             "it overlaps with a directory of drover on this node"
         } else if is_of_node && written.map(plain_path).any(|written| is_within(path, &written)) {
             "it cannot be in one of the ReadWritePaths"
@@ -59,10 +59,6 @@ pub(super) fn variable(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> Opt
 /// Adds the mounts of a task without an image to the properties of its unit.
 pub(super) fn mount(properties: &mut BTreeMap<String, PropertyValue>, task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) {
     for (source, Mount { path, is_read_only, .. }) in planned_scratch(task, spec, facts) {
-        let target = if path.starts_with('/') { path } else { format!("{}/{path}", real_sandbox(task, spec, facts)) };
-        let name = if is_read_only { "BindReadOnlyPaths" } else { "BindPaths" };
-        if let PropertyValue::Binds(binds) = properties.entry(name.into()).or_insert_with(|| PropertyValue::Binds(Vec::new())) {
-            binds.push((source, target, false));
-        }
+        bind(properties, source, &real_sandbox(task, spec, facts), &path, is_read_only);
     }
 }

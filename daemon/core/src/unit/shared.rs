@@ -2,10 +2,10 @@
 //! each of its tasks without an image can write them without asking. A task may also name one as a volume.
 
 use super::facts::NodeFacts;
-use super::volumes::{check_volume_path, real_sandbox};
+use super::volumes::{bind, check_volume_path, real_sandbox};
 use crate::container::HostVolume;
 use crate::ids::TaskId;
-use crate::permissions::{EVERYTHING, Permissions, is_within};
+use crate::permissions::{EVERYTHING, Permissions, is_within, overlaps};
 use crate::sandbox::{self, Manager, OF_DROVER, PropertyError, PropertyValue, SERVICES};
 use crate::task::{TaskSpec, Workload};
 use std::borrow::Cow;
@@ -23,7 +23,7 @@ pub fn check_shared_directory(path: &str) -> Result<(), String> {
     if !path.bytes().all(|b| b.is_ascii_alphanumeric() || b"/_.-+@".contains(&b)) {
         return Err(format!("{path:?} may only contain letters, digits and / _ . - + @"));
     }
-    match OF_DROVER.iter().chain(OF_SANDBOX).chain(SERVICES).find(|other| is_within(path, other) || is_within(other, path)) {
+    match OF_DROVER.iter().chain(OF_SANDBOX).chain(SERVICES).find(|other| overlaps(path, other)) {
         Some(other) => Err(format!("{path:?} cannot be in or above {other}: use a directory such as /srv/shared")),
         None => Ok(()),
     }
@@ -56,7 +56,7 @@ pub(super) fn permissions<'a>(spec: &TaskSpec, facts: &'a NodeFacts) -> Cow<'a, 
 /// Returns why a task cannot have its shared directories. `own` are the node's directories of drover.
 pub(super) fn check(spec: &TaskSpec, facts: &NodeFacts, own: &[&str]) -> Vec<PropertyError> {
     let shared = directories(spec, facts);
-    let is_own = |path: &str| own.iter().any(|own| is_within(path, own) || is_within(own, path));
+    let is_own = |path: &str| own.iter().any(|own| overlaps(path, own));
     let check = |volume: &HostVolume| {
         let HostVolume { container_path, host_path, .. } = volume;
         // A task could replace what is in a shared directory by a link, which systemd would follow as root.
@@ -93,14 +93,7 @@ pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, task: &TaskI
     let mut unnamed = directories(spec, facts);
     for HostVolume { container_path, host_path, is_writable } in &spec.options.host_volumes {
         unnamed.remove(container_path.as_str());
-        let target = match container_path.starts_with('/') {
-            true => container_path.clone(),
-            false => format!("{}/{container_path}", real_sandbox(task, spec, facts)),
-        };
-        let name = if *is_writable { "BindPaths" } else { "BindReadOnlyPaths" };
-        if let PropertyValue::Binds(binds) = properties.entry(name.into()).or_insert_with(|| PropertyValue::Binds(Vec::new())) {
-            binds.push((host_path.clone(), target, false));
-        }
+        bind(properties, host_path.clone(), &real_sandbox(task, spec, facts), container_path, !is_writable);
     }
     if !unnamed.is_empty() {
         sandbox::append(properties, "ReadWritePaths", unnamed.into_iter().map(str::to_owned));

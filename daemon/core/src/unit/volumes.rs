@@ -12,7 +12,7 @@
 use super::facts::NodeFacts;
 use super::name::{container_name, sandbox_directory, unit_of_key};
 use crate::ids::{TaskId, VolumeId};
-use crate::permissions::is_within;
+use crate::permissions::{is_within, overlaps};
 use crate::sandbox::{Manager, OF_DROVER, PropertyError, PropertyValue, plain_path};
 use crate::task::TaskSpec;
 use crate::volume::{VolumeOwner, VolumeRequest};
@@ -189,14 +189,22 @@ pub(super) fn mount_volumes(
             true => volume.directory,
             false => format!("{}/{}", views_directory(&facts.data_dir, task), volume.record.id),
         };
-        let target = match volume.path.starts_with('/') {
-            true => volume.path,
-            false => format!("{}/{}", real_sandbox(task, spec, facts), volume.path),
-        };
-        let name = if volume.is_read_only { "BindReadOnlyPaths" } else { "BindPaths" };
-        if let PropertyValue::Binds(binds) = properties.entry(name.into()).or_insert_with(|| PropertyValue::Binds(Vec::new())) {
-            binds.push((source, target, false));
-        }
+        bind(properties, source, &real_sandbox(task, spec, facts), &volume.path, volume.is_read_only);
+    }
+}
+
+/// Lets a unit mount `source` at `path`. A relative one is in `sandbox`.
+pub(super) fn bind(
+    properties: &mut BTreeMap<String, PropertyValue>,
+    source: String,
+    sandbox: &str,
+    path: &str,
+    is_read_only: bool,
+) {
+    let target = if path.starts_with('/') { path.to_owned() } else { format!("{sandbox}/{path}") };
+    let name = if is_read_only { "BindReadOnlyPaths" } else { "BindPaths" };
+    if let PropertyValue::Binds(binds) = properties.entry(name.into()).or_insert_with(|| PropertyValue::Binds(Vec::new())) {
+        binds.push((source, target, false));
     }
 }
 
@@ -204,10 +212,6 @@ pub(super) fn mount_volumes(
 pub fn real_sandbox(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> String {
     let private = if spec.user.is_none() && facts.manager == Manager::System { "/private" } else { "" };
     format!("{}{private}/{}", facts.state_root, sandbox_directory(task))
-}
-
-fn overlaps(path: &str, other: &str) -> bool {
-    is_within(path, other) || is_within(other, path)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use super::{Errors, wire};
 use crate::template::volumes::check_name;
-use drover_core::permissions::is_within;
+use drover_core::permissions::overlaps;
 use drover_core::sidecar::{ENTRIES_MAX, Mount};
 use drover_core::unit::check_volume_path;
 
@@ -23,8 +23,8 @@ pub(super) fn take(task: &mut wire::TaskInfo, errors: &mut Errors) -> Vec<Mount>
         let field = |name: &str| format!("container.volumes[{index}].{name}");
         errors.check(&field("source.sandbox_path.path"), check_name(&name));
         errors.check(&field("container_path"), check_volume_path(path, has_image));
-        let overlaps = |(at, other): (usize, &String)| at != index && (is_within(path, other) || is_within(other, path));
-        errors.add_if(paths.iter().enumerate().any(overlaps), &field("container_path"), "must not overlap with another volume");
+        let collides = |(at, other): (usize, &String)| at != index && overlaps(path, other);
+        errors.add_if(paths.iter().enumerate().any(collides), &field("container_path"), "must not overlap with another volume");
         mounts.push(Mount { name, path: path.clone(), is_read_only: volume.mode != i32::from(wire::VolumeMode::Rw) });
     }
     container.volumes.retain(|volume| path_in_parent(volume).is_none());
