@@ -55,7 +55,8 @@ fn of<'a>(template: Template<'a>, more: &mut dyn Iterator<Item = &'a str>) -> BT
     let own = of_program(template.program).chain(of_checks(template)).chain(template.properties.values());
     let of_sidecars = on_node().flat_map(|one| of_program(&one.program).chain(one.env.values()).chain(one.properties.values()));
     let own = own.filter(|_| !has_image).chain(of_sidecars);
-    let sources = template.options.downloads.iter().filter_map(|download| download.source().ok());
+    let downloads = template.options.downloads.iter().chain(on_node().flat_map(|one| &one.downloads));
+    let sources = downloads.filter_map(|download| download.source().ok());
     let copied = sources.filter_map(|source| if let Source::Node(path) = source { Some(path) } else { None });
     // Most texts are shorter than any path, and a search takes time to prepare.
     for text in own.map(String::as_str).chain(copied).chain(more).filter(|text| text.len() > STORE.len() + HASH_BYTES) {
