@@ -190,6 +190,15 @@ impl<'a> JsonField<'a> {
         errors.check_length(&self.path, text).then_some(text)
     }
 
+    /// The text of a member that must be given. Empty after an error.
+    pub(crate) fn required_text(&self, member: &'static str, errors: &mut ValidationErrors) -> &'a str {
+        let value = self.get(member).filter(|value| !value.is_empty_text());
+        if value.is_none() {
+            errors.push(&format!("{}/{member}", self.path), "must be given");
+        }
+        value.and_then(|value| value.text(errors)).unwrap_or_default()
+    }
+
     /// Text; in a job also a number or a boolean, as it is written.
     pub(crate) fn word(&self, errors: &mut ValidationErrors) -> Option<String> {
         match self.value {

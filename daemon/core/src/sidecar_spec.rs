@@ -158,7 +158,7 @@ impl TaskSpec {
         });
         let (env, secret_env) = self.variables_of(one);
         let volumes = self.volumes_of(one);
-        // Elsewhere, the path of a file in a volume would be one of the node. And it has to make the place of the file there.
+        // A file in a volume needs a link or a mount point there. So an entry only gets it if it can write a volume at that path.
         let is_missing = |of_app: &&VolumeRequest| {
             volumes.iter().all(|own| own.path != of_app.path || (own.is_read_only && !of_app.is_read_only))
         };

@@ -6,7 +6,8 @@ use crate::units;
 use crate::validation::ValidationErrors;
 use drover_core::ids::{GroupId, JobName};
 use drover_core::image::Container;
-use drover_core::permissions::is_within;
+use drover_core::permissions::{is_within, overlaps};
+use drover_core::sidecar::Mount;
 use drover_core::unit::check_volume_path;
 use drover_core::volume::{REQUESTS_MAX, VolumeOwner, VolumeRequest};
 use serde::Serialize;
@@ -136,13 +137,13 @@ pub(crate) fn check(
         if path.is_empty() {
             continue;
         }
-        let overlaps = |other: &&str| !other.is_empty() && (is_within(path, other) || is_within(other, path));
+        let collides = |other: &&str| !other.is_empty() && overlaps(path, other);
         let mut others = earlier().map(|other| other.path.as_str());
         if container.is_some() && (!path.starts_with('/') || is_within(path, "/proc")) {
             error("path", "must be an absolute path outside /proc, because the task runs in an image".to_owned());
         } else if let Err(why) = check_volume_path(path, container.is_some()) {
             error("path", why);
-        } else if let Some(other) = others.find(overlaps) {
+        } else if let Some(other) = others.find(collides) {
             error("path", format!("must not overlap with {other}, the path of another volume"));
         } else if of_node().any(|volume| volume.container_path.trim_end_matches('/') == path) {
             error("path", "must not be the containerPath of a path of the node".to_owned());
@@ -150,33 +151,30 @@ pub(crate) fn check(
     }
 }
 
-fn read_request(at: &JsonField<'_>, errors: &mut ValidationErrors) -> VolumeRequest {
+/// Reads what volumes and scratch directories have in common. `None`: it is not an object.
+pub(crate) fn read_mount(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Mount> {
     if !at.is_object(errors) {
-        return VolumeRequest::default();
+        return None;
     }
     // With a misspelt `of` the task would get an empty volume of its own.
     at.reject_unknown();
-    let [name, path] = ["name", "path"].map(|member| {
-        let value = at.get(member).filter(|value| !value.is_empty_text());
-        if value.is_none() {
-            errors.push(&format!("{}/{member}", at.path), "must be given");
-        }
-        value.and_then(|value| value.text(errors))
-    });
-    if let Some(Err(why)) = name.map(check_name) {
+    let [name, path] = ["name", "path"].map(|member| at.required_text(member, errors));
+    if let Some(Err(why)) = (!name.is_empty()).then(|| check_name(name)) {
         errors.push(&format!("{}/name", at.path), why);
     }
+    Some(Mount {
+        name: name.to_owned(),
+        path: path.strip_suffix('/').filter(|rest| !rest.is_empty()).unwrap_or(path).to_owned(),
+        is_read_only: at.get("readOnly").and_then(|value| value.boolean(errors)).unwrap_or(false),
+    })
+}
+
+fn read_request(at: &JsonField<'_>, errors: &mut ValidationErrors) -> VolumeRequest {
+    let Some(Mount { name, path, is_read_only }) = read_mount(at, errors) else { return VolumeRequest::default() };
     let (size, of) = (at.get("size"), at.get("of"));
     if let (Some(size), Some(_)) = (&size, &of) {
         size.error(errors, "must be left out with `of`: the owner of a volume sets its size");
     }
-    let without_slash = |path: &str| path.strip_suffix('/').filter(|rest| !rest.is_empty()).unwrap_or(path).to_owned();
-    VolumeRequest {
-        name: name.unwrap_or_default().to_owned(),
-        path: path.map(without_slash).unwrap_or_default(),
-        size: size.and_then(|size| read_size(&size, errors)),
-        of: of.and_then(|of| of.word(errors)),
-        is_read_only: at.get("readOnly").and_then(|value| value.boolean(errors)).unwrap_or(false),
-        ..VolumeRequest::default()
-    }
+    let (size, of) = (size.and_then(|size| read_size(&size, errors)), of.and_then(|of| of.word(errors)));
+    VolumeRequest { name, path, size, of, is_read_only, ..VolumeRequest::default() }
 }

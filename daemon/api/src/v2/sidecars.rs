@@ -14,15 +14,17 @@ use crate::units::period;
 use drover_core::app::App;
 use drover_core::container::{ContainerOptions, Network};
 use drover_core::ids::TaskId;
+use drover_core::image::SANDBOX;
 use drover_core::kernel_limits::{self, TooLarge};
 use drover_core::ordered::Collect;
-use drover_core::permissions::is_within;
+use drover_core::permissions::{is_within, overlaps};
 use drover_core::sidecar::{ENTRIES_MAX, Mount, SCRATCH, Sidecar, StepKind};
 use drover_core::task::{Program, TaskSpec};
 use drover_core::unit::{check_file_path, check_volume_path};
 use drover_core::{app_spec, sandbox};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 /// What a sidecar reserves unless it says otherwise.
 const CPUS_MILLI_DEFAULT: u64 = 100;
@@ -115,22 +117,18 @@ fn check_sidecar(app: &App, one: &Sidecar, step: &TaskSpec, path: &str, errors: 
     }
     resources::check(&one.limits, &step.resources, &one.properties, path, errors);
     downloads::check(&step.options, has_image, path, errors);
-    for (index, mount) in one.volumes.iter().flatten().enumerate() {
-        if !mount.name.is_empty() && app.options.volume_named(&mount.name).is_none() {
-            let item = Dialect::Marathon.item_path(&format!("{path}/volumes"), index);
-            errors.push(&format!("{item}/name"), "must be that of an entry of the app's 'volumes'");
-        }
-    }
-    for (index, volume) in step.options.volumes.iter().enumerate().filter(|(_, volume)| !volume.path.is_empty()) {
-        let others = step.options.volumes[..index].iter().map(|other| other.path.as_str());
-        if let Err(why) = check_path(&volume.path, has_image, others) {
-            let why = format!("must give the volume {} another path than {}: {why}", volume.name, volume.path);
-            errors.push(&format!("{path}/volumes"), why);
-        }
-    }
+    check_volumes(app, one, step, path, errors);
     check_scratch(step, path, errors);
-    for file in step.options.files.iter().filter(|_| !has_image) {
-        if let Err(why) = check_file_path(&file.path, &step.options.volumes, &step.properties) {
+    for file in &step.options.files {
+        let volumes = step.options.volumes.iter().map(|volume| volume.path.as_str());
+        let is_covered =
+            |mount: &&str| !mount.is_empty() && Path::new(SANDBOX).join(mount).starts_with(Path::new(SANDBOX).join(&file.path));
+        let why = match volumes.chain(host_mounts(step)).find(is_covered) {
+            Some(mount) => Some(format!("is needed for the volume at {mount}")),
+            None if has_image => None,
+            None => check_file_path(&file.path, &step.options.volumes, &step.properties).err(),
+        };
+        if let Some(why) = why {
             errors.push(path, format!("gets the app's file {}, whose path {why}", file.path));
         }
     }
@@ -143,17 +141,43 @@ fn check_sidecar(app: &App, one: &Sidecar, step: &TaskSpec, path: &str, errors: 
     }
 }
 
+fn check_volumes(app: &App, one: &Sidecar, step: &TaskSpec, path: &str, errors: &mut ValidationErrors) {
+    let (list, mounts) = (format!("{path}/volumes"), one.volumes.as_deref().unwrap_or_default());
+    for (index, mount) in mounts.iter().enumerate().filter(|(_, mount)| !mount.name.is_empty()) {
+        let namesakes = app.options.volumes.iter().filter(|request| request.name == mount.name).count();
+        let has_other_mode = |other: &Mount| other.name == mount.name && other.is_read_only != mount.is_read_only;
+        let (member, why) = match app.options.volume_named(&mount.name) {
+            None => ("name", "must be that of an entry of the app's 'volumes'"),
+            Some(request) if !request.is_own() && namesakes > 1 => {
+                ("name", "is that of the volumes of several owners; leave out 'volumes' to mount all")
+            }
+            // Its unit has one view of each volume.
+            Some(_) if step.image.is_none() && mounts[..index].iter().any(has_other_mode) => {
+                ("readOnly", "without an image, must be the same in all mounts of a volume")
+            }
+            Some(_) => continue,
+        };
+        errors.push(&format!("{}/{member}", Dialect::Marathon.item_path(&list, index)), why);
+    }
+    for (index, volume) in step.options.volumes.iter().enumerate().filter(|(_, volume)| !volume.path.is_empty()) {
+        let others = step.options.volumes[..index].iter().map(|other| other.path.as_str());
+        if let Err(why) = check_path(&volume.path, step, others) {
+            errors.push(&list, format!("must give the volume {} another path than {}: {why}", volume.name, volume.path));
+        }
+    }
+}
+
 /// `path` is that of the app or of the entry that `spec` describes.
 fn check_scratch(spec: &TaskSpec, path: &str, errors: &mut ValidationErrors) {
     let mounts = spec.scratch_mounts();
     for (index, mount) in mounts.iter().enumerate().filter(|(_, mount)| !mount.path.is_empty()) {
         let volumes = spec.options.volumes.iter().map(|volume| volume.path.as_str());
         let others = volumes.chain(mounts[..index].iter().map(|other| other.path.as_str()));
-        // Only a container can have a file in it, and must make its place there.
+        // A file can only be in the scratch directory of a container, which must be able to create the mount point there.
         let can_have_files = spec.image.is_some() && !mount.is_read_only;
         let files = spec.options.files.iter().map(|file| file.path.as_str());
         let files = files.filter(|file| !can_have_files || is_within(&mount.path, file));
-        let Err(why) = check_path(&mount.path, spec.image.is_some(), others.chain(files)) else { continue };
+        let Err(why) = check_path(&mount.path, spec, others.chain(files)) else { continue };
         let list = format!("{path}/scratch");
         match index < spec.options.scratch.len() {
             true => errors.push(&format!("{}/path", Dialect::Marathon.item_path(&list, index)), why),
@@ -162,15 +186,22 @@ fn check_scratch(spec: &TaskSpec, path: &str, errors: &mut ValidationErrors) {
     }
 }
 
-fn check_path<'a>(path: &str, has_image: bool, mut others: impl Iterator<Item = &'a str>) -> Result<(), String> {
-    check_volume_path(path, has_image)?;
+fn check_path<'a>(path: &str, spec: &'a TaskSpec, mut others: impl Iterator<Item = &'a str>) -> Result<(), String> {
+    check_volume_path(path, spec.image.is_some())?;
     if is_within(path, "/proc") {
         return Err("must not be in /proc".to_owned());
     }
-    let overlaps = |other: &&str| !other.is_empty() && (is_within(path, other) || is_within(other, path));
+    // In a container, a relative path is another name of one in the sandbox. The later mount would cover the earlier one.
+    let is_same = |other: &&str| spec.image.is_some() && Path::new(SANDBOX).join(path) == Path::new(SANDBOX).join(other);
     others
-        .find(overlaps)
+        .find(|other| !other.is_empty() && (overlaps(path, other) || is_same(other)))
+        .or_else(|| host_mounts(spec).find(is_same))
         .map_or(Ok(()), |other| Err(format!("must not overlap with {other}, which is the path of another mount or of a file")))
+}
+
+/// Where its container mounts paths of the node.
+fn host_mounts(spec: &TaskSpec) -> impl Iterator<Item = &str> {
+    spec.image.iter().flat_map(|image| &image.options.volumes).map(|volume| volume.container_path.as_str())
 }
 
 /// No container owns the network that they share.
@@ -188,7 +219,7 @@ fn read_sidecar(at: &JsonField<'_>, is_init: bool, errors: &mut ValidationErrors
         return Sidecar::new("", placeholder());
     }
     at.reject_unknown();
-    let name = read_required(at, "name", errors);
+    let name = at.required_text("name", errors);
     let is_valid = name.len() <= NAME_BYTES_MAX
         && !name.starts_with('-')
         && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
@@ -235,32 +266,7 @@ fn read_sidecar(at: &JsonField<'_>, is_init: bool, errors: &mut ValidationErrors
 }
 
 fn read_mounts(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Vec<Mount>> {
-    Some(at.list_up_to(ENTRIES_MAX, errors)?.iter().map(|item| read_mount(item, errors)).collect())
-}
-
-fn read_mount(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Mount {
-    if !at.is_object(errors) {
-        return Mount::default();
-    }
-    at.reject_unknown();
-    let [name, path] = ["name", "path"].map(|member| read_required(at, member, errors));
-    if let Some(Err(why)) = (!name.is_empty()).then(|| volumes::check_name(name)) {
-        errors.push(&format!("{}/name", at.path), why);
-    }
-    Mount {
-        name: name.to_owned(),
-        path: path.strip_suffix('/').filter(|rest| !rest.is_empty()).unwrap_or(path).to_owned(),
-        is_read_only: at.get("readOnly").and_then(|value| value.boolean(errors)).unwrap_or(false),
-    }
-}
-
-/// Empty after an error.
-fn read_required<'a>(at: &JsonField<'a>, member: &'static str, errors: &mut ValidationErrors) -> &'a str {
-    let value = at.get(member).filter(|value| !value.is_empty_text());
-    if value.is_none() {
-        errors.push(&format!("{}/{member}", at.path), "must be given");
-    }
-    value.and_then(|value| value.text(errors)).unwrap_or_default()
+    Some(at.list_up_to(ENTRIES_MAX, errors)?.iter().map(|item| volumes::read_mount(item, errors).unwrap_or_default()).collect())
 }
 
 /// The three members as they are returned. They are extensions of drover.

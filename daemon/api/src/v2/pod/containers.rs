@@ -278,7 +278,7 @@ impl<'a> Translation<'a, '_> {
             origins.add(part, list, &format!("{}/volumeMounts", container.path));
         }
         for mount in items(container, "volumeMounts", errors) {
-            let [name, written] = ["name", "mountPath"].map(|member| required(&mount, member, errors));
+            let [name, written] = ["name", "mountPath"].map(|member| mount.required_text(member, errors));
             let is_read_only = mount.get("readOnly").and_then(|value| value.boolean(errors)).unwrap_or(false);
             let Some(volume) = volumes.get_mut(name) else {
                 if !name.is_empty() {
@@ -346,7 +346,7 @@ impl<'a> Translation<'a, '_> {
 
     fn add_endpoints(&mut self, container: &JsonField<'a>) {
         for endpoint in items(container, "endpoints", self.errors) {
-            let name = required(&endpoint, "name", self.errors);
+            let name = endpoint.required_text("name", self.errors);
             // Marathon accepts any word, such as http, and passes it on to service discovery.
             let words = endpoint.get("protocol").and_then(|words| words.words(self.errors)).unwrap_or_default();
             let udp = words.iter().filter(|word| word.eq_ignore_ascii_case("udp")).count();
@@ -430,7 +430,7 @@ impl<'a> Translation<'a, '_> {
             _ => return check.error(errors, "must have exactly one of 'http', 'tcp' and 'exec'"),
         };
         if let Some(target) = target {
-            let name = required(&target, "endpoint", errors);
+            let name = target.required_text("endpoint", errors);
             let Some(index) = self.endpoints[first_port..].iter().position(|endpoint| endpoint.value["name"] == name) else {
                 if !name.is_empty() {
                     errors.push(&format!("{}/endpoint", target.path), "must be the name of an endpoint of this container");
@@ -468,7 +468,7 @@ fn read_command<'a>(at: &JsonField<'a>, errors: &mut ValidationErrors) -> Option
 fn read_volumes<'a>(pod: &JsonField<'a>, errors: &mut ValidationErrors) -> BTreeMap<&'a str, Volume<'a>> {
     let mut volumes = BTreeMap::new();
     for at in items(pod, "volumes", errors) {
-        let name = required(&at, "name", errors);
+        let name = at.required_text("name", errors);
         if let Some(external) = at.get("external").filter(|external| !external.is_blank()) {
             external.error(errors, "is not supported: use 'persistent', or a path of the node in 'host'");
         }
@@ -494,21 +494,12 @@ fn read_volumes<'a>(pod: &JsonField<'a>, errors: &mut ValidationErrors) -> BTree
 
 /// The rule is that of sidecars, which get the name in lower case.
 fn read_name<'a>(container: &JsonField<'a>, errors: &mut ValidationErrors) -> &'a str {
-    let name = required(container, "name", errors);
+    let name = container.required_text("name", errors);
     if name.len() > 63 || name.starts_with('-') || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
         errors.push(&format!("{}/name", container.path), "must be at most 63 letters, digits and '-', and not begin with '-'");
         return "";
     }
     name
-}
-
-/// Empty after an error.
-fn required<'a>(at: &JsonField<'a>, member: &'static str, errors: &mut ValidationErrors) -> &'a str {
-    let value = at.get(member).filter(|value| !value.is_empty_text());
-    if value.is_none() {
-        errors.push(&format!("{}/{member}", at.path), "must be given");
-    }
-    value.and_then(|value| value.text(errors)).unwrap_or_default()
 }
 
 fn reject_linux_info(at: &JsonField<'_>, errors: &mut ValidationErrors) {

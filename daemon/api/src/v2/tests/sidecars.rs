@@ -100,6 +100,64 @@ fn its_own_user_variables_and_mounts_come_before_those_of_the_app() {
 }
 
 #[test]
+fn it_only_writes_a_volume_that_its_instance_is_the_writer_of() {
+    let listed = |is_read_only: bool| json!([{"name": "data", "path": "in", "readOnly": is_read_only}]);
+    for (of, is_read_only, volumes, writes) in [
+        (None, false, Value::Null, true),
+        (None, false, listed(true), false),
+        (None, true, Value::Null, false),
+        (None, true, listed(false), true),
+        (Some("db"), false, listed(false), true),
+        (Some("db"), true, Value::Null, false),
+        (Some("db"), true, listed(false), false),
+    ] {
+        let members = json!({
+            "cmd": "x", "volumes": [{"name": "data", "path": "/data", "of": of, "readOnly": is_read_only}],
+            "init": [{"name": "a", "cmd": "x", "volumes": volumes}],
+        });
+        let (app, task) = (read(&members, Mode::Full, None).unwrap(), TaskId::new("web.1"));
+        let (_, step) = task_spec(&app, &task, &[], "n1").steps(&task).pop().unwrap();
+        assert_eq!(step.options.volumes[0].may_write(), writes, "{members}");
+    }
+}
+
+#[test]
+fn no_mount_covers_another_or_is_ambiguous() {
+    let data = |path: &str| json!({"name": "data", "path": path});
+    let of = |owner: &str| json!({"name": "data", "path": format!("/{owner}"), "of": owner, "readOnly": true});
+    let host =
+        |path: &str| json!({"docker": {"image": "a"}, "volumes": [{"containerPath": path, "hostPath": "/srv", "mode": "RW"}]});
+    let twice = json!([data("/a"), {"name": "data", "path": "/b", "readOnly": true}]);
+    let file = json!({"files": [{"path": "/etc/a", "text": "a"}]});
+    for (mut app, mut entry, expect) in [
+        (json!({}), json!({"container": host("/data/")}), "/init(0)/volumes"),
+        (json!({}), json!({"container": host("/data/logs")}), ""),
+        (json!({}), json!({"container": host("scratch")}), "/init(0)/scratch"),
+        (json!({"container": host("/a"), "scratch": [data("/a")]}), json!({}), "/scratch(0)/path"),
+        (json!({}), json!({"image": "a", "volumes": [data("/mnt/mesos/sandbox/scratch")]}), "/init(0)/scratch"),
+        (json!({}), json!({"image": "a", "volumes": [data("/mnt")]}), ""),
+        (file.clone(), json!({"image": "a", "volumes": [data("/etc/a/b")]}), "/init(0)"),
+        (file, json!({"container": host("/etc/a")}), "/init(0)"),
+        (json!({}), json!({"volumes": twice}), "/init(0)/volumes(1)/readOnly"),
+        (json!({}), json!({"image": "a", "volumes": twice}), ""),
+        (json!({"volumes": [of("a"), of("b")]}), json!({"volumes": [data("/b")]}), "/init(0)/volumes(0)/name"),
+        (json!({"volumes": [of("a"), of("b")]}), json!({}), ""),
+    ] {
+        (entry["name"], entry["cmd"]) = ("a".into(), "x".into());
+        (app["cmd"], app["init"]) = ("x".into(), json!([entry]));
+        app.as_object_mut().unwrap().entry("volumes").or_insert(json!([data("/data")]));
+        assert_eq!(read(&app, Mode::Apply, None).err().unwrap_or_default().join(" "), expect, "{app}");
+    }
+}
+
+#[test]
+fn its_downloads_from_the_nix_store_count_for_the_choice_of_a_node() {
+    let fetch = json!([{"uri": format!("/nix/store/{}-site.tar", "a".repeat(32))}]);
+    let app = read(&json!({"cmd": "x", "init": [{"name": "a", "cmd": "x", "fetch": fetch}]}), Mode::Apply, None).unwrap();
+    assert_eq!(drover_core::store_paths::of_app(&app).len(), 1);
+}
+
+#[test]
 fn all_errors_are_reported_together() {
     let mount = |name: &str, path: &str| json!({"name": name, "path": path});
     let many = vec![json!({"name": "a", "cmd": "x"}); 17];
