@@ -36,10 +36,12 @@ def shop(app, sidecar, **more):
         "settlingSeconds": 0,
         "env": {"WORD": "hello", "PASSWORD": {"secret": "/password"}},
         "volumes": [{"name": "data", "path": "/data"}],
+        "files": [{"path": "/data/conf", "text": "set"}],
         "scratch": [{"name": "notes", "path": "/notes", "readOnly": True}],
         "init": [
             {"name": "one", "cmd": 'sleep 0.5; echo one >> /data/order; echo "$WORD $PASSWORD" > "$DROVER_SCRATCH/page"'},
             {"name": "two", "cmd": "echo two >> /data/order; ls /out > /out/found", "scratch": [{"name": "notes", "path": "/out"}]},
+            {"name": "reads", "cmd": "grep -q set /data/conf", **sidecar},
         ],
         "sidecars": [
             {"name": "proxy", "cmd": lasting("proxy", "echo +proxy >> /data/order; touch /data/up-proxy")},
@@ -103,6 +105,13 @@ for app in [
         assert serves(name)["id"] != task["id"]
         assert order(name) == START + STOP + START, order(name)
         assert drover(f"exec {name} -- cat /notes/found").split() == ["found"], "each instance has new scratch directories"
+        assert drover(f"exec {name} -- cat /data/conf") == "set"
+
+with subtest("the usage of an instance has the limits of all its programs"):
+    [task] = running("/plain")
+    assert ask("GET", f"/drover/v1/usage?task={task['id']}")["limits"]["memBytes"] == 3 * 64 << 20
+    measured = eventually("they are measured", lambda: ask("GET", f"/monitor/statistics?slave_id={node.name}"))
+    assert {each["statistics"]["mem_limit_bytes"] for each in measured} == {3 * 64 << 20}, measured
 
 with subtest("a new agent adopts them"):
     before = unit_facts(node)

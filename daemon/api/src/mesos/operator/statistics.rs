@@ -4,7 +4,7 @@ use super::cluster::seconds;
 use super::task::task_id;
 use crate::agent::TaskCounters;
 use drover_core::ids::{AgentId, FrameworkId, TaskId};
-use drover_core::resource_limits::{ResourceLimits, UNLIMITED};
+use drover_core::resource_limits::UNLIMITED;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 use serde::Serialize;
@@ -34,14 +34,17 @@ struct Statistics {
 
 /// The response with the counters that an agent has sent. Those of tasks that are not assigned to it are left out.
 pub fn statistics(state: &ClusterState, agent: &AgentId, counters: &[TaskCounters]) -> impl Serialize {
-    // The limits of an executor include those of its tasks.
+    // The limits of an executor include those of its tasks, and those of an instance its sidecars.
     let mut limits: BTreeMap<&TaskId, (u64, u64)> = BTreeMap::new();
     for task in state.tasks_of_agent(agent) {
-        let (reserved, ResourceLimits { cpus_milli, mem_bytes }) = (&task.spec.resources, task.spec.options.limits);
         let finite = |limit: Option<u64>, reserved: u64| limit.filter(|limit| *limit != UNLIMITED).unwrap_or(reserved);
-        let (cpus_milli, mem_bytes) = (finite(cpus_milli, reserved.cpus_milli), finite(mem_bytes, reserved.mem_bytes));
         let sum = limits.entry(task.spec.runs_in().map_or(&task.id, |(executor, _)| executor)).or_default();
-        *sum = (sum.0.saturating_add(cpus_milli), sum.1.saturating_add(mem_bytes));
+        let own = (task.spec.options.limits, task.spec.resources.cpus_milli, task.spec.resources.mem_bytes);
+        let of_sidecars = task.spec.options.all_sidecars().map(|one| (one.limits, one.cpus_milli, one.mem_bytes));
+        for (limit, cpus_milli, mem_bytes) in of_sidecars.chain([own]) {
+            sum.0 = sum.0.saturating_add(finite(limit.cpus_milli, cpus_milli));
+            sum.1 = sum.1.saturating_add(finite(limit.mem_bytes, mem_bytes));
+        }
     }
     let executors = counters.iter().filter_map(|counters| {
         let ((cpus_milli, mem_limit_bytes), task) = (limits.remove(&counters.task)?, state.tasks.get(&counters.task)?);

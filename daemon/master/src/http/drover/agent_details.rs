@@ -68,7 +68,7 @@ fn parse(state: &ClusterState, parameters: &[(String, String)]) -> Result<UsageR
         (Some(id), None) => {
             let missing = || ProblemResponse::not_found(format!("task {id}")).remedy("drover tasks list");
             let task = state.tasks.get(id).ok_or_else(missing)?;
-            let limits = <drover_core::resources::Scalars as Clone>::clone(&task.spec.resources).into();
+            let limits = task.spec.template().summed_resources().into();
             Ok(UsageRequest { task: Some(task.id.clone()), range, agent: task.agent.clone(), host: task.host.clone(), limits })
         }
         (None, Some(name)) => {

@@ -129,10 +129,11 @@ impl Listed for &task::Task {
     }
 
     fn compare(&self, other: &Self, order: &str) -> Ordering {
+        let resources = |task: &Self| task.spec.template().summed_resources();
         match order {
             "node" => self.host.cmp(&other.host),
-            "cpus" => self.spec.resources.cpus_milli.cmp(&other.spec.resources.cpus_milli),
-            "memory" => self.spec.resources.mem_bytes.cmp(&other.spec.resources.mem_bytes),
+            "cpus" => resources(self).cpus_milli.cmp(&resources(other).cpus_milli),
+            "memory" => resources(self).mem_bytes.cmp(&resources(other).mem_bytes),
             _ => self.staged_at.cmp(&other.staged_at),
         }
     }
