@@ -43,6 +43,14 @@ impl Fits {
         }
     }
 
+    /// The fit of a one-off task of `app`, whose own definition is `one_off`. `None` at the limit.
+    pub fn of_one_off(&mut self, state: &ClusterState, app: &App, one_off: &App) -> Option<Fit> {
+        (!self.is_exhausted(state)).then(|| {
+            self.checks += state.agents.len();
+            by_name(placement_preview::for_one_off(state, app, one_off))
+        })
+    }
+
     /// The fit of a run. `None` at the limit.
     pub fn of_job(&mut self, state: &ClusterState, job: &Job) -> Option<Fit> {
         (!self.is_exhausted(state)).then(|| {

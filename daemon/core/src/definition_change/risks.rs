@@ -141,7 +141,7 @@ fn unprotected(state: &ClusterState, app: &App) -> Option<String> {
     let unwritable = written.map(|volume| {
         format!(
             "{id}: beforeDeploy cannot write the volume {}, which belongs to the instances, and does not have it before the first has \
-             started. Migrate such data at the start of `cmd`",
+             started. Migrate such data in `init`, or at the start of `cmd`",
             volume.name
         )
     });

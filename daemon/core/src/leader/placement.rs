@@ -85,6 +85,20 @@ pub(super) fn stays(state: &ClusterState, task: &Task) -> bool {
     task.is_active() && !state.is_leaving(task)
 }
 
+/// What a one-off task of `app` needs of its agent. `one_off` is its own definition.
+pub(super) fn requirements_of_one_off(
+    state: &ClusterState,
+    app: &App,
+    one_off: &App,
+    released_ports: Arc<ReleasedPorts>,
+) -> Requirements {
+    let volumes = VolumePlaces::of(state, &VolumeOwner::App(app.id.clone()), one_off.template(), 1, &|_| false);
+    let with_data = if app.is_exclusive() { with_data(state, app) } else { Vec::new() };
+    let node = with_data.first().map(|agent| agent.info.id.clone());
+    // What is held for the app's instances stays theirs.
+    Requirements { volumes, node, app: None, ..Requirements::of_app(one_off, None, released_ports) }
+}
+
 /// Corrects what the matcher concludes from one agent alone. An agent without a subnet gets none if the range is full.
 /// `frees_address`: a task with an address terminates there before.
 pub(super) fn name_network_reasons(state: &ClusterState, frees_address: bool, reasons: &mut Vec<NoMatchReason>) {
@@ -128,12 +142,7 @@ impl<'a> LaunchRequest<'a> {
             }
             LaunchKey::OneOff(id, task) => {
                 let ((app, command), whole) = (state.definition_of_one_off(id, task)?, &state.apps.get(id)?.app);
-                let volumes = VolumePlaces::of(state, &VolumeOwner::App(id.clone()), app.template(), 1, &|_| false);
-                let with_data = if whole.is_exclusive() { with_data(state, whole) } else { Vec::new() };
-                let node = with_data.first().map(|agent| agent.info.id.clone());
-                // What is held for the app's instances stays theirs.
-                let requirements =
-                    Requirements { volumes, node, app: None, ..Requirements::of_app(&app, None, Arc::clone(released_ports)) };
+                let requirements = requirements_of_one_off(state, whole, &app, Arc::clone(released_ports));
                 (Source::OneOff(Box::new(app), task.clone(), command.timeout), role_of_app(whole), requirements)
             }
         };

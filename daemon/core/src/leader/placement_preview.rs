@@ -81,6 +81,13 @@ pub(super) fn name_old_instances<'a>(
     }
 }
 
+/// Returns for each agent why a one-off task of `app` does not fit there beside the instances. `one_off` is its own definition.
+pub(crate) fn for_one_off<'a>(state: &'a ClusterState, app: &App, one_off: &App) -> Vec<(&'a Agent, Vec<NoMatchReason>)> {
+    let requirements = placement::requirements_of_one_off(state, app, one_off, Arc::default());
+    let (agents, placed) = (&mut state.agents.values(), &mut std::iter::empty());
+    reasons_by_agent(state, agents, &requirements, &role_of_app(app), placed, &|_| true, &BTreeMap::new())
+}
+
 /// Returns for each agent why a run of `job` does not fit there; empty if it does.
 pub fn for_job<'a>(state: &'a ClusterState, job: &Job) -> Vec<(&'a Agent, Vec<NoMatchReason>)> {
     let owner = VolumeOwner::of_job(job);

@@ -45,6 +45,11 @@ impl AppRecord {
         ![&self.app].into_iter().chain(self.healthy_version()).any(|other| is_prepared(other) && app.prepares_like(other))
     }
 
+    /// Whether the `beforeDeploy` that is queued or runs also counts for `app`.
+    fn is_preparing(&self, app: &App) -> bool {
+        self.preparation().is_some() && !self.has_failed_rollout() && app.prepares_like(&self.app)
+    }
+
     /// Sets the state of a one-off task, and removes the oldest of those that have ended.
     fn set_one_off(&mut self, task: &TaskId, state: OneOffState) {
         if let Some(one) = self.one_offs.iter_mut().find(|one| one.task == *task) {
@@ -64,10 +69,22 @@ impl ClusterState {
     /// The definition of a queued one-off task, from the current one of its app.
     pub fn definition_of_one_off(&self, id: &AppId, task: &TaskId) -> Option<(App, &OneOffCommand)> {
         let record = self.apps.get(id)?;
-        let (one, owner) = (record.one_off(task)?, crate::volume::VolumeOwner::App(id.clone()));
-        let has_volume = |name: &str| self.volume_of(&owner, 0, name).is_some_and(|volume| !volume.is_new);
+        let one = record.one_off(task)?;
         let command = one.command()?;
-        Some((record.app.for_one_off(one.kind, &command.program, &has_volume), command))
+        Some((self.define_one_off(&record.app, one.kind, command), command))
+    }
+
+    /// The definition of the `beforeDeploy` that a change would queue.
+    pub fn before_deploy_of(&self, change: &AppChange) -> Option<App> {
+        let app = change.to.as_ref()?;
+        let command = app.before_deploy.as_ref()?;
+        let is_due = |before: &AppRecord| before.needs_preparation(app, change.notifies_rollback) && !before.is_preparing(app);
+        self.apps.get(&app.id).is_none_or(is_due).then(|| self.define_one_off(app, OneOffKind::BeforeDeploy, command))
+    }
+
+    fn define_one_off(&self, app: &App, kind: OneOffKind, command: &OneOffCommand) -> App {
+        let owner = crate::volume::VolumeOwner::App(app.id.clone());
+        app.for_one_off(kind, &command.program, &|name| self.volume_of(&owner, 0, name).is_some_and(|volume| !volume.is_new))
     }
 
     /// Queues the `beforeDeploy` of a record with a new definition, if it needs one. To be called while the state has the record before.
@@ -79,10 +96,7 @@ impl ClusterState {
             return;
         }
         record.unprepared.push(app.version);
-        let continues = |before: &AppRecord| {
-            before.preparation().is_some() && !before.has_failed_rollout() && app.prepares_like(&before.app)
-        };
-        if !before.is_some_and(continues) {
+        if !before.is_some_and(|before| before.is_preparing(app)) {
             // Clients show the first eight characters, so these are the ones that differ most.
             let unique = format!("{:08x}-{:x}-before-deploy", app.version.0 & 0xffff_ffff, app.version.0 >> 32);
             record.one_offs.push(OneOff {

@@ -9,7 +9,7 @@ use drover_core::job::Job;
 use drover_core::leader::{placement_preview, resizes, role_of_app, role_of_jobs};
 use drover_core::resources::Scalars;
 use drover_core::scaling::ReplacementLimits;
-use drover_core::state::{ClusterState, Command};
+use drover_core::state::{AppChange, ClusterState, Command};
 use drover_core::task::Task;
 use drover_core::task_options::TaskOptions;
 use drover_core::written_paths::WrittenPaths;
@@ -25,8 +25,8 @@ const REASONS_MAX: usize = 3;
 /// Describes the effects of the commands of one request.
 pub(super) struct Effects<'a> {
     state: &'a ClusterState,
-    /// The new definitions of apps that are created or updated.
-    changed_apps: BTreeMap<&'a str, &'a App>,
+    /// The changes that create or update an app.
+    changed_apps: BTreeMap<&'a str, &'a AppChange>,
     /// Apps that are restarted. Instances that the change does not affect are kept.
     restarts: BTreeSet<&'a AppId>,
     /// Whether conflicting deployments are cancelled.
@@ -43,7 +43,7 @@ impl<'a> Effects<'a> {
         for command in commands.iter().flat_map(Command::members) {
             match command {
                 Command::ChangeApps { changes, deployment, force, .. } => {
-                    let apps = changes.iter().filter_map(|change| Some((change.id.as_str(), change.to.as_ref()?)));
+                    let apps = changes.iter().filter(|change| change.to.is_some()).map(|change| (change.id.as_str(), change));
                     effects.changed_apps.extend(apps);
                     let actions = deployment.steps.iter().flatten();
                     let restarts = actions.filter(|action| action.kind == ActionKind::RestartApplication);
@@ -59,7 +59,7 @@ impl<'a> Effects<'a> {
 
     /// What happens to the instances of a new or changed app.
     pub(super) fn app(&mut self, id: &str) -> Vec<String> {
-        let Some(app) = self.changed_apps.get(id).copied() else { return Vec::new() };
+        let Some(change @ AppChange { to: Some(app), .. }) = self.changed_apps.get(id).copied() else { return Vec::new() };
         let before = self.state.apps.get(id).map(|record| &record.app);
         let instances = self.state.instances_of_app(&app.id).filter(|instance| instance.is_active()).count();
         let is_restart = self.restarts.contains(&app.id);
@@ -73,6 +73,9 @@ impl<'a> Effects<'a> {
         let mut effect = self.cancelled_deployments(&app.id);
         if self.state.apps.get(id).is_some_and(|record| record.has_failed_rollout() && record.app.same_config(app)) {
             effect.push("its failed rollout is tried again".to_owned());
+        }
+        if let Some(one_off) = self.state.before_deploy_of(change) {
+            effect.extend(self.before_deploy(app, &one_off));
         }
         if replaced > 0 && app.rollout.canary > 0 {
             let canaries = instances_are(app.rollout.canary.min(app.instances) as usize, "canary ", "started");
@@ -138,6 +141,15 @@ impl<'a> Effects<'a> {
             effect.extend(first.or_else(|| self.quota(&role, &app.template().room(), has, current)));
         }
         effect
+    }
+
+    /// That the `beforeDeploy` of an app runs, and what it will wait for. No old instance stops for it.
+    fn before_deploy(&mut self, app: &App, one_off: &App) -> Vec<String> {
+        let fit = self.fits.of_one_off(self.state, app, one_off);
+        let nowhere = fit.filter(|nodes| nodes.iter().all(|(_, reasons)| !reasons.is_empty()));
+        let quota = self.quota(&role_of_app(app), &one_off.template().room(), 1, std::iter::empty());
+        let waits = nowhere.iter().flat_map(describe_nodes).chain(quota).map(|line| format!("beforeDeploy: {line}"));
+        std::iter::once("beforeDeploy runs first".to_owned()).chain(waits).collect()
     }
 
     /// What happens to the instances of a removed app.

@@ -19,6 +19,7 @@ fn with_nodes(jobs: &[(&str, &str)]) -> ClusterState {
         let info = json!({
             "id": host, "host": host, "boot_id": host, "resources": unreserved(scalars, Ports::from_ranges([(31000, 31999)])),
             "attributes": {}, "systemd": 257, "version": "0.1.0", "enforces": [], "runs_checks": true,
+            "abilities": ["one-offs"],
         });
         let info = serde_json::from_value(info).unwrap();
         state.apply(&Command::AdmitAgent { info, at: NOW }).result.unwrap();
@@ -166,6 +167,24 @@ fn a_plan_knows_quotas() {
         let text = said_about(&mut state, &json!({}), &after);
         assert_eq!(text.contains("it will wait for a quota: "), waits, "{after}: {text}");
     }
+}
+
+#[test]
+fn before_deploy_needs_its_resources_beside_the_old_instances() {
+    let app = |mem: u32| json!({"mem": mem, "cmd": "new", "beforeDeploy": {"cmd": "migrate"}, "upgradeStrategy": {"minimumHealthCapacity": 0}});
+    for (cpus_milli, mem, said) in [
+        (300, 200, "beforeDeploy runs first\n2 instances are replaced"),
+        (300, 900, "beforeDeploy: n1, n2: mem: 900 MiB needed, 824 MiB free"),
+        (200, 200, "beforeDeploy: it will wait for a quota"),
+    ] {
+        let mut state = with_nodes(&[]);
+        let quota = Quota { limit: Limit { cpus_milli: Some(cpus_milli), ..Limit::default() }, ..Quota::default() };
+        state.apply(&Command::SetQuotas { quotas: [(Role::new(Role::APPS), Some(quota))].into(), at: NOW }).result.unwrap();
+        let text = said_about(&mut state, &json!({}), &app(mem));
+        assert!(text.contains(said) && text.ends_with("it fits on all 2 nodes"), "{text}");
+    }
+    let text = said_about(&mut with_nodes(&[]), &app(200), &app(300));
+    assert!(!text.contains("beforeDeploy"), "it does not run again for other resources: {text}");
 }
 
 #[test]
