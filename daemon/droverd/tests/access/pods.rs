@@ -87,3 +87,22 @@ async fn a_pod_is_created_scaled_changed_and_removed() {
     assert!(removed.body.is_empty() && removed.header("marathon-deployment-id").is_some(), "{removed:?}");
     assert_eq!(get("/v2/pods").await, json!([]));
 }
+
+#[tokio::test]
+async fn the_versions_of_a_group_hide_the_variables_of_a_deleted_app_from_viewers_and_go_with_the_group() {
+    let master = Master::start_with("", "").await;
+    let (shop, viewer) =
+        (token(&master, "shop", "deployer", Some("/shop")).await, token(&master, "viewer", "viewer", None).await);
+    let ask = async |token: &str, line: &str, status| send(&master, token, line, &Value::Null, status).await.text();
+    let group = json!({ "apps": [{ "id": "app", "cmd": "run", "instances": 0, "env": { "PASSWORD": "s3cret" } }] });
+    let created = send(&master, &shop, "POST /v2/groups/shop", &group, 201).await.json();
+    let version = format!("GET /v2/groups/shop/versions/{}", created["version"].as_str().unwrap());
+
+    ask(&shop, "DELETE /v2/apps/shop/app?force=true", 200).await;
+    assert!(ask(&shop, &version, 200).await.contains("s3cret"));
+    assert!(!ask(&viewer, &version, 200).await.contains("s3cret"));
+
+    ask(&shop, "DELETE /v2/groups/shop?force=true", 200).await;
+    send(&master, &shop, "POST /v2/groups/shop", &json!({ "apps": [] }), 201).await;
+    ask(&shop, &version, 404).await;
+}
