@@ -21,7 +21,7 @@ def measure(_enclosure) -> Report:
     table = Table("The leader's decisions", ["what", *(f"{size} agents" for size in SIZES), "exponent"])
     for row in found["rows"]:
         cells = [("~" if is_estimated else "") + number(value) for value, is_estimated in zip(row["values"], row["estimated"])]
-        table.add(f"{row['what']}, {row['unit']}", *cells, row["exponent"])
+        table.add(f"{row['what']}, {row['unit']}", *cells, "?" if row["exponent"] is None else row["exponent"])
         if row["goal"] is not None:
             meaning = f"{row['unit']}, {SIZES[-1]} agents: {row['what']}"
             report.ratios.append(Ratio(f"decide-{row['name']}", row["values"][-1], row["goal"], meaning, True))
