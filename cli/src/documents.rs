@@ -368,7 +368,7 @@ impl Reader {
                 return Err(format!("{id:?} is in \"jobs\", but has an \"id\" as an app has; a job has a \"name\""));
             }
             (Some(_), _) if has(&["apps", "groups"]) => {
-                return Err("groups are not supported here; list the apps themselves".to_owned());
+                return Err("groups are not supported here; list the apps themselves, or use drover groups deploy".to_owned());
             }
             (Some(id), _) if list != Some(Kind::Job) => {
                 let id = format!("/{}", id.trim_matches('/'));

@@ -40,7 +40,7 @@ pub(crate) async fn check(
     volumes.retain(|volume| volume.state != VolumeState::Deleting);
     let exists = |app: &str, name: &str| volumes.iter().any(|volume| volume.app.as_deref() == Some(app) && volume.name == name);
     let mut because = Vec::new();
-    for volume in volumes.iter().filter(|volume| !volume.is_orphaned) {
+    for volume in &volumes {
         let Some(old) = volume.app.as_deref().filter(|app| app.starts_with(&group)) else { continue };
         let is_left = !owned.contains(&(old, volume.name.as_str()));
         let heirs = owned.iter().filter(|(app, name)| is_left && *name == volume.name && !exists(app, name));
@@ -51,6 +51,7 @@ pub(crate) async fn check(
         return Ok(());
     }
     Err(failure("a volume would go to another app without its data; nothing was changed", because).remedy(
-        "set x-drover-main: true in the service that has it, or copy it first with drover volumes export and drover volumes import",
+        "set x-drover-main: true in the service that has it, copy it first with drover volumes export and drover volumes import, \
+         or give it up with drover volumes delete",
     ))
 }

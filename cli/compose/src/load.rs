@@ -40,7 +40,7 @@ pub(crate) struct Model {
 }
 
 pub(crate) fn load(input: &Input, findings: &Findings) -> Model {
-    let loader = Loader { input, findings };
+    let mut loader = Loader { input, findings, profiles: input.profiles.iter().cloned().collect() };
     // The files of the command line are relative to the working directory.
     let env_files: Vec<PathBuf> =
         input.env_files.iter().map(|path| std::path::absolute(path).unwrap_or(path.clone())).collect();
@@ -49,22 +49,13 @@ pub(crate) fn load(input: &Input, findings: &Findings) -> Model {
     let documents: Vec<Value> = input.files.iter().flat_map(parsed).collect();
     let name = loader.name(&documents, &variables);
     variables.insert("COMPOSE_PROJECT_NAME".to_owned(), name.clone());
+    if let Some(all) = variables.get("COMPOSE_PROFILES").filter(|_| input.profiles.is_empty()) {
+        loader.profiles = all.split(',').map(|profile| profile.trim().to_owned()).collect();
+    }
     let mut value = loader.project(documents, Path::new(""), &variables, 0);
-    let of_variable = variables.get("COMPOSE_PROFILES").into_iter().flat_map(|all| all.split(',')).map(str::trim);
-    let profiles: BTreeSet<&str> =
-        if input.profiles.is_empty() { of_variable.collect() } else { input.profiles.iter().map(String::as_str).collect() };
-    let root = Field::root(&value, findings);
-    let is_disabled = |(name, service): (&str, Field<'_>)| {
-        let own = service.member("profiles").texts();
-        let is_enabled = own.is_empty() || profiles.contains("*") || own.iter().any(|own| profiles.contains(own.as_str()));
-        (!is_enabled).then(|| name.to_owned())
-    };
-    let disabled: BTreeSet<String> = root.member("services").members().into_iter().filter_map(is_disabled).collect();
-    value
-        .get_mut("services")
-        .and_then(Value::as_object_mut)
-        .into_iter()
-        .for_each(|all| all.retain(|name, _| !disabled.contains(name)));
+    if let Some(services) = value.get_mut("services").and_then(Value::as_object_mut) {
+        services.retain(|name, service| loader.is_enabled(name, service));
+    }
     Model { name, value, variables }
 }
 
@@ -102,6 +93,7 @@ fn load_yaml(text: &str) -> Result<Vec<Node>, String> {
 struct Loader<'a> {
     input: &'a Input,
     findings: &'a Findings,
+    profiles: BTreeSet<String>,
 }
 
 /// A file with its variables replaced. `base` is its directory, relative to the project.
@@ -112,6 +104,12 @@ struct Document<'a> {
 }
 
 impl Loader<'_> {
+    fn is_enabled(&self, name: &str, service: &Value) -> bool {
+        let own =
+            Field { value: service, path: format!("services.{name}"), findings: self.findings }.member("profiles").texts();
+        own.is_empty() || self.profiles.contains("*") || own.iter().any(|own| self.profiles.contains(own))
+    }
+
     fn read(&self, key: &str, path: &Path) -> Option<String> {
         let path = self.findings.spend(key, FILE_COST_BYTES).then(|| self.input.locate(path))?;
         let text = self.input.check_file(&path, FILE_BYTES_MAX).and_then(|()| (self.input.read_text)(&path));
@@ -183,7 +181,7 @@ impl Loader<'_> {
             merge(&mut project, document, "");
             untag(&mut project);
         }
-        for (name, service) in members(&mut project, "services") {
+        for (name, service) in members(&mut project, "services").filter(|(name, service)| self.is_enabled(name, service)) {
             drop_repeated(service);
             self.add_variables(service, &format!("services.{name}"), variables);
         }

@@ -43,6 +43,8 @@ pub(crate) struct Mount<'a> {
     pub(crate) name: String,
     pub(crate) path: String,
     pub(crate) is_read_only: bool,
+    /// Whether the service writes it, or another one in its instance.
+    pub(crate) is_written: bool,
     /// Whether each instance has its own, also in Compose.
     pub(crate) is_anonymous: bool,
     pub(crate) at: Field<'a>,
@@ -91,7 +93,14 @@ impl<'a> Mounts<'a> {
         };
         let path = clean(&Path::new("/").join(target)).to_string_lossy().into_owned();
         let (source, is_read_only) = (at.member("source").word(), at.member("read_only").is_true());
-        let mount = Mount { name: name_of(&path), path, is_read_only, is_anonymous: source.is_none(), at: at.clone() };
+        let mount = Mount {
+            name: name_of(&path),
+            path,
+            is_read_only,
+            is_written: !is_read_only,
+            is_anonymous: source.is_none(),
+            at: at.clone(),
+        };
         match (at.member("type").choice(&["volume", "bind", "tmpfs"]), source) {
             (Some("volume"), None) => return Some(mount),
             (Some("volume"), Some(name)) => return self.named(Mount { name, ..mount }, app),
@@ -141,6 +150,7 @@ impl<'a> Mounts<'a> {
             let source = if source.starts_with("~") { place.to_string_lossy() } else { text.clone() };
             app.push("files", json!({"path": mount.path, "source": source}));
         }
+        self.check_nesting(&source, &mount, has_files);
         let name = name_of(&text);
         match (has_files, mount.is_read_only) {
             // It reads what another service writes there.
@@ -165,6 +175,21 @@ impl<'a> Mounts<'a> {
             at.refuse(format!("{text} and {} would be the same volume, {name}; use a named volume for one", first.display()));
         }
         Some(Mount { name, ..mount })
+    }
+
+    /// Each written directory is a volume of its own, so a directory above or below it lacks its data.
+    fn check_nesting(&self, source: &Path, mount: &Mount<'_>, has_files: bool) {
+        let place = |path: &Path| clean(&self.directory.join(path));
+        let own = place(source);
+        let is_nested = |other: &&PathBuf| {
+            let (is_volume, other) = (other.is_relative(), place(other));
+            is_volume && other != own && (other.starts_with(&own) || own.starts_with(&other)) && !other.is_file()
+        };
+        let Some(other) = self.written.iter().find(is_nested).filter(|_| !own.is_file()) else { return };
+        let message =
+            format!("lacks what is written to {}, which is another volume; mount exactly that directory", other.display());
+        let stays_empty = !has_files && !self.written.contains(source);
+        if stays_empty { mount.at.refuse(message) } else { mount.at.report(message) }
     }
 
     /// Files are not encrypted, and whoever may change the app reads them.

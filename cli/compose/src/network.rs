@@ -58,6 +58,9 @@ pub(crate) fn translate(name: &str, service: &Field<'_>, app: &mut App) {
             alias.report(format!("has no effect: other services reach this one only as {name}"));
         }
     }
+    if service.member("hostname").word().is_some_and(|host| segment(&host) != segment(name)) {
+        service.member("hostname").report(format!("only the service itself knows this name; the others reach it as {name}"));
+    }
 }
 
 /// The ports on which the service says that it listens with TCP.

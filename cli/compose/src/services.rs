@@ -39,6 +39,7 @@ pub(crate) fn translate<'a>(project: &Field<'a>, mounts: &mut Mounts<'a>) -> BTr
             "waits for services that share a volume, and so start together, although another must start between them",
         );
     }
+    services.values().for_each(check_proxy);
     assign_volumes(&mut services);
     services.into_iter().map(|(name, service)| (name, finish(service))).collect()
 }
@@ -88,6 +89,18 @@ fn check_networks(project: &Field<'_>, services: &Services<'_>) {
     }
 }
 
+/// These look a name up only when they start. Docker hides that, because a new container usually gets the address of the old one.
+fn check_proxy(service: &Service<'_>) {
+    let image = service.app.0["image"].as_str().and_then(|image| image.rsplit('/').next()).unwrap_or_default();
+    let proxy = ["nginx", "openresty", "haproxy"].into_iter().find(|proxy| image.starts_with(proxy));
+    if let Some(proxy) = proxy.filter(|_| !service.needs.is_empty() || !service.app.0["files"].is_null()) {
+        service.at.member("image").report(format!(
+            "if {proxy} forwards to another service without a resolver in its configuration, it loses that service at its next update \
+             or failover; give that service a route instead"
+        ));
+    }
+}
+
 /// A service runs once if another one waits for its end, or if it is not restarted and nothing suggests a server.
 fn find_one_offs(services: &mut Services<'_>) {
     let awaited: BTreeSet<(String, &str)> = services.values().flat_map(|service| service.needs.clone()).collect();
@@ -127,19 +140,21 @@ fn assign_volumes(services: &mut Services<'_>) {
     let mut owners: BTreeMap<String, String> = BTreeMap::new();
     for writes in [true, false] {
         for (name, service) in services.iter().filter(|(_, service)| !service.runs_once) {
-            for mount in service.mounts.iter().filter(|mount| !mount.is_anonymous && mount.is_read_only != writes) {
+            for mount in service.mounts.iter().filter(|mount| !mount.is_anonymous && mount.is_written == writes) {
                 owners.entry(mount.name.clone()).or_insert(name.clone());
             }
         }
     }
     for (name, service) in services {
         let mut seen = BTreeSet::new();
-        for Mount { name: volume, path, is_read_only, is_anonymous, at } in &service.mounts {
+        for Mount { name: volume, path, is_read_only, is_anonymous, at, .. } in &service.mounts {
             let owner = owners.get(volume).filter(|owner| !is_anonymous && *owner != name);
             if !seen.insert(volume) {
                 at.refuse(format!("a task mounts a volume once; use another one than {volume} for this path"));
             } else if owner.is_none() && service.runs_once {
-                at.report("has no effect: only services that run once use it, and they keep no volume");
+                at.report(
+                    "what is written here is lost, because services that run once keep no volume; use a job for a backup",
+                );
                 continue;
             } else if service.app.0["everyNode"] == true {
                 at.refuse("a global service cannot have volumes; use a path of the nodes");

@@ -44,6 +44,9 @@ pub(crate) fn merge_writers(services: &mut Services<'_>) {
         {
             let joined = format!("shares a volume with {name}, so it runs in its instance");
             match (member.runs_once, named.contains(&other)) {
+                (true, _) if let Some(need) = hosts.iter().find(|host| member.needs.contains_key(**host)) => member.at.refuse(format!(
+                    "{joined}, before each start, and cannot wait for {need}; mount the volume with :ro, or remove that from depends_on"
+                )),
                 (true, _) => member.at.report(format!("{joined}, before each start")),
                 (false, false) => {
                     member.at.report(format!("{joined}: it starts first, they share their ports, and only they know its name"))
@@ -108,6 +111,9 @@ fn add_hosts(app: &mut App, names: &[&String]) {
 fn join<'a>(main: &mut Service<'a>, name: &str, Service { at, mut app, mounts, needs, runs_once }: Service<'a>) {
     let mut entry = App(json!({"name": segment(name), "inheritEnv": false, "volumes": []}));
     OWN.into_iter().for_each(|member| entry.set(member, app.remove(member)));
+    if app.0["files"] != main.app.0["files"] {
+        at.report("gets the secrets, configs and mounted files of the other services in its instance, and they get its own");
+    }
     let mut container = App(app.remove("container"));
     let lists = SHARED.map(|list| (list, app.remove(list)));
     for (list, mut items) in lists.into_iter().chain([("container.portMappings", container.remove("portMappings"))]) {
@@ -143,8 +149,8 @@ fn join<'a>(main: &mut Service<'a>, name: &str, Service { at, mut app, mounts, n
         own.set("readOnly", mount.is_read_only.then_some(true));
         entry.push("volumes", own.0);
         match main.mounts.iter_mut().find(|known| known.name == mount.name) {
-            Some(known) => known.is_read_only &= mount.is_read_only,
-            None => main.mounts.push(Mount { path: format!("{OTHER_VOLUMES}/{}", mount.name), ..mount }),
+            Some(known) => known.is_written |= mount.is_written,
+            None => main.mounts.push(Mount { path: format!("{OTHER_VOLUMES}/{}", mount.name), is_read_only: true, ..mount }),
         }
     }
     if !at.member("x-drover").members().is_empty() {

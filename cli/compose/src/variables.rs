@@ -91,7 +91,7 @@ impl Interpolation<'_> {
 
 /// Adds the lines of a file such as `.env` to `own`. In its values, `outer` takes precedence over earlier lines.
 pub(crate) fn read_file(text: &str, file: &str, is_raw: bool, outer: &Variables, own: &mut Variables, findings: &Findings) {
-    let text = text.replace("\r\n", "\n");
+    let text = text.replace(if text.contains('\n') { "\r\n" } else { "\r" }, "\n");
     let (mut rest, mut number) = (text.as_str(), 1);
     while !rest.is_empty() && !findings.is_exhausted() {
         let (key, start) = (format!("{file}:{number}"), rest);

@@ -37,7 +37,13 @@ pub struct Error {
 pub fn load(text: &str, tags: &[&str], copied_bytes_max: usize) -> Result<Vec<Node>, Error> {
     let copies = Copies { used: 0, most: copied_bytes_max };
     let mut loader = Loader { parser: Parser::new_from_str(text), line: 1, anchors: BTreeMap::new(), tags, copies };
-    loader.documents().map_err(|why| Error { line: loader.line, why })
+    loader.documents().map_err(|why| {
+        // Text from a web page has them, and an editor does not show them.
+        let is_pasted = |line: &str| line.contains(":\u{a0}") || line.trim_start_matches([' ', '-']).starts_with('\u{a0}');
+        let pasted = text.lines().take(loader.line).position(is_pasted);
+        let hint = pasted.map(|index| format!("; line {} has a no-break space in place of a space", index + 1));
+        Error { line: loader.line, why: why + &hint.unwrap_or_default() }
+    })
 }
 
 struct Loader<'a> {

@@ -112,6 +112,7 @@ fn no_key_is_dropped_silently() {
         ("build: .", "build"),
         ("restart: on-failure", "restart"),
         ("container_name: other", "container_name"),
+        ("hostname: other", "hostname"),
         ("command: a && b", "command"),
         ("ports: ['127.0.0.1:80:80']", "ports[0]"),
         ("ports: ['80:80']", "ports"),
@@ -182,16 +183,31 @@ fn the_writers_of_a_volume_are_one_instance() {
       front: {image: nginx, depends_on: [a-worker], environment: [TO=http://web:80]}\nvolumes: {data: , logs: }";
     let translation = project(text, &[]);
     assert_eq!(translation.apps.keys().collect::<Vec<_>>(), ["db", "front", "web"]);
-    let volumes = json!([{"name": "data", "path": "/data"}, {"name": "logs", "path": "/mnt/volumes/logs"}]);
+    let volumes = json!([{"name": "data", "path": "/data"}, {"name": "logs", "path": "/mnt/volumes/logs", "readOnly": true}]);
     check(&translation, "web", &json!({"dependencies": ["db"], "volumes": volumes}));
     check(&translation, "front", &json!({"dependencies": ["web"]}));
     let (init, sidecar) = (&translation.apps["web"]["init"][0], &translation.apps["web"]["sidecars"][0]);
     assert_eq!((&init["image"], &init["volumes"]), (&json!("busybox"), &json!([{"name": "data", "path": "/d"}])));
     assert_eq!((&sidecar["args"], &sidecar["volumes"][1]), (&json!(["work"]), &json!({"name": "logs", "path": "/logs"})));
+    assert!(lines(&translation.reports).contains("services.front.image: if nginx forwards"));
     let chosen = project(&text.replace("command: work", "x-drover-main: true").replace("web:80", "a"), &[]);
     assert_eq!(chosen.apps["a-worker"]["sidecars"][0]["name"], "web");
     let refusals = lines(&project(&text.replace("web:80", "web:80/a-worker"), &[]).refusals);
     assert!(refusals.starts_with("services.a-worker: shares a volume with web"), "{refusals}");
+    let waiting = project(&text.replace("image: busybox", "image: busybox, depends_on: [web]"), &[]);
+    assert!(lines(&waiting.refusals).contains("cannot wait for web"));
+    let with_file = project(&text.replace("logs:/logs", "./a:/a:ro"), &[("a", "a")]);
+    assert!(lines(&with_file.reports).contains("services.a-worker: gets the secrets, configs and mounted files"));
+}
+
+#[test]
+fn a_reader_keeps_the_volume_that_its_init_writes() {
+    let text = "services:
+      build: {image: shop, restart: 'no', volumes: ['data:/out']}
+      web: {image: shop, volumes: ['data:/in:ro']}\nvolumes: {data: }";
+    let translation = project(text, &[]);
+    check(&translation, "web", &json!({"volumes": [{"name": "data", "path": "/in", "readOnly": true}]}));
+    assert_eq!(translation.apps["web"]["init"][0]["volumes"], json!([{"name": "data", "path": "/out"}]));
 }
 
 #[test]
@@ -206,6 +222,23 @@ fn directories_of_the_project_are_neither_mixed_nor_leaked() {
     assert!(lines(&two("./db/data:/a", "./db-data:/b").refusals).contains("would be the same volume"));
     assert!(lines(&two("./keys:/a:ro", "/b").refusals).contains("the file of the secret key"));
     assert!(lines(&two("./app:/a:ro", "/b").reports).contains("app has a .env"));
+    assert!(lines(&two("./state/db:/a", "./state:/backup:ro").refusals).contains("lacks what is written to state/db"));
+    assert!(lines(&two("./state:/a", "./state/db:/backup:ro").refusals).contains("lacks what is written to state,"));
+    assert!(lines(&two("./certs/new:/a", "./certs:/b:ro").reports).contains("lacks what is written to certs/new"));
+}
+
+#[test]
+fn a_service_of_another_profile_needs_no_files() {
+    let text = "services: {web: {image: shop}, debug: {image: shop, profiles: [dev], env_file: dev.env}}";
+    check(&project(text, &[]), "web", &json!({"image": "shop"}));
+    assert!(lines(&project(text, &[(".env", "COMPOSE_PROFILES=a, dev")]).refusals).contains("dev.env"));
+}
+
+#[test]
+fn invisible_characters_are_read_or_named() {
+    let translation = project("services: {web: {image: shop, env_file: a.env}}", &[("a.env", "A=1\rB=2\r")]);
+    check(&translation, "web", &json!({"env": {"A": "1", "B": "2"}}));
+    assert!(lines(&project("name:\u{a0}a\nservices: {}", &[]).refusals).contains("line 1 has a no-break space"));
 }
 
 #[test]

@@ -86,3 +86,22 @@ fn a_project_does_not_remove_what_other_files_of_its_owner_define() {
         assert_eq!(server.asked_of(APPLY).is_empty(), code == 2);
     }
 }
+
+#[test]
+fn a_renamed_service_does_not_start_without_its_data() {
+    let (_dir, path) =
+        file("compose.yaml", "name: shop\nservices: {new: {image: db, volumes: ['data:/d']}}\nvolumes: {data: }");
+    // The volume of an app that is stopped or deleted is orphaned.
+    for is_orphaned in [false, true] {
+        let server = server();
+        let volume = json!({
+            "id": "1", "reference": "/shop/old:data:0", "app": "/shop/old", "name": "data", "instance": 0, "isOrphaned": is_orphaned,
+            "node": "n1", "nodeId": "1", "directory": "1", "state": "unused", "createdAt": V1,
+        });
+        server.on(
+            "GET /drover/v1/volumes",
+            [ok(json!({"apiVersion": "drover/v1", "volumes": [volume], "total": 1, "matched": 1, "states": {}}))],
+        );
+        run(&server, &["apply", "--no-block", "-f", &path]).expect(2, &["/shop/new:data would be empty"]);
+    }
+}
