@@ -129,6 +129,7 @@ fn add<C: Call<Request: JsonSchema, Response: JsonSchema>>(names: &[&str], schem
     let body = match C::NAME {
         "CreateApp" | "PutApp" | "PatchApp" => Some(app),
         "PutApps" | "PatchApps" => Some(json!({ "type": "array", "items": app })),
+        "CreateGroup" | "PutGroup" => Some(json!({ "type": "object" })),
         "PutScheduledJob" | "PutDependentJob" => Some(json!({ "$ref": "#/components/schemas/ChronosJobUpdate" })),
         _ => schemas.request::<C::Request>(),
     };

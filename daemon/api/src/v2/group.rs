@@ -18,6 +18,7 @@ pub struct Group<'a> {
     id: String,
     apps: Vec<App<'a>>,
     groups: Vec<Group<'a>>,
+    #[cfg_attr(test, schemars(extend("items" = { "type": "object" })))]
     pods: Vec<serde_json::Value>,
     dependencies: Vec<&'a str>,
     version: Time,
