@@ -103,7 +103,7 @@ volumes:
   data:
 
 secrets:
-  key: { file: conf/a.ini }
+  key: { file: key.txt }
 
 configs:
   motd: { content: "version ${TAG}, $$5\n" }
