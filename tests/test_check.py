@@ -31,6 +31,7 @@ class Check(unittest.TestCase):
         program(self.root / "tests/clients/run", "echo '3 passed, 0 failed'")
         program(self.root / "tests/clients/install", "exit 0")
         program(self.root / "tests/compose/run", "exit 0")
+        program(self.root / "bench", "echo '2 passed, 0 failed'")
         program(self.root / "tests/lint", "exit 0")
         program(self.root / "tests/tools", "exit 0")
         program(self.root / "packaging/deb", "exit 0")
