@@ -15,6 +15,7 @@ mod changes;
 mod coverage;
 mod feed;
 mod handle;
+mod paced;
 mod pieces;
 mod queue;
 mod reader;

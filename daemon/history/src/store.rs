@@ -8,11 +8,14 @@
 //! | `meta`    | empty                        | [`Meta`], as JSON                        |
 
 use crate::coverage::Coverage;
+use crate::paced::Paced;
 use crate::record::{CHANGES, Position, Record, key};
 use drover_core::job::Run;
 use drover_core::time::{Millis, Timestamp, clock_was_set_back};
+use redb::backends::FileBackend;
 use redb::{Database, Durability, ReadableTable, Table, TableDefinition};
 use serde::{Deserialize, Serialize};
+use std::fs::File;
 use std::os::unix::fs::DirBuilderExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -146,7 +149,8 @@ pub(crate) fn guarded<T>(run: impl FnOnce() -> Result<T, Error>) -> Result<T, Er
 /// Opens the store of the master `owner`, or creates it.
 pub(crate) fn open(dir: &Path, owner: &str, now: Timestamp) -> Result<Database, Error> {
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
-    let database = Database::builder().set_cache_size(CACHE_BYTES).create(dir.join(FILE))?;
+    let file = File::options().read(true).write(true).create(true).truncate(false).open(dir.join(FILE))?;
+    let database = Database::builder().set_cache_size(CACHE_BYTES).create_with_backend(Paced::new(FileBackend::new(file)))?;
     write(&database, Retention::default(), &mut |Tables { meta, .. }| match meta.format {
         0 => {
             *meta = Meta { format: FORMAT, owner: owner.to_owned(), clock: now, ..Meta::default() };

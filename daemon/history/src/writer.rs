@@ -25,7 +25,7 @@ pub(crate) const BATCH_FACTS: usize = 4096;
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The store is synced after this number of changed records. Until then, redb keeps a list of their pages in memory.
-/// The log waits for the same disk, and a sync of fewer records is hardly shorter: it writes a page for each job.
+/// A sync of fewer records is hardly shorter: it writes a page for each job.
 const UNSYNCED_MAX: usize = 20_000;
 
 /// The name of the last file that was set aside.
