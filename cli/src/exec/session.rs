@@ -10,8 +10,9 @@ use drover_api::routes;
 use futures_util::{SinkExt, StreamExt};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
+use rustix::event::{PollFd, PollFlags, poll};
+use std::fs::File;
 use std::io::{self, Read, Write};
-use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
@@ -19,9 +20,6 @@ use tokio_tungstenite::tungstenite::protocol::Role;
 
 /// Pieces that wait in each direction.
 const QUEUED_MAX: usize = 8;
-
-/// Pause before the next read of an empty input that does not block.
-const INPUT_PAUSE: Duration = Duration::from_millis(5);
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
@@ -134,14 +132,16 @@ pub(super) fn start(socket: Socket, open: Open) -> (Session, impl Future<Output 
 
 impl Input {
     /// Sends each piece when it has been read, until the source or the stream ends.
-    pub(super) fn copy_from(&mut self, source: &mut dyn Read) -> io::Result<()> {
+    pub(super) fn copy_from(&mut self, source: &mut File) -> io::Result<()> {
         let mut buffer = vec![0; PAYLOAD_BYTES_MAX];
         loop {
             match source.read(&mut buffer) {
                 Ok(length @ 1..) if self.write_all(&buffer[..length]).is_ok() => {}
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 // Another process that shares the stream has made it non-blocking.
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => std::thread::sleep(INPUT_PAUSE),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    rustix::io::retry_on_intr(|| poll(&mut [PollFd::new(&*source, PollFlags::IN)], None))?;
+                }
                 // nohup leaves an input that is only open for writing.
                 Err(error) if error.raw_os_error() != Some(rustix::io::Errno::BADF.raw_os_error()) => return Err(error),
                 _ => return Ok(()),

@@ -97,6 +97,12 @@ plain, box = (wait_running(app, 1)[0] for app in ("/shop/plain", "/shop/box"))
 write_file(master, "/root/user.py", USER)
 master.succeed("mkdir -p /root/tree/below", "head -c 5000000 /dev/urandom > /root/tree/below/data", "ln -s below /root/tree/link")
 
+with subtest("an input that does not block is read when it arrives"):
+    client = "import os, sys; os.set_blocking(0, False); os.execvp('drover', sys.argv[1:])"
+    late = "{ timeout 30 sh -c 'until grep -qs reads /root/late; do sleep 0.05; done'; echo late; }"
+    master.succeed(f"{late} | python3 -c {shlex.quote(client)} drover exec /shop/plain -- sh -c 'echo reads; cat' > /root/late")
+    assert master.succeed("cat /root/late") == "reads\nlate\n"
+
 for app, port, busybox in (("/shop/plain", plain["ports"][0], BUSYBOX), ("/shop/box", 8000, "busybox")):
     with subtest(f"a command in {app} has the task's user, secrets and files, and its exit code and streams arrive"):
         out = run(app, 'test "$(cat mine)" = "$(id -u)" && echo $KEY $(cat /etc/shop.ini); echo bad > /dev/stderr; exit 3', 3)
