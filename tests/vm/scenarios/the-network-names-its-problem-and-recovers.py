@@ -78,6 +78,13 @@ with subtest("a node with a route into the range gets no task until the route is
     works()
     assert [network_node(agent)["tasks"] for agent in agents] == [1, 1, 1]
 
+with subtest("a program that listens only on loopback is told its address"):
+    check = {"protocol": "TCP", "port": 8000, "intervalSeconds": 1}
+    cmd = "exec python3 -m http.server --bind 127.0.0.1 8000"
+    ask("POST", "/drover/v1/apply", {"apps": [{"id": "/shop/shy", "network": "cluster", "cmd": cmd, "cpus": 0.1, "healthChecks": [check]}]})
+    eventually("why names the cause", lambda: "must listen on 0.0.0.0 or 10.20" in output("why /shop/shy")[1], timeout=60)
+    ask("DELETE", "/v2/apps/shop/shy?force=true")
+
 with subtest("a closed port is named, with its node"):
     drop(second, "udp dport 7072")
     for command, code in [("network test", 1), ("doctor", 1), ("why /shop/web", 0)]:

@@ -7,6 +7,7 @@ mod changes;
 mod definitions;
 mod errors;
 mod job_warnings;
+mod network_warnings;
 mod partial;
 #[cfg(test)]
 mod tests;
@@ -136,6 +137,7 @@ fn plan(
     // `POST /plan` proposes nothing, but must report this error, too.
     ProposeError::check_cluster_version(state, &plan.commands)?;
     plan.warnings.extend(job_warnings::of(state, &plan.commands));
+    plan.warnings.extend(network_warnings::of(state, &plan.commands));
     let response = changes::response(state, definitions, &plan);
     Ok(ApplyPlan { commands: plan.commands, response, fits: plan.fits, owner_scope: plan.owner_scope })
 }

@@ -350,7 +350,9 @@ fn unhealthy(state: &ClusterState, app: &App) -> Option<String> {
     let failing = |task: &&Task| task.verdict() >= Verdict::Failing;
     let example = |task: &Task| {
         let cause = health_cause(task).map(|cause| format!(": {cause}")).unwrap_or_default();
-        format!("{} on {}{cause}", task.id, task.host)
+        let address = task.spec.cluster_address().filter(|_| cause.contains("Connection refused"));
+        let hint = address.map(|address| format!("; it must listen on 0.0.0.0 or {address}, not only on 127.0.0.1"));
+        format!("{} on {}{cause}{}", task.id, task.host, hint.unwrap_or_default())
     };
     if let Some(worst) = running.iter().copied().filter(|task| failing(task)).max_by_key(|task| task.verdict()) {
         let count = running.iter().copied().filter(|task| failing(task)).count();

@@ -1,0 +1,74 @@
+//! The warning about an entry of `reachableFrom` that names nothing. A client that it was meant for would only time out.
+
+use drover_core::job::Job;
+use drover_core::network::Scope;
+use drover_core::ordered::Collect;
+use drover_core::state::{ClusterState, Command};
+use drover_core::task_options::TaskOptions;
+use std::collections::BTreeSet;
+
+/// At most one warning for each changed app and job.
+pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
+    let of_job = |job: &Job| Scope::of_job(&job.name, job.options.group.as_ref());
+    let mut changed: Vec<(Scope, &TaskOptions)> = Vec::new();
+    for command in commands.iter().flat_map(Command::members) {
+        match command {
+            Command::ChangeApps { changes, .. } => {
+                let apps = changes.iter().filter_map(|change| change.to.as_ref());
+                changed.extend(apps.map(|app| (Scope::of_app(&app.id), &app.options)));
+            }
+            Command::PutJob { job, .. } => changed.push((of_job(job), &job.options)),
+            _ => {}
+        }
+    }
+    if changed.iter().all(|(_, options)| paths(options).next().is_none()) {
+        return Vec::new();
+    }
+    let existing = state.apps.keys().map(Scope::of_app).chain(state.jobs.values().map(|entry| of_job(&entry.job)));
+    let all: BTreeSet<String> =
+        existing.chain(changed.iter().map(|(scope, _)| scope.clone())).map(|scope| format!("{scope}/")).collect_set();
+    let names_nothing = |path: &&str| {
+        let start = format!("{path}/");
+        all.range(start.clone()..).next().is_none_or(|first| !first.starts_with(&start))
+    };
+    let warnings = changed.iter().filter_map(|(scope, options)| {
+        let unknown = paths(options).filter(names_nothing).collect::<Vec<_>>().join(", ");
+        (!unknown.is_empty()).then(|| {
+            format!(
+                "{scope}: reachableFrom names {unknown}, where no app or job is yet; check the spelling with `drover apps list`"
+            )
+        })
+    });
+    warnings.collect()
+}
+
+/// The entries that are paths below the root. A role has no tasks until a framework launches some.
+fn paths(options: &TaskOptions) -> impl Iterator<Item = &str> {
+    let entries = options.network.iter().flat_map(|network| &network.reachable_from);
+    entries.map(Scope::as_str).filter(|entry| entry.starts_with('/') && *entry != "/")
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::http::drover::apply::plan_on;
+    use crate::http::drover::tests::{NOW, apply, cluster};
+    use serde_json::json;
+
+    #[test]
+    fn an_entry_that_names_nothing_gets_a_warning() {
+        let mut state = cluster(&[]);
+        apply(&mut state, json!([{"name": "sums", "cmd": "true", "schedule": "@daily", "group": "/reports"}]));
+        for (entries, unknown) in [
+            (json!(["/reports", "/reports/sums", "/mail", "/mail/out", "/", "role:spark"]), None),
+            (json!(["/report", "/reports", "/mail/in"]), Some(["/report", "/mail/in"])),
+        ] {
+            let db = json!({"id": "/shop/db", "cmd": "db", "network": "cluster", "reachableFrom": entries});
+            let body = json!({"apps": [db, {"id": "/mail/out", "cmd": "mail"}]}).to_string();
+            let mut warnings = plan_on(&state, body.as_bytes(), NOW).unwrap().response.warnings;
+            warnings.retain(|warning| warning.starts_with("/shop/db: reachableFrom names "));
+            assert_eq!(warnings.len(), usize::from(unknown.is_some()), "{warnings:?}");
+            assert!(unknown.into_iter().flatten().all(|path| warnings[0].contains(&format!(" {path},"))), "{warnings:?}");
+            assert!(warnings.iter().all(|warning| !warning.contains("/reports")), "{warnings:?}");
+        }
+    }
+}
