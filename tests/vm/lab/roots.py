@@ -226,7 +226,8 @@ def _cached(name: str, build) -> Path:
     root = roots / name
     if root.exists():
         return root
-    with open(roots / f"{name}.lock", "w") as lock:
+    # Not the lock of `hold`, which a user of the finished root may get first and keep.
+    with open(roots / f"{name}.building", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not root.exists():
             host.require_tools(host.CONTAINER_TOOLS)
@@ -252,6 +253,7 @@ def _drop_older(roots: Path, name: str) -> None:
                 continue
             shutil.rmtree(other)
             (roots / f"{other.name}.lock").unlink()
+            (roots / f"{other.name}.building").unlink(missing_ok=True)
 
 
 def hold(root: Path):
