@@ -196,7 +196,7 @@ impl Plan {
         if !remaining.is_empty()
             && let Ok(steps) = steps(&Overlay { state, after: &after }, &remaining)
         {
-            self.deployment.steps = steps;
+            self.deployment.steps = steps.into();
         }
     }
 }
@@ -278,9 +278,13 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
         id: request.deployment,
         version,
         started_at: request.now,
-        steps,
+        steps: steps.into(),
         current: 0,
-        originals: after.keys().map(|id| (id.clone(), state.apps.get(id).map(|record| record.app.clone()))).collect_map(),
+        originals: after
+            .keys()
+            .map(|id| (id.clone(), state.apps.get(id).map(|record| record.app.clone())))
+            .collect_map()
+            .into(),
         kill_first: request.kill_first,
         failure: None,
     };
@@ -309,7 +313,7 @@ pub(crate) fn next_version(state: &ClusterState, now: Timestamp) -> Timestamp {
 /// The edits that revert a deployment. Apps that have changed again since then are left out.
 pub fn edits_to_revert(state: &ClusterState, deployment: &Deployment) -> BTreeMap<AppId, Edit> {
     let mut edits = BTreeMap::new();
-    for (id, original) in &deployment.originals {
+    for (id, original) in deployment.originals.iter() {
         let current = state.apps.get(id).map(|record| &record.app);
         if current.is_some_and(|app| app.version != deployment.version) {
             continue;

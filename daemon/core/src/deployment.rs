@@ -5,8 +5,10 @@ use crate::app::App;
 use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::ordered::Collect;
 use crate::time::Timestamp;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
+use std::sync::Arc;
 
 /// The kinds of action (those of Marathon).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -30,7 +32,21 @@ pub struct Action {
     pub app: AppId,
 }
 
+/// The steps of a deployment. Clones share them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(from = "Vec<Vec<Action>>")]
+pub struct Steps(Arc<IndexedSteps>);
+
+#[derive(Debug, Default, PartialEq, Eq)]
+struct IndexedSteps {
+    steps: Vec<Vec<Action>>,
+    /// For each app, the index of the first step that launches or kills its instances, and whether any step replaces them.
+    by_app: BTreeMap<AppId, (usize, bool)>,
+}
+
 /// A change of apps in progress. Its steps follow one another; the actions of a step run in parallel.
+///
+/// It can have as many steps as apps, and each step makes a copy for the state and one for its event. So copies share what is large.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deployment {
     /// Its id.
@@ -40,17 +56,43 @@ pub struct Deployment {
     /// When it was started.
     pub started_at: Timestamp,
     /// Its steps.
-    pub steps: Vec<Vec<Action>>,
+    pub steps: Steps,
     /// Index of the current step.
     pub current: usize,
     /// The previous definitions, which a rollback restores; `None` for new apps.
-    pub originals: BTreeMap<AppId, Option<App>>,
+    pub originals: Arc<BTreeMap<AppId, Option<App>>>,
     /// Instances to kill first when scaling down, selected by a client.
     #[serde(rename = "preselected")]
     pub kill_first: BTreeSet<TaskId>,
     /// Why it has failed. Only set in the event of its failure, unless it was cancelled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
+}
+
+impl From<Vec<Vec<Action>>> for Steps {
+    fn from(steps: Vec<Vec<Action>>) -> Self {
+        let mut by_app = BTreeMap::new();
+        for index in 0..steps.len() {
+            for Action { kind, app } in instance_actions(&steps[index..=index]) {
+                by_app.entry(app.clone()).or_insert((index, false)).1 |= *kind == ActionKind::RestartApplication;
+            }
+        }
+        Self(Arc::new(IndexedSteps { steps, by_app }))
+    }
+}
+
+impl Deref for Steps {
+    type Target = [Vec<Action>];
+
+    fn deref(&self) -> &Self::Target {
+        &self.0.steps
+    }
+}
+
+impl Serialize for Steps {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.0.steps.serialize(serializer)
+    }
 }
 
 impl Deployment {
@@ -62,10 +104,27 @@ impl Deployment {
 
     /// The apps that wait for an earlier step.
     pub fn waiting_apps(&self) -> BTreeSet<&AppId> {
-        let (started, later) = self.steps.split_at(self.steps.len().min(self.current + 1));
-        let mut waiting: BTreeSet<&AppId> = instance_actions(later).map(|action| &action.app).collect_set();
-        instance_actions(started).for_each(|action| _ = waiting.remove(&action.app));
-        waiting
+        self.steps.0.by_app.keys().filter(|app| self.is_waiting(app)).collect_set()
+    }
+
+    /// Whether an app waits for an earlier step.
+    pub fn is_waiting(&self, app: &AppId) -> bool {
+        self.steps.0.by_app.get(app).is_some_and(|(step, _)| *step > self.current)
+    }
+
+    /// Whether one of its steps replaces the instances of an app.
+    pub fn restarts(&self, app: &AppId) -> bool {
+        self.steps.0.by_app.get(app).is_some_and(|(_, is_restarted)| *is_restarted)
+    }
+
+    /// The apps that are affected when a deployment starts, advances or is removed. If it has advanced, these are only the apps of the
+    /// steps that it has completed or started.
+    pub fn affected_apps<'a>(before: Option<&'a Self>, after: Option<&'a Self>) -> Vec<&'a AppId> {
+        let passed = before.zip(after).filter(|(before, after)| before.steps == after.steps && before.current < after.current);
+        match passed.and_then(|(before, after)| after.steps.get(before.current..=after.current)) {
+            Some(steps) => steps.iter().flatten().map(|action| &action.app).collect(),
+            None => before.into_iter().chain(after).flat_map(Self::apps).collect(),
+        }
     }
 
     /// The actions of the current and later steps that launch or kill instances.
@@ -92,10 +151,9 @@ mod tests {
         Action { kind, app: AppId::parse(app).unwrap() }
     }
 
-    #[test]
-    fn an_app_waits_for_the_step_that_launches_its_instances() {
+    fn example() -> Deployment {
         use ActionKind::{ScaleApplication, StartApplication, StopApplication};
-        let mut deployment = Deployment {
+        Deployment {
             id: DeploymentId::new("d"),
             version: Timestamp(1),
             started_at: Timestamp(1),
@@ -104,12 +162,33 @@ mod tests {
                 vec![action(StartApplication, "/db"), action(StartApplication, "/web")],
                 vec![action(ScaleApplication, "/db")],
                 vec![action(ScaleApplication, "/web")],
-            ],
+            ]
+            .into(),
             current: 0,
-            originals: BTreeMap::new(),
+            originals: Arc::default(),
             kill_first: BTreeSet::new(),
             failure: None,
-        };
+        }
+    }
+
+    #[test]
+    fn a_step_only_affects_its_own_apps_and_those_of_the_next() {
+        let at = |current| Some(Deployment { current, ..example() });
+        for (before, after, expect) in [
+            (None, at(0), "/db /old /web"),
+            (at(2), at(3), "/db /web"),
+            (at(1), at(3), "/db /web /db /web"),
+            (at(3), None, "/db /old /web"),
+        ] {
+            let apps: Vec<&str> =
+                Deployment::affected_apps(before.as_ref(), after.as_ref()).into_iter().map(AppId::as_str).collect();
+            assert_eq!(apps.join(" "), expect);
+        }
+    }
+
+    #[test]
+    fn an_app_waits_for_the_step_that_launches_its_instances() {
+        let mut deployment = example();
         let waiting = |deployment: &Deployment| -> Vec<bool> {
             let waiting = deployment.waiting_apps();
             ["/old", "/db", "/web", "/other"].iter().map(|id| waiting.contains(&AppId::parse(id).unwrap())).collect()

@@ -39,8 +39,11 @@ impl Event {
         let by = self.by.as_ref().map_or(0, |by| by.len() as u64);
         match &self.kind {
             EventKind::AppChanged(app) => by + app_bytes(app),
+            // It shares the rest with the state, and later with the last event of its deployment.
+            EventKind::DeploymentStepSucceeded(deployment) => {
+                by + (1 + deployment.kill_first.len() + deployment.current_actions().len()) as u64 * ITEM_BYTES
+            }
             EventKind::DeploymentStarted(deployment)
-            | EventKind::DeploymentStepSucceeded(deployment)
             | EventKind::DeploymentSucceeded(deployment)
             | EventKind::DeploymentFailed(deployment) => {
                 let items =
@@ -217,9 +220,9 @@ mod tests {
                 id: DeploymentId::new("d"),
                 version: Timestamp(1),
                 started_at: Timestamp(1),
-                steps: Vec::new(),
+                steps: Vec::new().into(),
                 current: 0,
-                originals: [(app.id.clone(), Some(app.clone()))].into(),
+                originals: std::sync::Arc::new([(app.id.clone(), Some(app.clone()))].into()),
                 kill_first: [].into(),
                 failure: None,
             };

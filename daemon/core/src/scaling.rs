@@ -125,10 +125,10 @@ pub fn decide<'a>(
     let mut scaling = Scaling::default();
     let deployments: Vec<&Deployment> = deployments.iter().filter_map(|id| state.deployments.get(id)).collect();
     // Apps whose instances only a later step of their deployment launches or kills. They are not scaled yet.
-    let waiting: BTreeSet<&AppId> = deployments.iter().flat_map(|deployment| deployment.waiting_apps()).collect_set();
+    let is_waiting = |id| state.deployments_of(id).any(|deployment| deployment.is_waiting(id));
     for id in apps {
         match state.apps.get(id) {
-            Some(record) if waiting.contains(id) && record.held().is_none() => {}
+            Some(record) if is_waiting(id) && record.held().is_none() => {}
             Some(record) if record.app.every_node => scaling.decide_on_every_node(state, record, restart_pause, now),
             Some(record) => scaling.decide_app(state, record, restart_pause, now),
             None => {

@@ -6,7 +6,6 @@
 //! notified systemd that it is ready. In both cases the default settling time is zero.
 
 use crate::app::App;
-use crate::deployment::ActionKind;
 use crate::health::Verdict;
 use crate::instance::Instance;
 use crate::sandbox;
@@ -28,9 +27,8 @@ impl Settling {
     /// The settling time of the app's definition, or the default.
     pub fn of(state: &ClusterState, app: &App) -> Self {
         let replaces = || {
-            let mut actions = state.deployments_of(&app.id).flat_map(|deployment| deployment.steps.iter().flatten());
             // Instances of an older version can also remain after a cancelled deployment.
-            actions.any(|action| action.kind == ActionKind::RestartApplication && action.app == app.id)
+            state.deployments_of(&app.id).any(|deployment| deployment.restarts(&app.id))
                 || state.instances_of_app(&app.id).any(|instance| is_outdated(state, app, instance))
         };
         let default = || match () {

@@ -65,9 +65,9 @@ fn deployment(id: &str, apps: &[&str]) -> Deployment {
         id: DeploymentId::new(id),
         version: Timestamp(1),
         started_at: Timestamp(1),
-        steps: vec![apps.iter().map(action).collect()],
+        steps: vec![apps.iter().map(action).collect()].into(),
         current: 0,
-        originals: BTreeMap::new(),
+        originals: BTreeMap::new().into(),
         kill_first: BTreeSet::new(),
         failure: None,
     }

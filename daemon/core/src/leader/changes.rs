@@ -209,7 +209,7 @@ impl Changes {
         self.jobs.extend(runs.filter_map(|(_, old, new)| Some(new.or(old)?.job.clone())));
         for (id, old, new) in now.deployments.changes_since(&before.deployments) {
             self.deployments.insert(id.clone());
-            self.apps.extend(old.into_iter().chain(new).flat_map(|deployment| deployment.apps()).cloned());
+            self.apps.extend(Deployment::affected_apps(old, new).into_iter().cloned());
         }
     }
 

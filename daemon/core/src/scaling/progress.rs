@@ -69,7 +69,7 @@ pub fn replacements<'a>(
     let app = &record.app;
     let instances = Instances::of(state, app, now);
     let desired = app.instances as usize;
-    let is_waiting = state.deployments_of(&app.id).any(|deployment| deployment.waiting_apps().contains(&app.id));
+    let is_waiting = state.deployments_of(&app.id).any(|deployment| deployment.is_waiting(&app.id));
 
     let mut new = instances.new.clone();
     new.order_by_key(|&instance| (!instances.is_up(instance), instance.staged_at(), instance.id()));

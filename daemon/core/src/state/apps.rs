@@ -111,6 +111,10 @@ impl ClusterState {
             self.limit_former();
         }
         self.definitions_changed_at = deployment.version;
+        // A change that joins a deployment may have started a new rollout of an app that waits in it.
+        let joined: BTreeSet<DeploymentId> =
+            changes.iter().filter_map(|change| self.index.locked_by.get(&change.id)).cloned().collect_set();
+        joined.iter().for_each(|id| self.update_waits(id, events.at));
         events.push(EventKind::DeploymentStarted(Box::new(deployment.clone())));
         if deployment.steps.is_empty() {
             events.push(EventKind::DeploymentSucceeded(Box::new(deployment.clone())));
@@ -173,7 +177,7 @@ impl ClusterState {
         let completed = deployment.current_actions().to_vec();
         deployment.current += 1;
         let is_done = deployment.current >= deployment.steps.len();
-        self.update_waits(id, events.at);
+        self.end_waits_of_step(id, events.at);
         self.finish_rollouts(&completed);
         if is_done {
             let done = self.deployments.remove(id).map(Arc::unwrap_or_clone).expect("it was just found");

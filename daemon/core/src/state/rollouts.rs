@@ -196,15 +196,21 @@ impl ClusterState {
         record.failed_rollout = before.failed_rollout.clone().filter(|failure| is_kept(failure.restored.is_some()));
     }
 
-    /// Must be called when a deployment has started or made a step, and when one of its apps is paused. While an earlier step may
+    /// Must be called when a deployment has started, and when one of its apps is changed or paused. While an earlier step may
     /// take any time, the apps of later steps keep their instances, and their deadlines do not run.
     pub(super) fn update_waits(&mut self, id: &DeploymentId, at: Timestamp) {
         let Some(deployment) = self.deployments.share(id).filter(|deployment| deployment.steps.len() > 1) else { return };
         let apps = deployment.apps();
         if apps.iter().any(|app| self.apps.get(*app).is_some_and(AppRecord::may_wait)) {
-            let waiting = deployment.waiting_apps();
-            apps.into_iter().for_each(|app| self.set_waits(app, waiting.contains(app), at));
+            apps.into_iter().for_each(|app| self.set_waits(app, deployment.is_waiting(app), at));
         }
+    }
+
+    /// Must be called when a deployment has made a step.
+    pub(super) fn end_waits_of_step(&mut self, id: &DeploymentId, at: Timestamp) {
+        let Some(deployment) = self.deployments.share(id) else { return };
+        let started = deployment.current_actions().iter().filter(|action| !deployment.is_waiting(&action.app));
+        started.for_each(|action| self.set_waits(&action.app, false, at));
     }
 
     /// Must be called when a deployment is cancelled.

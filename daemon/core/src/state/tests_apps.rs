@@ -243,7 +243,7 @@ fn invalid_commands_are_rejected() {
     // The removal of an app that never existed.
     let nothing = Plan {
         changes: vec![AppChange { id: id("/x"), based_on: Some(NOW), to: None, ownership: None, notifies_rollback: false }],
-        deployment: Deployment { originals: BTreeMap::new(), ..again.deployment.clone() },
+        deployment: Deployment { originals: BTreeMap::new().into(), ..again.deployment.clone() },
         ..again
     };
     assert_eq!(apply(&mut state, &nothing.command()), Err(Rejection::NotFound("app /x".into())));

@@ -116,9 +116,9 @@ fn what_the_first_release_stored_with_a_watchdog_still_runs_and_can_be_removed()
         id: DeploymentId::new("d"),
         version: at,
         started_at: at,
-        steps: Vec::new(),
+        steps: Vec::new().into(),
         current: 0,
-        originals: [(id.clone(), Some(app))].into(),
+        originals: std::sync::Arc::new([(id.clone(), Some(app))].into()),
         kill_first: Default::default(),
         failure: None,
     });

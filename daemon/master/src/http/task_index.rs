@@ -75,7 +75,7 @@ impl TaskIndex {
         }
         changed.extend(state.apps.changes_since(&apps).map(|(id, ..)| id.clone()));
         for (_, before, after) in state.deployments.changes_since(&deployments) {
-            changed.extend([before, after].into_iter().flatten().flat_map(Deployment::apps).cloned());
+            changed.extend(Deployment::affected_apps(before, after).into_iter().cloned());
         }
         for (id, before, after) in state.agents.changes_since(&agents) {
             // Instances on a draining agent are being replaced.

@@ -318,9 +318,9 @@ fn a_cluster_of_an_older_version_gets_no_checks_in_its_log() {
         id: DeploymentId::new("d"),
         version: sim.now,
         started_at: sim.now,
-        steps: vec![],
+        steps: vec![].into(),
         current: 0,
-        originals: BTreeMap::new(),
+        originals: BTreeMap::new().into(),
         kill_first: BTreeSet::new(),
         failure: None,
     };
