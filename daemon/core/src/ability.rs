@@ -18,7 +18,7 @@ pub enum Ability {
     ContainerOptions,
     /// It connects containers to a bridge.
     Bridge,
-    /// It supports the parameter `init`.
+    /// It supports the parameters `init` and `pid`.
     Init,
     /// It gives a job the grants of its group.
     JobGroups,
@@ -129,7 +129,7 @@ impl fmt::Display for Ability {
             Self::Files => ("files", "them"),
             Self::ContainerOptions => ("container", "networks, volumes and parameters"),
             Self::ImageArchives => ("image", "images from the Nix store"),
-            Self::Init => ("container", "the parameter init"),
+            Self::Init => ("container", "the parameter init or pid"),
             Self::Images => {
                 return f.write_str(
                     "images: it does not run them; it needs crun, a drover that supports images, and no `enable = false` in \

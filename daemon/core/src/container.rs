@@ -18,6 +18,10 @@ pub const ITEMS_MAX: usize = 64;
 /// Maximum number of port mappings of a container. Each takes several rules of the node's firewall.
 pub const PORT_MAPPINGS_MAX: usize = 128;
 
+/// The directory of a node in which its operator mounts external volumes. drover creates nothing in it, so that a task never gets an
+/// empty directory in place of its data.
+pub const EXTERNAL_VOLUMES: &str = "/mnt/drover-external";
+
 /// The options of a container. Any but the default need [`Feature::ContainerOptions`](crate::feature::Feature::ContainerOptions).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -135,6 +139,11 @@ impl HostVolume {
     /// Whether one of the two is mounted at or in the other.
     pub fn overlaps(&self, other: &Self) -> bool {
         is_within(&self.container_path, &other.container_path) || is_within(&other.container_path, &self.container_path)
+    }
+
+    /// Whether it is in [`EXTERNAL_VOLUMES`].
+    pub fn is_external(&self) -> bool {
+        is_within(&self.host_path, EXTERNAL_VOLUMES)
     }
 
     /// The permission that it needs from the node; `None`: it is in the sandbox. `workload` is the

@@ -90,7 +90,7 @@ pub enum Feature {
     FrameworkImages,
     /// The nodes on which an app has its data.
     DataNodes,
-    /// The parameter `init` of containers.
+    /// The parameters `init` and `pid` of containers.
     Init,
     /// The named [abilities](crate::ability) of agents.
     Abilities,

@@ -41,6 +41,7 @@ impl App {
             }
             options.volumes.iter_mut().for_each(|volume| volume.is_writable &= !is_written(&volume.host_path));
         }
+        app.options.host_volumes.iter_mut().for_each(|volume| volume.is_writable &= !is_written(&volume.host_path));
         if let Some(paths) = app.properties.remove("ReadWritePaths") {
             let shared: Vec<&str> =
                 paths.split_whitespace().filter(|path| !is_written(path.trim_start_matches(['-', '+']))).collect();

@@ -4,6 +4,7 @@
 //! For the masters an instance stays one task, which takes the resources of all its programs. Its node makes a task of each
 //! ([`TaskSpec::steps`](crate::task::TaskSpec::steps)), and orders them.
 
+use crate::container::HostVolume;
 use crate::download::Download;
 use crate::ids::TaskId;
 use crate::image::Container;
@@ -79,6 +80,9 @@ pub struct Sidecar {
     /// An `init` fails if it runs longer; `None`: [`INIT_TIMEOUT_DEFAULT`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Millis>,
+    /// The paths of the node that it mounts, if it has no image.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub host_volumes: Vec<HostVolume>,
     /// Whether the instance continues when this sidecar has exited with success.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub may_finish: bool,
@@ -153,6 +157,7 @@ impl Sidecar {
             properties: BTreeMap::new(),
             kill_grace: None,
             timeout: None,
+            host_volumes: Vec::new(),
             may_finish: false,
         }
     }

@@ -171,6 +171,7 @@ impl TaskSpec {
             pull_secret: if is_like_app { self.options.pull_secret.clone() } else { one.pull_secret.clone() },
             files: files.cloned().collect(),
             volumes,
+            host_volumes: one.host_volumes.clone(),
             downloads: one.downloads.clone(),
             network: self.options.network.clone(),
             has_cluster_names: self.options.has_cluster_names,

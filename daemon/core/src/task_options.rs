@@ -32,7 +32,7 @@ pub struct TaskOptions {
     /// The volumes that it mounts.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<VolumeRequest>,
-    /// The shared directories of its node that a framework's task without an image names as volumes.
+    /// The paths of its node that it mounts, if it has no image. Those of a framework's task are shared directories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub host_volumes: Vec<HostVolume>,
     /// Whether its `disk` is also the limit of what it writes outside its volumes.
@@ -145,6 +145,11 @@ impl TaskOptions {
     /// Its `init`, and then its `sidecars`.
     pub fn all_sidecars(&self) -> impl Iterator<Item = &Sidecar> {
         self.init.iter().chain(&self.sidecars)
+    }
+
+    /// The paths of the node that its programs without an image mount.
+    pub fn all_host_volumes(&self) -> impl Iterator<Item = &HostVolume> {
+        self.host_volumes.iter().chain(self.all_sidecars().flat_map(|one| &one.host_volumes))
     }
 
     /// The volume that these mean by a name: its own, or else one of another app or job.

@@ -206,6 +206,9 @@ impl<'a> Template<'a> {
             let new: Vec<Privilege> = more.into_iter().filter(|privilege| !needed.contains(privilege)).collect();
             needed.extend(new);
         }
+        // A framework gets its directories through its role.
+        let of_node = self.options.all_host_volumes().filter(|_| self.name.is_some());
+        needed.extend(of_node.filter_map(|volume| volume.privilege(&scope)));
         let devices = device::wanted(&self.options.devices, self.resources);
         needed.extend(devices.map(|(name, _)| Privilege::Device { name: name.to_owned(), workload: scope.to_string() }));
         needed
@@ -233,7 +236,11 @@ impl<'a> Template<'a> {
             (self.images().any(|source| source.archive().is_some()), Feature::ImageArchives, Ability::ImageArchives),
             (container(|options| !options.is_default()), Feature::ContainerOptions, Ability::ContainerOptions),
             (container(|options| matches!(options.network, Network::Bridge(_))), Feature::ContainerOptions, Ability::Bridge),
-            (container(|options| options.parameters.iter().any(|one| one.key == "init")), Feature::Init, Ability::Init),
+            (
+                container(|options| options.parameters.iter().any(|one| matches!(&*one.key, "init" | "pid"))),
+                Feature::Init,
+                Ability::Init,
+            ),
         ];
         let used = parts.into_iter().filter(|(is_used, ..)| *is_used).map(|(_, feature, ability)| (feature, ability));
         used.chain(self.options.needs())

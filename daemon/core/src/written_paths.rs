@@ -8,7 +8,7 @@ use crate::app::{App, Constraint, Operator, UnreachableStrategy};
 use crate::container::ContainerOptions;
 use crate::ordered::Collect;
 use crate::sandbox::{SERVICES, plain_path};
-use crate::task::TaskSpec;
+use crate::task::{TaskSpec, Workload};
 use crate::task_options::TaskOptions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -36,6 +36,10 @@ impl WrittenPaths {
 
     /// Those of a task.
     pub fn of_task(spec: &TaskSpec) -> Self {
+        // The volumes of such a task are shared directories.
+        if matches!(spec.workload, Workload::Framework { .. }) && spec.image.is_none() {
+            return Self::default();
+        }
         Self::new(&spec.properties, spec.image.as_ref().map(|image| &image.options), &spec.options, &|| {
             spec.env.get(SHARED_VARIABLE)
         })
@@ -47,12 +51,12 @@ impl WrittenPaths {
         task: &TaskOptions,
         shared: &dyn Fn() -> Option<&'a str>,
     ) -> Self {
-        if properties.is_empty() && options.is_none() && !task.has_steps() {
+        if properties.is_empty() && options.is_none() && !task.has_steps() && task.host_volumes.is_empty() {
             return Self::default();
         }
         let of_sidecars = task.all_sidecars().filter_map(|one| Some(&one.container.as_ref()?.options));
-        let volumes =
-            options.into_iter().chain(of_sidecars).flat_map(|options| &options.volumes).filter(|volume| volume.is_writable);
+        let volumes = options.into_iter().chain(of_sidecars).flat_map(|options| &options.volumes);
+        let volumes = volumes.chain(task.all_host_volumes()).filter(|volume| volume.is_writable);
         // A relative one is in the sandbox.
         let volumes = volumes.map(|volume| volume.host_path.as_str()).filter(|path| path.starts_with('/'));
         let properties = [properties].into_iter().chain(task.all_sidecars().map(|one| &one.properties));

@@ -7,7 +7,7 @@ GATEWAY = "172.27.64.1"
 
 PERMISSIONS = """
 volumes."/shop" = ["/srv/keys", "/var/lib", "/run"]
-writable_volumes."/shop" = ["/srv/shop"]
+writable_volumes."/shop" = ["/srv/shop", "/mnt/drover-external/rows/data"]
 privileged = ["/infra"]
 """
 
@@ -153,6 +153,16 @@ with subtest("volumes have the owners of the node, and are only writable if the 
     assert lines == ["key", "log"], lines
     assert node.succeed("cat /srv/keys/tls /srv/shop/a/b/file; stat --format=%u /srv/shop/a/b/file").split() == ["key", "kept", "33"]
 
+with subtest("an external volume is what the operator has mounted, with and without an image, and is never created"):
+    external = [{"containerPath": "rows", "external": {"name": "rows", "provider": "dvdi"}, "mode": "RW"}]
+    node.succeed("mkdir -p /mnt/drover-external/rows")
+    fails(app("/shop/unmounted", container={"volumes": external}, cmd="echo reached"), "cannot mount the volume")
+    node.succeed("mkdir --mode=777 /mnt/drover-external/rows/data")
+    assert output_of("/shop/mounted", "echo image > $MESOS_SANDBOX/rows/first", container={"volumes": external}) == []
+    deploy(sleeper("/shop/bare", 1, cmd="cat rows/first > rows/second; exec sleep infinity", container={"type": "MESOS", "volumes": external}))
+    eventually("it has copied the file", lambda: node.execute("cat /mnt/drover-external/rows/data/second")[1] == "image\n")
+    ask("DELETE", "/v2/apps/shop/bare?force=true")
+
 with subtest("a container gets nothing that its node does not allow, also not through a link"):
     for name, path, mode, reason in [
         ("/blog", "/srv/shop", "RO", "containers of /blog may not read /srv/shop"),
@@ -174,6 +184,8 @@ with subtest("a privileged container is root of the node, and its files have the
     for name, network in [("/infra/host", "HOST"), ("/infra/bridge", "BRIDGE")]:
         lines = output_of(name, script, docker={"privileged": True, "network": network})
         assert lines == ["0 0 4294967295", "web", "root", "mounted"], lines
+    for name, given, first in [("/infra/own", {}, "sh"), ("/infra/all", {"pid": "host"}, "systemd")]:
+        assert output_of(name, "cat /proc/1/comm", docker={"privileged": True, "parameters": parameters(**given)}) == [first]
     assert node.succeed(f"stat --format=%u {STORE}/images/*/root/srv").split() == [str(ROOT_ID + 33)], "the store is unchanged"
 
 with subtest("parameters mean what they mean to Docker"):
@@ -198,8 +210,9 @@ with subtest("an image with high ids and a closed root runs, and its volumes are
 
 with subtest("the log names what replaces the user and the port of an image"):
     docker = {**ODD, "network": "BRIDGE", "parameters": parameters(read_only="true")}
-    user, port, written = output_of("/replaced", "touch /new/deep/a && echo written", docker=docker, user="root")
+    user, data, deep, port, written = output_of("/replaced", "touch /new/deep/a && echo written", docker=docker, user="root")
     assert "not as the image's user web" in user and "$PORT is not the image's 8080" in port and written == "written", (user, port, written)
+    assert "VOLUME /data is lost" in data and "VOLUME /new/deep is lost" in deep, (data, deep)
 
 with subtest("a program that cannot be executed is reported with the reason"):
     fails(app("/needs-bash", ODD, args=["needs-bash"]), "needs the interpreter /bin/bash")

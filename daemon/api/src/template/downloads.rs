@@ -74,6 +74,18 @@ pub(crate) fn check(options: &TaskOptions, has_image: bool, path: &str, errors: 
     }
 }
 
+/// By Marathon's convention, a `docker.tar.gz` on each node has the credentials for the pull of an image. Those in the node's
+/// configuration take its place. `at` is an app with an image.
+pub(crate) fn drop_registry_credentials(downloads: &mut Vec<Download>, at: &JsonField<'_>, errors: &mut ValidationErrors) {
+    let count = downloads.len();
+    downloads.retain(|download| !download.uri.ends_with("/docker.tar.gz") || download.check_with_image().is_none());
+    if downloads.len() < count {
+        let why = "has a docker.tar.gz of the node, which is not read: the image is pulled with pullConfig, or with the credentials in \
+                   [agent.images] of the node";
+        at.tolerate_below(if at.value["fetch"][0].is_null() { "/uris" } else { "/fetch" }, errors, why.to_owned());
+    }
+}
+
 fn read_address(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Download> {
     let download = Download::new(at.text(errors)?);
     download.check().into_iter().for_each(|(_, why)| at.error(errors, why));

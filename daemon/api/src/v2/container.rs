@@ -1,16 +1,19 @@
 //! The `container` of an app, in requests and in responses. [`super::network`] has its network and its port mappings.
 
 use super::error::ValidationErrors;
+use super::external;
 use super::fields::keyword;
 use super::network::MappingView;
 use super::persistent::PersistentView;
 use super::secrets::{self, SecretVolumeView};
-use crate::container::{HOST_VOLUMES_ONLY, ParameterView, VolumeView, is_writable, read_parameter, read_reference};
+use crate::container::{ParameterView, VolumeView, is_writable, read_parameter, read_reference};
 use crate::read::JsonField;
 use crate::template::secrets::RefView;
 use drover_core::app::App;
-use drover_core::container::{ContainerOptions, HostVolume, Network};
+use drover_core::container::{ContainerOptions, HostVolume, ITEMS_MAX, Network};
 use drover_core::image::{Container, ContainerKind, ImageSource};
+use drover_core::task::TaskSpec;
+use drover_core::unit::check_paths_of_node;
 use serde::Serialize;
 
 /// Members that are only accepted if they are blank, with the reason.
@@ -41,14 +44,9 @@ pub(super) fn read<'a>(at: &JsonField<'a>, image: Option<JsonField<'a>>, errors:
             ContainerKind::Docker
         }
     };
-    let volumes = read_list(at.get("volumes"), read_volume, errors);
+    let (items, volumes) = read_volumes(at, errors);
+    items.iter().for_each(|item| external::report(item, errors));
     if docker.is_none() && image.is_none() && kind == ContainerKind::Mesos {
-        let is_of_node =
-            |item: &serde_json::Value| item["persistent"].is_null() && item["secret"].as_str().is_none_or(str::is_empty);
-        if at.value["volumes"].as_array().is_some_and(|items| items.iter().any(is_of_node)) {
-            let why = "must have only persistent volumes and secrets, or the container needs an image in `docker`";
-            errors.push(&format!("{}/volumes", at.path), why);
-        }
         return None;
     }
     if let Some(docker) = &docker {
@@ -61,6 +59,54 @@ pub(super) fn read<'a>(at: &JsonField<'a>, image: Option<JsonField<'a>>, errors:
     let parameters = read_list(member("parameters"), read_parameter, errors);
     let options = ContainerOptions { network: Network::Host, volumes, is_privileged, parameters };
     Some(Container { source: ImageSource { reference, force_pull }, kind, options })
+}
+
+/// The paths of the node in the `container` of an app or a sidecar that has no image. [`read`] has reported their errors.
+pub(super) fn paths_of_node(at: &JsonField<'_>) -> Vec<HostVolume> {
+    let Some(container) = at.get("container").filter(|container| !container.is_blank()) else { return Vec::new() };
+    let (items, volumes) = read_volumes(&container, &mut ValidationErrors::default());
+    let is_of_node =
+        |item: &serde_json::Value| item["persistent"].is_null() && item["secret"].as_str().is_none_or(str::is_empty);
+    let trimmed = |(_, volume): (_, HostVolume)| {
+        let [container_path, host_path] =
+            [&volume.container_path, &volume.host_path].map(|path| path.trim_end_matches('/').to_owned());
+        HostVolume { container_path, host_path, ..volume }
+    };
+    items.iter().zip(volumes).filter(|(item, _)| is_of_node(item.value)).map(trimmed).collect()
+}
+
+/// Checks those of the complete app or sidecar at `path`, which `spec` describes.
+pub(super) fn check_without_image(spec: &TaskSpec, path: &str, errors: &mut ValidationErrors) {
+    let (path, count) = (format!("{path}/container/volumes"), spec.options.host_volumes.len());
+    if count > ITEMS_MAX {
+        errors.push(&path, format!("must have at most {ITEMS_MAX} paths of the node"));
+    } else if count > 0 && spec.image.is_some() {
+        errors.push(&path, "needs an image in `docker`, or `image = \"\"` to run on the node");
+    } else {
+        check_paths_of_node(spec).into_iter().for_each(|why| errors.push(&path, why));
+    }
+}
+
+/// Only Docker's own clients would show the parameter `name`, so it is dropped. `check` sees a label in its place, so that the errors of
+/// the other parameters have their positions. `at` is the app.
+pub(super) fn drop_name(
+    app: &mut App,
+    at: &JsonField<'_>,
+    errors: &mut ValidationErrors,
+    check: impl FnOnce(&mut App, &mut ValidationErrors),
+) {
+    let mut dropped = Vec::new();
+    let parameters = app.container.iter_mut().flat_map(|container| &mut container.options.parameters);
+    for (index, parameter) in parameters.enumerate().filter(|(_, parameter)| parameter.key == "name" && !at.is_own()) {
+        let why = "has no effect: a container has the name of its task".to_owned();
+        at.tolerate_below(&format!("/container/docker/parameters({index})"), errors, why);
+        parameter.key = "label".to_owned();
+        dropped.push(index);
+    }
+    check(app, errors);
+    if let Some(container) = &mut app.container {
+        dropped.into_iter().rev().for_each(|index| drop(container.options.parameters.remove(index)));
+    }
 }
 
 /// Mesos does not pass `user` on to Docker, so in Marathon's API it is dropped. An app that already has one in such a container keeps
@@ -100,17 +146,24 @@ fn read_list<T>(
     at.and_then(|at| at.list(errors)).unwrap_or_default().iter().map(|item| read(item, errors)).collect()
 }
 
+/// The entries of the `volumes` of a container, and a volume for each.
+fn read_volumes<'a>(at: &JsonField<'a>, errors: &mut ValidationErrors) -> (Vec<JsonField<'a>>, Vec<HostVolume>) {
+    let items = at.get("volumes").and_then(|list| list.list(errors)).unwrap_or_default();
+    let mut volumes: Vec<HostVolume> = items.iter().map(|item| read_volume(item, errors)).collect();
+    // A longer list is an error, and each entry is compared with all others.
+    if items.len() <= 4 * ITEMS_MAX {
+        external::resolve_paths(&items, &mut volumes);
+    }
+    (items, volumes)
+}
+
 fn read_volume(at: &JsonField<'_>, errors: &mut ValidationErrors) -> HostVolume {
     at.is_object(errors);
     let [container_path, host_path] =
         ["containerPath", "hostPath"].map(|name| at.get(name).and_then(|at| at.word(errors)).unwrap_or_default());
     let mode = at.get("mode").and_then(|mode| keyword(&mode, &["RO", "RW"], errors)).unwrap_or_default();
     let secret = secrets::placeholder(at);
-    if let Some(kind) = at.get("external").filter(|kind| !kind.is_blank()) {
-        kind.error(errors, HOST_VOLUMES_ONLY);
-        // Any valid path, so that there is no second error.
-        return HostVolume { container_path, host_path: "/".to_owned(), is_writable: false };
-    }
+    let host_path = external::host_path(at).unwrap_or(host_path);
     if let Some(placeholder) = secret {
         return placeholder;
     }
@@ -163,13 +216,19 @@ impl<'a> ContainerView<'a> {
         let others: Vec<EntryView<'a>> = persistent.chain(secrets::volumes(app).map(EntryView::Secret)).collect();
         let Some(container) = app.container.as_deref() else {
             let port_mappings = MappingView::of(app);
-            let is_needed = !others.is_empty() || port_mappings.is_some();
-            return is_needed.then_some(Self { r#type: ContainerKind::Mesos, docker: None, volumes: others, port_mappings });
+            let mut view = Self { port_mappings, ..Self::without_image(&app.options.host_volumes) };
+            view.volumes.extend(others);
+            return (!view.volumes.is_empty() || view.port_mappings.is_some()).then_some(view);
         };
         let pull_config = app.options.pull_secret.as_ref().map(|secret| secrets::reference(app, secret));
         let mut view = Self::of_image(container, pull_config);
         view.volumes.extend(others);
         Some(Self { port_mappings: MappingView::of(app), ..view })
+    }
+
+    pub(super) fn without_image(volumes: &'a [HostVolume]) -> Self {
+        let volumes = volumes.iter().map(VolumeView::of).map(EntryView::Host).collect();
+        Self { r#type: ContainerKind::Mesos, docker: None, volumes, port_mappings: None }
     }
 
     /// With only the paths of the node as volumes, and without ports.

@@ -5,7 +5,7 @@ use super::error::{Error, ValidationErrors};
 use super::network::NetworkMembers;
 use super::secrets::{self, SecretMembers};
 use super::sidecars::{self, SidecarMembers};
-use super::{checks, container, every_node, fields, persistent, rollout, routes, status_check};
+use super::{checks, container, every_node, external, fields, persistent, rollout, routes, status_check};
 use crate::members::Search;
 use crate::notifier::read_notify;
 use crate::read::{Dialect, JsonField, Reading};
@@ -402,6 +402,7 @@ impl AppMembers {
             properties,
             options,
         } = self.shared;
+        let host_volumes = container.as_ref().map(|new| if new.is_none() { container::paths_of_node(at) } else { Vec::new() });
         let container = container.map_or_else(|| current.and_then(|app| app.container.clone()), |new| new.map(Box::new));
         let none = Program::Argv(Vec::new());
         if container.is_none() && program.as_ref() == Some(&none) {
@@ -468,6 +469,7 @@ impl AppMembers {
         set(&mut app.notify, self.notify.or_else(|| before.map(|before| before.notify.clone())));
         set(&mut app.properties, properties);
         set(&mut app.options, options);
+        set(&mut app.options.host_volumes, host_volumes);
         set(&mut app.options.is_disk_enforced, is_disk_enforced);
         set(&mut app.options.status_check, self.status_check);
         set(&mut app.options.has_terminal, self.has_terminal);
@@ -485,11 +487,14 @@ impl AppMembers {
         self.secrets.set_files(&mut app, files);
         self.sidecars.set(&mut app);
         set(&mut app.options.downloads, downloads);
+        if app.container.is_some() && !at.is_own() {
+            crate::template::downloads::drop_registry_credentials(&mut app.options.downloads, at, errors);
+        }
         crate::template::downloads::check(&app.options, app.container.is_some(), path, errors);
         set(&mut app.options.secret_env, secret_env);
         set(&mut app.options.pull_secret, pull_secret);
         crate::template::files::check(&app.options, app.container.as_deref(), &app.properties, path, errors);
-        self.network.apply(&mut app, current, at, errors);
+        container::drop_name(&mut app, at, errors, |app, errors| self.network.apply(app, current, at, errors));
         persistent::remove_entries(&mut app);
         secrets::remove_entries(&mut app);
         every_node::check(&app, path, errors);
@@ -511,6 +516,10 @@ fn check_volumes(app: &App, has_residency: bool, path: &str, errors: &mut Valida
         let item_path = |index| Dialect::Marathon.item_path(&format!("{path}/volumes"), index);
         volumes::check(&user, requests, app.container.as_deref(), (&item_path, &format!("{path}/container/volumes")), errors);
     }
+    if !app.options.host_volumes.is_empty() {
+        container::check_without_image(&app_spec::largest_spec(app), path, errors);
+    }
+    external::check_instances(app, path, errors);
     if has_residency && !app.has_own_volumes() {
         errors.push(&format!("{path}/residency"), "must be left out, or the app needs a persistent volume");
     }

@@ -11,6 +11,7 @@ mod checks;
 pub(crate) mod container;
 pub mod definition;
 mod every_node;
+mod external;
 pub(crate) mod fields;
 mod network;
 pub(crate) mod persistent;

@@ -118,6 +118,7 @@ fn check_sidecar(app: &App, one: &Sidecar, step: &TaskSpec, path: &str, errors: 
     resources::check(&one.limits, &step.resources, &one.properties, path, errors);
     downloads::check(&step.options, has_image, path, errors);
     check_volumes(app, one, step, path, errors);
+    container::check_without_image(step, path, errors);
     check_scratch(step, path, errors);
     for file in &step.options.files {
         let volumes = step.options.volumes.iter().map(|volume| volume.path.as_str());
@@ -233,6 +234,7 @@ fn read_sidecar(at: &JsonField<'_>, is_init: bool, errors: &mut ValidationErrors
     let (given, image) = (at.get("container").filter(|container| !container.is_blank()), at.get("image"));
     let is_on_node = image.as_ref().is_some_and(JsonField::is_empty_text);
     let container = match (&given, image) {
+        (Some(given), _) if is_on_node && given.value["docker"].is_null() => container::read_of_sidecar(given, None, errors),
         (Some(given), image) => container::read_of_sidecar(given, image, errors),
         (None, Some(image)) if !is_on_node => Some(crate::container::of_image(&image, errors)),
         (None, _) => None,
@@ -245,6 +247,7 @@ fn read_sidecar(at: &JsonField<'_>, is_init: bool, errors: &mut ValidationErrors
     let flag = |name, errors: &mut ValidationErrors| at.get(name)?.boolean(errors);
     Sidecar {
         user: at.get("user").and_then(|user| user.text(errors)).filter(|user| !user.is_empty()).map(str::to_owned),
+        host_volumes: if container.is_none() { container::paths_of_node(at) } else { Vec::new() },
         container,
         is_on_node,
         pull_secret: given.and_then(|container| read_pull_config(&container, errors)),
@@ -364,7 +367,10 @@ impl<'a> SidecarView<'a> {
             args,
             user: one.user.as_deref(),
             image: one.is_on_node.then_some(""),
-            container: one.container.as_ref().map(|container| ContainerView::of_image(container, pull_config)),
+            container: match &one.container {
+                Some(container) => Some(ContainerView::of_image(container, pull_config)),
+                None => (!one.host_volumes.is_empty()).then(|| ContainerView::without_image(&one.host_volumes)),
+            },
             cpus: (one.cpus_milli > 0).then(|| Decimal::milli(one.cpus_milli)),
             mem: (one.mem_bytes > 0).then(|| Decimal::mebibytes(one.mem_bytes)),
             resource_limits: ResourceLimits::of(&one.limits),

@@ -28,12 +28,13 @@ const CAPABILITIES: [&str; 10] = [
 ];
 
 const SUPPORTED: &str = "add-host, cap-add, cap-drop, dns, dns-option, dns-search, entrypoint, env, hostname, init, label, \
-                         log-driver, read-only, shm-size, sysctl, tmpfs, user, workdir";
+                         log-driver, pid, read-only, shm-size, sysctl, tmpfs, user, workdir";
 
 /// Options for which a definition has another field.
 const REPLACED: &[(&[&str], &str)] = &[
     (&["cpu-period", "cpu-quota", "cpus"], "CPUQuota in `unit`"),
     (&["cpu-shares"], "`cpus`"),
+    (&["link", "net-alias", "network-alias"], "the cluster network, and the app's name in the cluster's DNS"),
     (&["log-opt"], "SyslogIdentifier or LogRateLimitBurst in `unit`"),
     (&["memory"], "`mem`"),
     (&["memory-swap"], "MemorySwapMax in `unit`"),
@@ -76,6 +77,8 @@ pub struct RunOptions {
     pub hostname: Option<String>,
     /// Whether process 1 is an init, which starts the program and reaps orphans.
     pub has_init: bool,
+    /// Whether it is in the PID namespace of its node.
+    pub sees_all_processes: bool,
     /// Whether the root is read-only.
     pub is_read_only: bool,
     /// The size of `/dev/shm`.
@@ -102,6 +105,7 @@ impl Default for RunOptions {
             env: BTreeMap::new(),
             hostname: None,
             has_init: false,
+            sees_all_processes: false,
             is_read_only: false,
             shm_bytes: SHM_BYTES,
             sysctls: BTreeMap::new(),
@@ -129,6 +133,11 @@ impl RunOptions {
                 }
                 "cap-add" if is_privileged => Ok(()),
                 "cap-drop" if is_privileged => Err("has no effect in a privileged container: remove one of them".to_owned()),
+                "pid" if is_privileged && value == "host" => {
+                    options.sees_all_processes = true;
+                    Ok(())
+                }
+                "pid" => Err("pid is not supported, except with the value host in a privileged container".to_owned()),
                 "sysctl" if !has_own_network => Err("would change the node: use the cluster network or a bridge".to_owned()),
                 key => options.set(key, value),
             };
@@ -307,7 +316,8 @@ mod tests {
             ("hostname", "a\n10.0.0.1 b", true, "letters"),
             ("shm-size", "99999999999999g", true, "a size"),
             ("ulimit", "nofile=9", true, "use LimitNOFILE"),
-            ("pid", "host", true, "pid is not supported; these are: add-host"),
+            ("pid", "host", true, "in a privileged container"),
+            ("ipc", "host", true, "ipc is not supported; these are: add-host"),
         ] {
             let errors = parse(&[("label", "a"), (key, value)], has_own_network).unwrap_err();
             assert!(matches!(&errors[..], [(1, why)] if why.contains(expect)), "{key}={value}: {errors:?}");

@@ -34,6 +34,7 @@ fn apps_jobs_and_their_tasks_need_the_same() {
     use Ability::{Bridge, ContainerOptions as Options, Images, Init};
     let none = ContainerOptions::default;
     let init = ContainerOptions { parameters: vec![Parameter { key: "init".into(), value: "true".into() }], ..none() };
+    let pid = ContainerOptions { parameters: vec![Parameter { key: "pid".into(), value: "host".into() }], ..none() };
     let bridge = ContainerOptions { network: Network::Bridge(Vec::new()), ..none() };
     let mut archive = container(none());
     archive.as_mut().unwrap().source.reference = crate::store_paths::tests::path('a', "web.tar.gz");
@@ -42,6 +43,7 @@ fn apps_jobs_and_their_tasks_need_the_same() {
         (container(none()), 10, vec![Images]),
         (container(bridge), 11, vec![Images, Options, Bridge]),
         (container(init), 12, vec![Images, Options, Init]),
+        (container(pid), 12, vec![Images, Options, Init]),
         (archive, 12, vec![Images, Ability::ImageArchives]),
     ] {
         let app = App::new(AppId::parse("/db").unwrap(), Program::Shell("true".into()));

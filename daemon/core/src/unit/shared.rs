@@ -1,12 +1,13 @@
 //! The directories that a node shares with the frameworks of a role (`[agent.tasks.shared]`). A framework cannot send unit properties, so
 //! each of its tasks without an image can write them without asking. A task may also name one as a volume.
+//! An app without an image mounts paths of its node in the same way, if the node grants exactly these.
 
 use super::facts::NodeFacts;
 use super::volumes::{bind, check_volume_path, real_sandbox};
 use crate::container::HostVolume;
 use crate::ids::TaskId;
 use crate::permissions::{EVERYTHING, Permissions, is_within, overlaps};
-use crate::sandbox::{self, Manager, OF_DROVER, PropertyError, PropertyValue, SERVICES};
+use crate::sandbox::{self, Manager, OF_DROVER, PropertyError, PropertyValue, SERVICES, plain_path};
 use crate::task::{TaskSpec, Workload};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,6 +45,38 @@ pub fn check_host_volume(HostVolume { container_path, host_path, .. }: &HostVolu
     }
 }
 
+/// Returns the errors of the paths of the node that a program of an app mounts without an image, as far as they do not depend on its node.
+pub fn check_paths_of_node(spec: &TaskSpec) -> Vec<String> {
+    let options = &spec.options;
+    let check = |index: usize, HostVolume { container_path, host_path, .. }: &HostVolume| {
+        if !host_path.starts_with('/') {
+            return Err("without an image the path of the node must be absolute".to_owned());
+        }
+        check_volume_path(host_path, true)?;
+        check_shared_directory(host_path)?;
+        if container_path != host_path {
+            check_volume_path(container_path, false)?;
+        }
+        // The task could put a link in the way, which systemd would follow as root.
+        let written = spec.properties.get("ReadWritePaths").into_iter().flat_map(|text| text.split_whitespace());
+        let mut others: Vec<String> = written.map(plain_path).collect();
+        others.extend(options.host_volumes[..index].iter().map(|other| other.container_path.clone()));
+        others.extend(options.volumes.iter().map(|other| other.path.clone()));
+        others.extend(options.files.iter().map(|other| other.path.clone()));
+        others.extend(spec.scratch_mounts().into_iter().map(|other| other.path));
+        match others.iter().find(|other| !other.is_empty() && overlaps(container_path, other)) {
+            Some(other) => {
+                Err(format!("must not overlap with {other}, which is another mount, a file or one of the ReadWritePaths"))
+            }
+            None => Ok(()),
+        }
+    };
+    let error = |(index, volume): (usize, &HostVolume)| {
+        Some(format!("{} at {}: {}", volume.host_path, volume.container_path, check(index, volume).err()?))
+    };
+    options.host_volumes.iter().enumerate().filter_map(error).collect()
+}
+
 /// What the node grants this task. Its container may have what is in a shared directory as a volume.
 pub(super) fn permissions<'a>(spec: &TaskSpec, facts: &'a NodeFacts) -> Cow<'a, Permissions> {
     let mut permissions = Cow::Borrowed(&facts.permissions);
@@ -57,12 +90,24 @@ pub(super) fn permissions<'a>(spec: &TaskSpec, facts: &'a NodeFacts) -> Cow<'a, 
 pub(super) fn check(spec: &TaskSpec, facts: &NodeFacts, own: &[&str]) -> Vec<PropertyError> {
     let shared = directories(spec, facts);
     let is_own = |path: &str| own.iter().any(|own| overlaps(path, own));
+    let is_of_framework = matches!(spec.workload, Workload::Framework { .. });
+    let is_granted = |volume: &HostVolume| {
+        let privilege = volume.privilege(&spec.template().scope());
+        privilege.is_some_and(|privilege| facts.permissions.granted_tree(&privilege) == Some(volume.host_path.as_str()))
+    };
     let check = |volume: &HostVolume| {
         let HostVolume { container_path, host_path, .. } = volume;
         // A task could replace what is in a shared directory by a link, which systemd would follow as root.
         let why = if let Err((field, why)) = check_host_volume(volume) {
             format!("{field} {why}")
-        } else if !shared.contains(host_path.as_str()) {
+        } else if !is_of_framework && !is_granted(volume) {
+            format!(
+                "without an image, this node must grant exactly {host_path}, and no directory above it ([agent.tasks] volumes or \
+                 writable_volumes in its drover.toml)"
+            )
+        } else if !is_of_framework && is_own(host_path) {
+            format!("{host_path} overlaps with a directory of drover on this node")
+        } else if is_of_framework && !shared.contains(host_path.as_str()) {
             format!(
                 "this node does not share exactly {host_path} with the role of the task ([agent.tasks.shared] in its drover.toml)"
             )
@@ -84,7 +129,8 @@ pub(super) fn check(spec: &TaskSpec, facts: &NodeFacts, own: &[&str]) -> Vec<Pro
     let mount_points = volumes.chain(spec.options.scratch.iter().map(|mount| &mount.path)).filter(|_| spec.image.is_none());
     let is_shared = |point: &&String| facts.permissions.shared.values().flatten().any(|path| is_within(point, path));
     let inside = mount_points.filter(is_shared).map(|point| format!("{point} is in a shared directory"));
-    let errors = spec.options.host_volumes.iter().filter_map(check).chain(inside).chain(of_drover);
+    let of_app = if is_of_framework { Vec::new() } else { check_paths_of_node(spec) };
+    let errors = spec.options.host_volumes.iter().filter_map(check).chain(of_app).chain(inside).chain(of_drover);
     errors.map(|why| PropertyError { property: "shared".into(), why }).collect()
 }
 
@@ -168,6 +214,25 @@ mod tests {
         }
         let nested = check("eng", false, &[("/data", "/srv/eng", true), ("/data/l/new", "/srv/eng", true)]);
         assert_eq!(nested.unwrap_err(), "/data overlaps with another volume");
+    }
+
+    #[test]
+    fn an_app_without_an_image_mounts_exactly_what_its_node_grants() {
+        let mut facts = facts();
+        facts.permissions.volumes = [("/".to_owned(), ["/srv/eng".to_owned()].into())].into();
+        for (host_path, is_writable, expect) in [
+            ("/srv/eng", false, "BindReadOnlyPaths"),
+            ("/srv/eng", true, "may not write /srv/eng"),
+            ("/srv/other", false, "may not read /srv/other"),
+            ("/srv/eng/link", false, "must grant exactly /srv/eng/link"),
+        ] {
+            let mut app = spec(&[], &[]);
+            app.options.host_volumes =
+                vec![HostVolume { container_path: "in".into(), host_path: host_path.into(), is_writable }];
+            let result = plan(&TaskId::new("web.1"), &app, &facts, &BTreeMap::new());
+            let result = result.map_or_else(|errors| errors[0].why.clone(), |plan| uses(&plan).concat());
+            assert!(result.contains(expect), "{result}");
+        }
     }
 
     #[test]

@@ -393,7 +393,7 @@ fn mount_volumes<'a>(sandbox: &Path, bundle: &Bundle<'a>) -> anyhow::Result<Vec<
                 let real = tree.canonicalize().unwrap_or_default();
                 let services = SERVICES.iter().copied().filter(|service| !real.starts_with(service));
                 let hidden: Vec<&str> = plan.hidden.iter().map(String::as_str).chain(services).filter(|_| is_of_node).collect();
-                OpenVolume::open(tree, path.strip_prefix(tree)?, volume.is_writable, &hidden)?
+                OpenVolume::open(tree, path.strip_prefix(tree)?, volume.is_writable && !volume.is_external(), &hidden)?
             }
             None => OpenVolume::open(sandbox, path, true, &[])?,
         };

@@ -246,9 +246,10 @@ impl<'a> Bundle<'a> {
     }
 
     fn linux(&self) -> Value {
-        let optional = [("user", !self.is_privileged()), ("network", self.has_own_network())];
+        let optional =
+            [("pid", !self.options.sees_all_processes), ("user", !self.is_privileged()), ("network", self.has_own_network())];
         let optional = optional.into_iter().filter_map(|(kind, is_own)| is_own.then_some(kind));
-        let kinds = ["mount", "pid", "ipc", "uts", "cgroup"].into_iter().chain(optional);
+        let kinds = ["mount", "ipc", "uts", "cgroup"].into_iter().chain(optional);
         let mut linux = json!({ "namespaces": kinds.map(|kind| json!({ "type": kind })).collect::<Vec<_>>() });
         if self.has_own_network() {
             // As in Docker, every user may listen on port 80, and ping.

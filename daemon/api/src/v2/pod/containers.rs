@@ -299,10 +299,8 @@ impl<'a> Translation<'a, '_> {
                     }
                     origins.append(part, "volumes", item, &mount.path, &[("path", "/mountPath")]);
                 }
-                Source::Host(_) if !has_image(container) => {
-                    mount.error(errors, "needs an image: only then a container mounts paths of the node")
-                }
                 Source::Host(host) => {
+                    *part.member("container/type") = "MESOS".into();
                     let mode = if is_read_only { "RO" } else { "RW" };
                     let item = json!({ "containerPath": path, "hostPath": host.value, "mode": mode });
                     let index = part.member("container/volumes").as_array().map_or(0, Vec::len);

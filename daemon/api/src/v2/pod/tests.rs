@@ -118,6 +118,21 @@ fn a_pod_is_an_app_with_sidecars() {
 }
 
 #[test]
+fn a_container_without_an_image_mounts_a_path_of_the_node() {
+    let mounts = json!({ "volumeMounts": [{ "name": "logs", "mountPath": "logs" }] });
+    let containers = [shell("a", json!({ "image": { "kind": "DOCKER", "id": "web" } })), shell("b", mounts)];
+    let (app, _) =
+        read(&json!({ "id": "/p", "containers": containers, "volumes": [{ "name": "logs", "host": "/srv/logs" }] })).unwrap();
+    let task = TaskId::new("p.1");
+    let (_, step) = task_spec(&app, &task, &[], "n1").steps(&task).pop().unwrap();
+    assert_eq!((step.image.is_some(), step.options.host_volumes[0].host_path.as_str()), (false, "/srv/logs"));
+    assert!(app.is_exclusive() && app.template().privileges().iter().any(|privilege| privilege.key() == "writable_volumes"));
+    let shown = json!(AppView::definition(&app, &Embed::default()));
+    let volumes = json!([{ "containerPath": "logs", "hostPath": "/srv/logs", "mode": "RW" }]);
+    assert_eq!(shown["sidecars"][0]["container"], json!({ "type": "MESOS", "volumes": volumes }));
+}
+
+#[test]
 fn each_container_has_its_own_variables_and_those_of_the_pod() {
     let (app, task) = (read(&shop()).unwrap().0, TaskId::new("shop_pod.1"));
     let main = task_spec(&app, &task, &[31000], "n1");
@@ -219,8 +234,8 @@ fn errors_have_the_paths_of_the_pod() {
         (
             mount("a", "x"),
             mount("b", "y"),
-            json!({ "volumes": [{ "name": "a", "host": "/srv" }, { "name": "b", "persistent": {} }] }),
-            "/containers(0)/volumeMounts(0) /volumes(1)/persistent/size",
+            json!({ "volumes": [{ "name": "a", "host": "/proc" }, { "name": "b", "persistent": {} }] }),
+            "/volumes /volumes(1)/persistent/size",
         ),
         (none(), json!({ "artifacts": [{ "uri": "" }] }), none(), "/containers(1)/artifacts(0)/uri"),
         (none(), none(), json!({ "scaling": { "kind": "auto", "instances": -1 } }), "/scaling/instances /scaling/kind"),

@@ -140,7 +140,7 @@ fn what_a_container_cannot_have_is_rejected_by_name() {
             "/container/volumes(0)/containerPath /container/volumes(0)/hostPath /container/volumes(0)/mode",
         ),
         (
-            json!({ "cmd": "x", "container": { "type": "MESOS", "volumes": [{ "containerPath": "a", "hostPath": "/a", "mode": "RO" }] } }),
+            json!({ "cmd": "x", "container": { "type": "MESOS", "volumes": [{ "containerPath": "/etc/a", "hostPath": "/a", "mode": "RO" }] } }),
             "/container/volumes",
         ),
         (checked(json!({ "protocol": "MESOS_TCP", "port": 81 })), "/healthChecks(0)/port"),
@@ -150,6 +150,33 @@ fn what_a_container_cannot_have_is_rejected_by_name() {
     ] {
         assert_eq!(paths(&read(&document(&members), Mode::Full, None).unwrap_err()), expect, "{members}");
     }
+}
+
+#[test]
+fn an_external_volume_is_a_path_of_the_node_with_one_writer() {
+    let external = json!({ "name": "db", "provider": "dvdi", "size": 10, "options": { "dvdi/driver": "rexray" } });
+    let volumes = json!([
+        { "containerPath": "vol", "external": external, "mode": "RW" },
+        { "containerPath": "/rows", "hostPath": "vol/rows", "mode": "RO" },
+    ]);
+    let meant = json!([
+        { "containerPath": "vol", "hostPath": "/mnt/drover-external/db/data", "mode": "RW" },
+        { "containerPath": "/rows", "hostPath": "/mnt/drover-external/db/data/rows", "mode": "RO" },
+    ]);
+    let without_image = json!({ "cmd": "x", "container": { "type": "MESOS", "volumes": volumes } });
+    for members in [json!({ "container/volumes": volumes }), without_image] {
+        let app = app(&members);
+        assert_eq!(out(&app)["container"]["volumes"], meant);
+        assert!(app.is_exclusive() && ports(&app).starts_with("host"), "{members}");
+        assert_eq!(paths(&read(&document(&members), Mode::Apply, None).unwrap_err()), "/container/volumes(0)/external");
+        let update = |members: Value| read(&members, Mode::Partial, Some(&app));
+        assert_eq!(paths(&update(json!({ "id": "/a", "instances": 2 })).unwrap_err()), "/instances");
+        assert!(update(json!({ "id": "/a", "cpus": 2 })).unwrap().is_exclusive());
+        assert!(!update(json!({ "id": "/a", "container": { "docker": { "image": "b" } } })).unwrap().is_exclusive());
+    }
+    let outside = json!([{ "containerPath": "/a", "external": { "name": "../a", "provider": "dvdi" }, "mode": "RW" }]);
+    let error = read(&document(&json!({ "container/volumes": outside })), Mode::Full, None).unwrap_err();
+    assert_eq!(paths(&error), "/container/volumes(0)/external/name");
 }
 
 #[test]

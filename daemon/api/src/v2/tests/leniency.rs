@@ -27,6 +27,16 @@ fn a_member_without_effect_is_dropped_with_a_warning_and_rejected_in_files() {
         (json!({ "container/docker/forcePull": true }), json!({}), "/container/docker/forcePull"),
         (json!({ "executorResources": { "cpus": 1 } }), json!({}), "/executorResources"),
         (json!({ "fetch": [{ "uri": uri, "note": 1 }] }), json!({ "fetch": [{ "uri": uri }] }), "/fetch(0)/note"),
+        (
+            json!({ "fetch": [{ "uri": "file:///etc/docker.tar.gz" }, { "uri": uri }] }),
+            json!({ "fetch": [{ "uri": uri }] }),
+            "/fetch",
+        ),
+        (
+            json!({ "container/docker/parameters": [{ "key": "name", "value": "a" }, { "key": "label", "value": "b" }] }),
+            json!({ "container/docker/parameters": [{ "key": "label", "value": "b" }] }),
+            "/container/docker/parameters(0)",
+        ),
         (json!({ "container/portMappings": web }), json!({}), "/container/portMappings"),
         (bridged(json!([{ "containerPort": 80, "port": 1 }])), bridged(web.clone()), "/container/portMappings(0)/port"),
         (and(bridged(web.clone()), "ports", json!([10008])), bridged(web.clone()), "/portDefinitions"),
