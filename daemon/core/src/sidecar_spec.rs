@@ -25,24 +25,35 @@ impl TaskSpec {
         }
         let TaskOptions { init, sidecars, volumes, .. } = &*self.options;
         let (mut all, has_held_network) = (Vec::new(), self.has_network_of_container());
-        if volumes.iter().any(VolumeRequest::is_own) {
-            all.push(("_volumes", StepKind::Volumes, self.preparing_volumes()));
+        let of_app: Vec<_> = volumes.iter().filter(|own| own.is_own() && self.owning_sidecar(own).is_none()).cloned().collect();
+        if !of_app.is_empty() {
+            all.push(("_volumes".to_owned(), StepKind::Volumes, self.preparing_volumes(self, of_app)));
+        }
+        for (index, one) in sidecars.iter().enumerate() {
+            let as_owned = |request: &VolumeRequest| {
+                let (_, mount) = self.owning_sidecar(request).filter(|(owner, _)| *owner == index)?;
+                Some(VolumeRequest { path: mount.path.clone(), is_read_only: false, ..request.clone() })
+            };
+            let owned: Vec<_> = volumes.iter().filter_map(as_owned).collect();
+            if !owned.is_empty() {
+                all.push((format!("_volumes{index}"), StepKind::Volumes, self.preparing_volumes(&self.of_sidecar(one), owned)));
+            }
         }
         if has_held_network {
-            all.push((NETWORK_STEP, StepKind::Network, self.holding_network()));
+            all.push((NETWORK_STEP.to_owned(), StepKind::Network, self.holding_network()));
         }
         for one in init {
             let run_time_max = Some(one.timeout.unwrap_or(INIT_TIMEOUT_DEFAULT));
-            all.push((one.name.as_str(), StepKind::Init, TaskSpec { run_time_max, ..self.of_sidecar(one) }));
+            all.push((one.name.clone(), StepKind::Init, TaskSpec { run_time_max, ..self.of_sidecar(one) }));
         }
         for one in sidecars {
             let kind = if one.may_finish { StepKind::FinishingSidecar } else { StepKind::Sidecar };
-            all.push((one.name.as_str(), kind, self.of_sidecar(one)));
+            all.push((one.name.clone(), kind, self.of_sidecar(one)));
         }
         let mut steps: Vec<(TaskId, TaskSpec)> = Vec::with_capacity(all.len());
         for (name, kind, mut spec) in all {
             let (position, after) = (steps.len(), lasting(&steps));
-            let (name, user_key) = (name.to_owned(), self.user_key(task).to_owned());
+            let user_key = self.user_key(task).to_owned();
             let id = step_id(task, &name);
             spec.options.step_of =
                 Some(Box::new(StepOf { task: task.clone(), name, kind, position, after, has_held_network, user_key }));
@@ -104,19 +115,34 @@ impl TaskSpec {
         has_scratch.then(|| step_id(self.options.scratch_of.as_ref().unwrap_or(self.assigned_task(own)), "_scratch"))
     }
 
+    /// The index and the mount of the sidecar that gives a volume its owner and its first content: the first that writes it, if the app's
+    /// program only reads it. Files of the app need mount points or links in a volume, which only its owner can make.
+    pub(crate) fn owning_sidecar(&self, request: &VolumeRequest) -> Option<(usize, &Mount)> {
+        let has_files = || self.options.files.iter().any(|file| is_within(&file.path, &request.path));
+        if !request.is_own() || !request.is_read_only || has_files() {
+            return None;
+        }
+        let writes = |mount: &&Mount| mount.name == request.name && !mount.is_read_only;
+        self.options
+            .sidecars
+            .iter()
+            .enumerate()
+            .find_map(|(index, one)| Some((index, one.volumes.iter().flatten().find(writes)?)))
+    }
+
     fn has_network_of_container(&self) -> bool {
         self.options.network.is_none() && self.image.as_ref().is_some_and(|image| image.options.network != Network::Host)
     }
 
-    /// It has the image and the user of the app's program, which it does not execute.
-    fn preparing_volumes(&self) -> TaskSpec {
-        let mut spec = self.bare();
+    /// It has the image and the user of `owner`, whose program it does not execute.
+    fn preparing_volumes(&self, owner: &TaskSpec, volumes: Vec<VolumeRequest>) -> TaskSpec {
+        let mut spec = owner.bare();
         if spec.image.is_none() {
-            (spec.program, spec.user) = (Program::Shell(":".to_owned()), self.user.clone());
+            (spec.program, spec.user) = (Program::Shell(":".to_owned()), owner.user.clone());
         }
         spec.env.extend(self.env.get(INSTANCE_VARIABLE).map(|number| (INSTANCE_VARIABLE.to_owned(), number.to_owned())));
-        spec.options.volumes = self.options.volumes.iter().filter(|request| request.is_own()).cloned().collect();
-        spec.options.pull_secret.clone_from(&self.options.pull_secret);
+        spec.options.volumes = volumes;
+        spec.options.pull_secret.clone_from(&owner.options.pull_secret);
         spec
     }
 

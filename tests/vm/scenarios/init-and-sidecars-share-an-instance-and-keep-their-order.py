@@ -127,6 +127,21 @@ with subtest("a sidecar that dies is named, and the others stop in order"):
     assert order("/images") == START + STOP + START + ["-main", "-proxy"] + START, order("/images")
     assert "sidecar echo: its main process was killed by SIGKILL" in drover("apps show /images")
 
+with subtest("a volume that the app only reads gets its owner and its first content from the sidecar that writes it"):
+    # As the entry point of PostgreSQL, the sidecar is root and gives its data to another user than that of the app.
+    start = "test -e /etc/passwd && mkdir -p /etc/rows && chown 999 /etc/rows && chmod 700 /etc/rows && echo start >> /etc/starts"
+    db = {"name": "db", "image": TOOLS, "cmd": f"{start} && exec sleep 1000", "volumes": [{"name": "rows", "path": "/etc"}]}
+    for name, own in [("/reader", {"image": TOOLS, "user": "web"}), ("/plain-reader", {})]:
+        rows = [{"name": "rows", "path": "/rows", "readOnly": True}]
+        apply(sleeper(name, 1, volumes=rows, sidecars=[db], settlingSeconds=0, taskKillGracePeriodSeconds=0, **own))
+        eventually("the sidecar has written", lambda name=name: drover(f"exec {name} -- sh -c 'cat /rows/starts; true'").split() == ["start"])
+        drover(f"apps restart {name}")
+        eventually("it has written again", lambda name=name: drover(f"exec {name} -- cat /rows/starts").split() == ["start"] * 2)
+        assert "web:x:33" in drover(f"exec {name} -- cat /rows/passwd")
+        drover(f"apps scale {name}=0")
+    owners = node.succeed("cd /var/lib/droverd/volumes && stat --format=%u */passwd */rows").split()
+    assert owners == [str(ROOT_ID)] * 2 + [str(ROOT_ID + 999)] * 2, owners
+
 with subtest("why names the init that runs, and the one that fails"):
     gate = {"name": "gate", "cmd": "echo closed; exec sleep 1000", "timeout": "8s"}
     apply(sleeper("/gated", 1, cmd="echo too early; exec sleep 1000", init=[gate], backoffSeconds=8), "--no-block")

@@ -42,7 +42,7 @@ pub struct PlannedVolume {
     pub directory: String,
     /// Where the task sees it.
     pub path: String,
-    /// Whether it belongs to the task's app or job. Otherwise the task changes nothing about it but what it writes.
+    /// Whether it belongs to the task's app or job, and not to a sidecar. Otherwise the task changes nothing about it but what it writes.
     pub is_own: bool,
     /// Whether the task may only read it.
     pub is_read_only: bool,
@@ -131,7 +131,7 @@ pub fn planned_volumes(spec: &TaskSpec, facts: &NodeFacts) -> Vec<PlannedVolume>
             record: VolumeRecord { id: bound.id.clone(), volume, group, size_bytes: request.size, files },
             directory: volume_path(&facts.data_dir, &bound.id),
             path: request.path.clone(),
-            is_own: request.is_own(),
+            is_own: request.is_own() && spec.owning_sidecar(request).is_none(),
             is_read_only: request.is_read_only,
             is_new: bound.is_new,
         })

@@ -141,7 +141,7 @@ impl<'a> Translation<'a, '_> {
         self.origins.add(self.app, "container/volumes", "/volumes");
         self.origins.add(self.app, "files", "/volumes");
         self.check_host_ports();
-        self.complete_volumes(main, containers.len());
+        self.complete_volumes(main, containers);
     }
 
     /// A sidecar that takes nothing from the app's program.
@@ -316,17 +316,22 @@ impl<'a> Translation<'a, '_> {
         secrets
     }
 
-    fn complete_volumes(&mut self, main: &JsonField<'a>, containers: usize) {
+    fn complete_volumes(&mut self, main: &JsonField<'a>, containers: &[JsonField<'a>]) {
+        let has_one_user = !containers.iter().any(|it| has_image(it) || it.get("user").is_some());
         for (name, Volume { at, source, mounted_at }) in &self.volumes {
             let has_it = |app: &Part| app.value["volumes"].as_array().into_iter().flatten().any(|item| item["name"] == *name);
             match source {
                 _ if mounted_at.is_empty() => at.error(self.errors, "must be mounted by at least one container"),
-                // Sidecars can only mount what the app's program has.
+                // Sidecars can only mount what the app's program has. If that only reads it, it belongs to the sidecar. With one user
+                // this is not needed, and a node without root has no read-only mounts.
                 Source::Persistent(size) if !has_it(self.app) => {
-                    let item = json!({ "name": name, "path": in_sandbox(main, &format!("volume-{name}")), "size": size });
+                    let path = in_sandbox(main, &format!("volume-{name}"));
+                    let item = json!({ "name": name, "path": path, "size": size, "readOnly": !has_one_user });
                     self.origins.append(self.app, "volumes", item, &at.path, &[("path", "/name")]);
                 }
-                Source::Secret(_) if mounted_at.len() < containers || mounted_at.iter().any(|path| *path != mounted_at[0]) => {
+                Source::Secret(_)
+                    if mounted_at.len() < containers.len() || mounted_at.iter().any(|path| *path != mounted_at[0]) =>
+                {
                     at.tolerate(
                         self.errors,
                         "is not limited to its mounts: all containers of a pod get the files of its secrets",

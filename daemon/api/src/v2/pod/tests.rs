@@ -103,7 +103,7 @@ fn a_pod_is_an_app_with_sidecars() {
         ("/healthChecks/1/protocol", json!("MESOS_TCP")),
         ("/healthChecks/1/portIndex", json!(1)),
         ("/scratch", json!([{ "name": "shared", "path": "/www", "readOnly": true }])),
-        ("/volumes", json!([{ "name": "data", "path": "/mnt/mesos/sandbox/volume-data", "size": 10 }])),
+        ("/volumes", json!([{ "name": "data", "path": "/mnt/mesos/sandbox/volume-data", "size": 10, "readOnly": true }])),
         ("/sidecars/0/name", json!("sync")),
         ("/sidecars/0/image", json!("")),
         ("/sidecars/0/scratch", json!([{ "name": "shared", "path": "out" }])),

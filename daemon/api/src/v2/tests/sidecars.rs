@@ -122,6 +122,30 @@ fn it_only_writes_a_volume_that_its_instance_is_the_writer_of() {
 }
 
 #[test]
+fn a_volume_that_the_app_only_reads_is_prepared_for_the_sidecar_that_writes_it() {
+    let db = |writes: bool| json!([{"name": "db", "image": "postgres", "volumes": [{"name": "rows", "path": "/pg", "readOnly": !writes}]}]);
+    let (of_app, file) = (vec!["web.1._volumes web /data /rows"], json!([{"path": "/rows/a", "text": "a"}]));
+    for (app_writes, sidecar_writes, files, expect) in [
+        (false, true, json!([]), vec!["web.1._volumes web /data", "web.1._volumes0 postgres /pg"]),
+        (true, true, json!([]), of_app.clone()),
+        (false, false, json!([]), of_app.clone()),
+        (false, true, file, of_app),
+    ] {
+        let volumes = json!([{"name": "data", "path": "/data"}, {"name": "rows", "path": "/rows", "readOnly": !app_writes}]);
+        let members =
+            json!({"image": "web", "user": "www", "volumes": volumes, "files": files, "sidecars": db(sidecar_writes)});
+        let (app, task) = (read(&members, Mode::Apply, None).unwrap(), TaskId::new("web.1"));
+        let mut steps = task_spec(&app, &task, &[], "n1").steps(&task);
+        steps.pop();
+        let describe = |(id, step): &(TaskId, TaskSpec)| {
+            let paths: Vec<&str> = step.options.volumes.iter().map(|volume| volume.path.as_str()).collect();
+            format!("{id} {} {}", step.image.as_ref().unwrap().source.reference, paths.join(" "))
+        };
+        assert_eq!(steps.iter().map(describe).collect::<Vec<_>>(), expect, "{members}");
+    }
+}
+
+#[test]
 fn no_mount_covers_another_or_is_ambiguous() {
     let data = |path: &str| json!({"name": "data", "path": path});
     let of = |owner: &str| json!({"name": "data", "path": format!("/{owner}"), "of": owner, "readOnly": true});

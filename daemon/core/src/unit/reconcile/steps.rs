@@ -163,7 +163,9 @@ impl<'a> Instance<'a> {
         if let UnitAction::Report { status } = &mut action
             && status.invocation.is_none()
         {
-            let succeeded = self.steps.first().filter(|(of, step)| is_ready(of.kind, step.task));
+            // Only the last preparation shows that all directories exist.
+            let last = self.steps.iter().rfind(|(of, _)| of.kind == StepKind::Volumes);
+            let succeeded = last.or(self.steps.first()).filter(|(of, step)| is_ready(of.kind, step.task));
             status.invocation = succeeded.and_then(|(_, step)| step.task.phase.invocation()).map(str::to_owned);
         }
         action
