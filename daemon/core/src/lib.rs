@@ -99,6 +99,7 @@ pub mod notifier_change;
 mod one_off_definition;
 pub mod one_off_steps;
 pub mod outbox;
+mod preparations;
 pub mod released_ports;
 pub mod repair_plan;
 pub mod repairs;

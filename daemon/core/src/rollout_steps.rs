@@ -119,8 +119,11 @@ pub fn fail(
     let deployment = state.deployments_of(&record.app.id).next();
     let dependents = deployment.map(|deployment| dependents(state, deployment, &record.app.id)).unwrap_or_default();
     let stopped: Vec<&AppRecord> = [record].into_iter().chain(dependents).collect();
+    // An app with no version to return to only waits for a `beforeDeploy` as long as that counts as failed.
+    let is_awaited = record.app.instances == 0 && stopped.iter().any(|one| version_to_restore(one).is_none());
     let plan = |restore: bool| {
-        let restored = stopped.iter().filter(|_| restore).filter_map(|one| Some((one.app.id.clone(), restoring(state, one)?)));
+        let returning = stopped.iter().skip(usize::from(is_awaited));
+        let restored = returning.filter(|_| restore).filter_map(|one| Some((one.app.id.clone(), restoring(state, one)?)));
         let edits = restored.collect_map();
         let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment: next.clone(), now };
         let mut plan = change::plan(state, request).map_err(|error| error.to_string())?;
@@ -130,7 +133,7 @@ pub fn fail(
         state.check_size_limit(&[plan.command()]).map_err(|error| error.to_string())?;
         Ok::<_, String>(plan)
     };
-    let (plan, reason) = match plan(restore && restoring(state, record).is_some()) {
+    let (plan, reason) = match plan(restore && (record.preparation().is_some() || restoring(state, record).is_some())) {
         Ok(plan) => (Some(plan), reason.to_owned()),
         Err(error) => (plan(false).ok(), format!("{reason}; it cannot be rolled back: {error}")),
     };
@@ -145,7 +148,7 @@ pub fn fail(
             at: now,
             reason: if is_cause { reason.clone() } else { format!("not updated, because {} has failed", record.app.id) },
             task: task.clone().filter(|_| is_cause),
-            restored: one.healthy_version().filter(|_| is_restored).map(|app| app.version),
+            restored: version_to_restore(one).filter(|_| is_restored).map(|app| app.version),
         };
         commands.push(command(one, RolloutStep::FailRollout { failure: Box::new(failure), kept: kept(state, one, now) }, now));
     }
@@ -259,10 +262,17 @@ fn kept(state: &ClusterState, record: &AppRecord, now: Timestamp) -> Held {
     }
 }
 
+/// The last healthy version. An app without instances has none, so there it is the last one whose `beforeDeploy` has succeeded.
+fn version_to_restore(record: &AppRecord) -> Option<&App> {
+    let prepared = || record.versions.values().rev().find(|app| !record.unprepared.contains(&app.version));
+    let is_only_command = record.app.instances == 0 && record.preparation().is_some();
+    record.healthy_version().or_else(|| is_only_command.then(prepared)?.filter(|app| app.instances == 0))
+}
+
 /// The edit that returns an app to its last healthy version.
 fn restoring(state: &ClusterState, record: &AppRecord) -> Option<Edit> {
     let is_rollback = record.rollout.as_ref()?.is_rollback;
-    let (app, healthy) = (&record.app, record.healthy_version().filter(|_| !is_rollback)?);
+    let (app, healthy) = (&record.app, version_to_restore(record).filter(|_| !is_rollback)?);
     // A rollback brings no replaced value of a secret back.
     let mut restored = healthy.clone();
     state.fill_in_secrets(&mut restored.options);

@@ -1,8 +1,9 @@
 //! Checks a change of apps against `[master.limits]`. Apps that exceed a limit already, because it was lowered, may stay and
 //! shrink.
 
-use super::{ChangeError, Edit, Excess, Plan, Request, plan};
+use super::{ChangeError, Edit, Excess, Plan, Request};
 use crate::ids::AppId;
+use crate::preparations;
 use crate::sidecar::Sidecar;
 use crate::state::ClusterState;
 use crate::time::Millis;
@@ -20,7 +21,7 @@ pub struct Limits {
     pub kill_grace: Millis,
 }
 
-/// As [`plan`], for a change that must stay within limits.
+/// As [`plan`](super::plan), for the request of a client. It must stay within limits, and does not pass a failed `beforeDeploy`.
 ///
 /// # Errors
 /// The first problem found.
@@ -69,5 +70,5 @@ pub fn plan_within(state: &ClusterState, limits: Limits, request: Request) -> Re
             return Err(ChangeError::TooManyInstances { max: limits.instances_total, count });
         }
     }
-    plan(state, request)
+    preparations::plan(state, request)
 }

@@ -194,3 +194,78 @@ fn requests_are_bounded_and_dropped_if_no_node_takes_them() {
         assert!(kept.iter().all(|one| matches!(one.state, OneOffState::Ended { state: TaskState::Dropped, .. })), "{kept:?}");
     }
 }
+
+fn migration(version: &str) -> App {
+    App { instances: 0, before_deploy: Some(Box::new(command("m"))), ..service("/migrate", version, &[]) }
+}
+
+fn service(id: &str, version: &str, dependencies: &[&str]) -> App {
+    let dependencies = dependencies.iter().map(ToString::to_string).collect();
+    App { instances: 1, dependencies, program: Program::Shell(version.into()), ..web(&AppId::parse(id).unwrap()) }
+}
+
+fn edit_together(sim: &mut Sim, edits: BTreeMap<AppId, Edit>) {
+    sim.pass(1000);
+    let deployment = DeploymentId::new(format!("at-{}", sim.now.0));
+    let request = change::Request { edits, force: false, kill_first: BTreeSet::new(), deployment, now: sim.now };
+    let limits = change::Limits { apps: 9, instances: 9, instances_total: 9, kill_grace: Millis(0) };
+    let command = change::plan_within(&sim.state, limits, request).unwrap().command();
+    assert_eq!(sim.apply(command).result, Ok(()));
+    settle(sim);
+}
+
+fn put_together(sim: &mut Sim, apps: &[App]) {
+    edit_together(sim, apps.iter().map(|app| (app.id.clone(), Edit::Put(Box::new(app.clone())))).collect());
+}
+
+fn restart(sim: &mut Sim, id: &str) {
+    edit_together(sim, [(AppId::parse(id).unwrap(), Edit::Restart)].into());
+}
+
+fn scale(sim: &mut Sim, id: &str, instances: u32) {
+    let app = App { instances, ..sim.state.apps[id].app.clone() };
+    put_together(sim, &[app]);
+}
+
+#[test]
+fn the_apps_that_waited_for_a_failed_migration_return_to_their_versions() {
+    for is_first_migration in [false, true] {
+        let mut sim = Sim::new(&["a1", "b1"]);
+        if !is_first_migration {
+            put_together(&mut sim, &[migration("v1")]);
+            end(&mut sim, TaskState::Finished);
+        }
+        put_together(&mut sim, &[service("/web", "v1", &["/migrate"])]);
+        put_together(&mut sim, &[migration("v2"), service("/web", "v2", &["/migrate"])]);
+        assert_eq!(programs(&sim), "m v1");
+        end(&mut sim, TaskState::Failed);
+        restart(&mut sim, "/web");
+        scale(&mut sim, "/web", 2);
+        assert_eq!(programs(&sim), "v1 v1", "{is_first_migration}");
+        assert_eq!(sim.state.apps["/migrate"].has_failed_rollout(), is_first_migration);
+    }
+}
+
+#[test]
+fn a_new_app_only_starts_after_the_migration_that_it_waited_for() {
+    for is_first_migration in [true, false] {
+        let mut sim = Sim::new(&["a1", "b1"]);
+        if !is_first_migration {
+            put_together(&mut sim, &[migration("v1")]);
+            end(&mut sim, TaskState::Finished);
+        }
+        put_together(&mut sim, &[migration("v2"), service("/web", "v2", &["/migrate"]), service("/worker", "v2", &["/web"])]);
+        end(&mut sim, TaskState::Failed);
+        for id in ["/web", "/worker"] {
+            restart(&mut sim, id);
+            assert_eq!(programs(&sim), "m", "{id} {is_first_migration}");
+            end(&mut sim, TaskState::Failed);
+            scale(&mut sim, id, 0);
+            assert_eq!(programs(&sim), "");
+        }
+        scale(&mut sim, "/web", 2);
+        assert_eq!(programs(&sim), "m");
+        end(&mut sim, TaskState::Finished);
+        assert_eq!(programs(&sim), "v2 v2");
+    }
+}
