@@ -4,6 +4,10 @@ use super::oci::Bundle;
 use drover_core::container::Network;
 use drover_core::sandbox::parse_signal;
 use drover_images::Image;
+use std::path::Path;
+
+/// Most directories that a warning names.
+const PATHS_MAX: usize = 8;
 
 /// They quote no value of the task's environment, which may be secret.
 pub(super) fn warnings(bundle: &Bundle<'_>, image: &Image) -> Vec<String> {
@@ -17,6 +21,12 @@ pub(super) fn warnings(bundle: &Bundle<'_>, image: &Image) -> Vec<String> {
     if let Some(signal) = image.config.stop_signal.as_ref().filter(|text| parse_signal(&text.to_ascii_uppercase()).is_none()) {
         all.push(format!("the image's stop signal {signal:.64} is unknown, so it gets SIGTERM unless `unit` has a KillSignal"));
     }
+    let plan = bundle.plan;
+    let volumes = plan.volumes.iter().map(|volume| &volume.path);
+    let of_node = plan.image.options.volumes.iter().map(|volume| &volume.container_path);
+    let temporary = plan.scratch.iter().map(|(_, mount)| &mount.path).chain(bundle.options.tmpfs.keys());
+    let mounts: Vec<&str> = volumes.chain(of_node).chain(temporary).map(String::as_str).collect();
+    all.extend(unlisted_volumes(&image.config.volumes, &mounts));
     // With an address of its own, the node's port and address are of no use for listening.
     let has_address = bundle.plan.cluster_address.is_some() || matches!(bundle.plan.image.options.network, Network::Bridge(_));
     let env = &bundle.plan.env;
@@ -34,4 +44,32 @@ pub(super) fn warnings(bundle: &Bundle<'_>, image: &Image) -> Vec<String> {
         }
     }
     all
+}
+
+/// A warning for each `VOLUME` of the image that none of the task's mounts covers. Docker would keep its data.
+fn unlisted_volumes(of_image: &[String], mounts: &[&str]) -> Vec<String> {
+    let is_covered = |path: &str| mounts.iter().any(|mount| Path::new("/").join(path).starts_with(mount));
+    let warning = |path: &String| {
+        format!("data in the image's VOLUME {path:.200} is lost when the task stops: to keep it, list that path in `volumes`")
+    };
+    of_image.iter().filter(|path| !is_covered(path)).take(PATHS_MAX).map(warning).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_volume_of_the_image_needs_a_mount_at_or_above_it() {
+        for (volume, mount, warnings) in [
+            ("/var/db", "/var/db", 0),
+            ("/var/db/", "/var", 0),
+            ("data", "/data/", 0),
+            ("/var/db", "/var/db/data", 1),
+            ("/var/db", "/var/d", 1),
+            ("/data", "data", 1),
+        ] {
+            assert_eq!(unlisted_volumes(&[volume.to_owned()], &["/other", mount]).len(), warnings, "{volume} {mount}");
+        }
+    }
 }
