@@ -101,12 +101,13 @@ impl Declaration {
     }
 
     /// Adds this owner to commands. `apply` then rejects a change of an app or a job with another owner, and new ones get this
-    /// owner.
+    /// owner. An app that changes although it is not in the files, as for a secret, keeps its own.
     pub fn add_owner_to(&self, commands: &mut [Command]) {
         for command in commands {
             match command {
                 Command::ChangeApps { changes, .. } => {
-                    for change in changes {
+                    for change in changes.iter_mut().filter(|change| change.to.is_none() || self.apps.contains_key(&change.id))
+                    {
                         change.ownership = Some(self.ownership(self.apps.get(&change.id).copied().unwrap_or_default()));
                     }
                 }
@@ -133,7 +134,10 @@ pub fn warn_if_owned(state: &ClusterState, commands: &[Command]) -> Option<Strin
                     let Some(ownership) = &record.ownership else { continue };
                     let is_kept = change.to.as_ref().is_some_and(|app| {
                         let is_same_scale = app.instances == record.app.instances || !ownership.declares_scale;
-                        is_same_scale && record.app.same_config(app)
+                        // Files name no version of a secret.
+                        let mut declared = record.app.clone();
+                        state.fill_in_secrets(&mut declared.options);
+                        is_same_scale && declared.same_config(app)
                     });
                     if !is_kept {
                         reverted.push(format!("app {} belongs to {}", change.id, ownership.owner));

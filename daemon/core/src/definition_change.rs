@@ -1,5 +1,5 @@
 //! Plans `drover apply`: makes apps, jobs, notifiers and their owners match a set of definitions, as one command. Called by the leader's HTTP
-//! handlers of `apply` and `plan`. It combines [`change`], [`job_change`](crate::job_change) and [`declaration`].
+//! handlers of `apply` and `plan`. It combines [`change`], [`job_change`](crate::job_change), [`secret_change`] and [`declaration`].
 //!
 //! *Configuration* that a definition leaves out has its default, so a line that is removed from a file has no effect any more. How
 //! things *run* stays unless the definition sets it: `instances` of an app, `disabled` of a job.
@@ -13,13 +13,15 @@ pub mod volumes;
 use crate::app::App;
 use crate::change::{self, ChangeError, Edit};
 use crate::declaration::{self, Declaration};
-use crate::ids::{AppId, DeploymentId, JobName, NotifierName, OwnerName};
+use crate::ids::{AppId, DeploymentId, JobName, NotifierName, OwnerName, SecretName};
 use crate::job::{Job, Trigger};
 use crate::job_change::{JobChangeError, plan_removals, plan_set};
 use crate::notifier::Notifier;
 use crate::notifier_change;
 use crate::ordered::Collect;
 use crate::ownership::Ownership;
+use crate::secret::SealedValue;
+use crate::secret_change;
 use crate::state::{ClusterState, Command, NotifierConflict, Outcome};
 use crate::time::{Millis, Timestamp};
 use crate::volume::VolumeOwner;
@@ -82,6 +84,8 @@ pub enum Error {
     OtherNotifierOwner(NotifierName, OwnerName),
     /// Notifiers, apps and jobs do not fit together.
     Notifier(NotifierConflict),
+    /// This secret cannot get its value.
+    Secret(SecretName, secret_change::Error),
     /// The apps cannot be changed.
     Apps(ChangeError),
     /// The job with this index cannot be defined.
@@ -94,26 +98,38 @@ pub enum Error {
     Outdated(OwnerName, Timestamp),
 }
 
-/// Plans a request. `deployment`: the id for a new deployment.
+/// Plans a request. `secrets`: new values, sealed for [their next versions](ClusterState::next_secret_version). All apps that name them
+/// are part of the deployment, also those that the request lacks. `deployment`: the id for a new deployment.
 ///
 /// # Errors
 /// All problems that can be found together, and at least one.
 pub fn plan(
     state: &ClusterState,
     request: &Request,
+    secrets: &BTreeMap<SecretName, SealedValue>,
     limits: change::Limits,
     jobs_max: usize,
     deployment: DeploymentId,
 ) -> Result<Plan, Vec<Error>> {
     let (declaration, now) = (request.declaration.as_ref(), request.now);
+    let (before, mut with_values, mut puts) = (state, None, Vec::new());
+    for (name, value) in secrets {
+        let put = secret_change::put(with_values.get_or_insert_with(|| before.clone()), name, value.clone(), now);
+        puts.push(put.map_err(|error| vec![Error::Secret(name.clone(), error)])?);
+    }
+    let state = with_values.as_ref().unwrap_or(before);
     let mut errors = Vec::new();
-    let edits = edits(state, request, &mut errors);
+    let mut edits = edits(state, request, &mut errors);
+    for (id, edit) in secrets.keys().flat_map(|name| secret_change::edits_of_apps(state, name)) {
+        edits.entry(id).or_insert(edit);
+    }
     errors.extend(declaration.and_then(|declaration| other_owners(state, declaration)));
     let change = change::Request { edits, force: request.force, kill_first: BTreeSet::new(), deployment, now };
     let apps = plan_apps(state, declaration, limits, change).map_err(|error| errors.push(Error::Apps(error)));
     let jobs = plan_jobs(state, request, jobs_max, &mut errors);
     errors.extend(bad_loans(state, request));
-    let notifiers = plan_notifiers(state, request, &mut errors);
+    // `apply` checks notifiers before the first command of a list, so their secrets must exist by then.
+    let notifiers = plan_notifiers(before, request, &mut errors);
     let (Ok(apps), true) = (apps, errors.is_empty()) else { return Err(errors) };
 
     let mut fits = Fits::default();
@@ -125,7 +141,8 @@ pub fn plan(
 
     let set_owners = declaration.and_then(|declaration| declaration.set_owners_command(state, now));
     let change_apps = (!apps.changes.is_empty()).then(|| apps.command());
-    let mut commands: Vec<Command> = set_owners.into_iter().chain(change_apps).chain(jobs).chain(notifiers).collect();
+    let mut commands: Vec<Command> =
+        puts.into_iter().chain(set_owners).chain(change_apps).chain(jobs).chain(notifiers).collect();
     warnings.extend(volumes::warn_if_left(state, &commands));
     match declaration {
         Some(declaration) if !commands.is_empty() => {
@@ -138,6 +155,7 @@ pub fn plan(
         Some(_) => {}
         None => warnings.extend(declaration::warn_if_owned(state, &commands)),
     }
+    commands.extend(other_jobs(state, request, secrets));
     let owner_scope = declaration.map(|declaration| declaration.all_of_owner(state, now));
     Ok(Plan { commands: state.atomic(commands), apps, warnings, owner_scope, fits })
 }
@@ -154,6 +172,15 @@ fn edits(state: &ClusterState, request: &Request, errors: &mut Vec<Error>) -> BT
     let defined = request.apps.iter().cloned().chain(restored).map(|app| (app.id.clone(), Edit::Put(Box::new(app))));
     let removed = request.declaration.iter().flat_map(|declaration| declaration.removed_apps(state));
     defined.chain(removed.map(|id| (id.clone(), Edit::Remove))).collect_map()
+}
+
+/// The commands that give new values of secrets to the jobs that the request neither defines nor removes.
+fn other_jobs(state: &ClusterState, request: &Request, secrets: &BTreeMap<SecretName, SealedValue>) -> Vec<Command> {
+    let users = secrets.keys().flat_map(|name| state.users_of_secret(name).1);
+    let mut others: BTreeSet<&JobName> = users.map(|job| &job.name).collect_set();
+    let removed = request.declaration.iter().flat_map(|declaration| declaration.removed_jobs(state));
+    request.jobs.iter().flatten().map(|job| &job.name).chain(removed).for_each(|name| _ = others.remove(name));
+    others.into_iter().filter_map(|name| secret_change::update_job(state, name, request.now)).collect()
 }
 
 fn bad_loans(state: &ClusterState, request: &Request) -> Vec<Error> {

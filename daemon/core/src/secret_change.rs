@@ -1,15 +1,17 @@
 //! Plans a new value of a secret, as one command with all apps and jobs that name it. Called by the leader's HTTP handlers.
+//! [`crate::definition_change`] uses its parts for the values in an apply.
 //!
 //! The apps get a new version, in an ordinary deployment. It replaces deployments that are in its way and continues their steps: a value
 //! must be able to replace one with which an app never becomes healthy. Owners stay, because their files name no version.
 
 use crate::change::{self, ChangeError, Edit};
-use crate::ids::{DeploymentId, SecretName};
+use crate::ids::{AppId, DeploymentId, JobName, SecretName};
 use crate::job::Job;
 use crate::ordered::Collect;
+use crate::preparations;
 use crate::secret::{SECRETS_MAX, SealedValue};
 use crate::state::{ClusterState, Command, NewSecret, Rejection};
-use crate::time::{Millis, Timestamp};
+use crate::time::Timestamp;
 use std::collections::BTreeSet;
 
 #[cfg(test)]
@@ -52,34 +54,47 @@ pub fn plan(
     deployment: DeploymentId,
     now: Timestamp,
 ) -> Result<Plan, Error> {
-    if state.secrets.len() >= SECRETS_MAX && !state.secrets.contains_key(name) {
+    let mut after = state.clone();
+    let mut commands = vec![put(&mut after, name, value, now)?];
+    let edits = edits_of_apps(&after, name).collect_map();
+    let mut apps =
+        preparations::plan(&after, change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now })?;
+    apps.take_over_steps(&after);
+    commands.extend((!apps.changes.is_empty()).then(|| apps.command()));
+    commands.extend(after.users_of_secret(name).1.into_iter().filter_map(|job| update_job(&after, &job.name, now)));
+    Ok(Plan { commands: state.atomic(commands), apps })
+}
+
+/// Applies a value to a copy of the state, and returns the command. The apps and jobs that name the secret must follow in the same list.
+pub(crate) fn put(copy: &mut ClusterState, name: &SecretName, value: SealedValue, now: Timestamp) -> Result<Command, Error> {
+    if copy.secrets.len() >= SECRETS_MAX && !copy.secrets.contains_key(name) {
         return Err(Error::TooMany);
     }
-    let (apps, jobs) = state.users_of_secret(name);
-    let apps: Vec<_> = apps.into_iter().filter(|app| app.options.secrets().any(|secret| secret.name == *name)).collect();
+    let (apps, jobs) = copy.users_of_secret(name);
     let of_apps = apps.iter().map(|app| (app.id.as_str(), &app.options));
     let mut users = of_apps.chain(jobs.iter().map(|job| (job.name.as_str(), &*job.options))).filter(|_| value.is_binary);
     if let Some((user, _)) = users.find(|(_, options)| options.secret_variables().any(|secret| secret.name == *name)) {
         return Err(Error::Binary(user.to_owned()));
     }
-    let (version, key_before) = (state.next_secret_version(name), state.secret_key.clone());
-    let secret = NewSecret { name: name.clone(), version, value, key_before, planned_on: state.definitions_changed_at };
+    let (version, key_before) = (copy.next_secret_version(name), copy.secret_key.clone());
+    let secret = NewSecret { name: name.clone(), version, value, key_before, planned_on: copy.definitions_changed_at };
     let put = Command::PutSecret { secret: Box::new(secret), at: now };
-    let mut after = state.clone();
-    after.apply(&put).result?;
+    copy.apply(&put).result?;
+    Ok(put)
+}
 
-    let edits = apps.into_iter().map(|app| (app.id.clone(), Edit::Put(Box::new(app.clone())))).collect_map();
-    let mut apps = change::plan(&after, change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now })?;
-    apps.take_over_steps(&after);
-    let mut commands = vec![put];
-    commands.extend((!apps.changes.is_empty()).then(|| apps.command()));
-    let changed_at = now.max(state.definitions_changed_at + Millis(1));
-    for entry in jobs.into_iter().filter_map(|job| state.jobs.get(&job.name)) {
-        let mut job = Box::new(Job { changed_at, ..entry.job.clone() });
-        // Its other secrets have not changed, and this one was checked above.
-        after.fill_in_secrets(&mut job.options);
-        let (next, remaining, based_on) = (entry.record.next, entry.record.remaining, Some(entry.job.changed_at));
-        commands.push(Command::PutJob { job, next, remaining, based_on, ownership: None, at: now });
-    }
-    Ok(Plan { commands: state.atomic(commands), apps })
+/// The edits that give the current value to the apps that name a secret.
+pub(crate) fn edits_of_apps(state: &ClusterState, name: &SecretName) -> impl Iterator<Item = (AppId, Edit)> {
+    let apps = state.users_of_secret(name).0.into_iter().filter(|app| app.options.secrets().any(|secret| secret.name == *name));
+    apps.map(|app| (app.id.clone(), Edit::Put(Box::new(app.clone()))))
+}
+
+/// The command that gives a job the current values of its secrets.
+pub(crate) fn update_job(state: &ClusterState, name: &JobName, now: Timestamp) -> Option<Command> {
+    let entry = state.jobs.get(name)?;
+    let mut job = Box::new(Job { changed_at: change::next_version(state, now), ..entry.job.clone() });
+    // `put` has checked the new values.
+    state.fill_in_secrets(&mut job.options);
+    let (next, remaining, based_on) = (entry.record.next, entry.record.remaining, Some(entry.job.changed_at));
+    Some(Command::PutJob { job, next, remaining, based_on, ownership: None, at: now })
 }

@@ -146,6 +146,60 @@ async fn a_new_value_deploys_its_apps_and_no_response_contains_it() {
 }
 
 #[tokio::test]
+async fn the_values_in_an_apply_are_part_of_its_deployment() {
+    let master = Master::start_with("", "").await;
+    let env = json!({ "A": { "secret": "/shop/a" }, "B": { "secret": "/shop/b" } });
+    let send = async |route: &str, value: &str, cmd: Value| {
+        let migrate = json!({ "id": "/shop/migrate", "cmd": "m", "instances": 0, "beforeDeploy": { "cmd": cmd } });
+        let web = json!({ "id": "/shop/web", "cmd": "serve", "env": env, "dependencies": ["/shop/migrate"] });
+        let secrets = json!({ "/shop/a": { "value": value }, "/shop/b": { "value": "b" } });
+        let request = json!({ "owner": "shop", "force": true, "apps": [migrate, web], "secrets": secrets });
+        master.administer(&format!("POST /drover/v1/{route}"), request.to_string().as_bytes()).await
+    };
+    let versions = async || -> Vec<Value> {
+        let list = get(&master, "/drover/v1/secrets").await.json();
+        list["secrets"].as_array().unwrap().iter().map(|secret| secret["version"].clone()).collect()
+    };
+    assert_eq!(send("plan", "first", json!("1")).await.json()["secrets"], json!(["/shop/a", "/shop/b"]));
+    assert!(versions().await.is_empty());
+    let first = send("apply", "first", json!("1")).await;
+    assert!(first.status == 200 && first.text().contains("save-key"), "{first:?}");
+    let again = send("apply", "first", json!("1")).await.json();
+    assert_eq!((&again["deployment"], &again["secrets"]), (&Value::Null, &Value::Null));
+
+    // These name a secret too, and have another owner.
+    let job = json!({ "name": "backup", "group": "/shop", "cmd": "dump", "parents": [], "env": env });
+    let others = json!({ "owner": "other", "apps": [{ "id": "/shop/other", "cmd": "serve", "env": env }], "jobs": [job] });
+    let apply_others = async || master.administer("POST /drover/v1/apply", others.to_string().as_bytes()).await;
+    assert_eq!(apply_others().await.status, 200);
+
+    let rejected = send("apply", VALUE, json!([])).await;
+    assert!(rejected.status == 422 && !rejected.text().contains(VALUE), "{rejected:?}");
+    assert_eq!(versions().await, [1, 1]);
+
+    let applied = send("apply", VALUE, json!("2")).await;
+    assert!(applied.json()["secrets"] == json!(["/shop/a"]) && !applied.text().contains(VALUE), "{applied:?}");
+    assert_eq!(versions().await, [2, 1]);
+    let deployments = get(&master, "/v2/deployments").await.json();
+    assert_eq!((&deployments[0]["id"], &deployments[1]), (&applied.json()["deployment"], &Value::Null));
+    let apps_of = |step: &Value| step["actions"].as_array().unwrap().iter().map(|action| action["app"].clone()).collect();
+    let steps: Vec<Value> = deployments[0]["steps"].as_array().unwrap().iter().map(apps_of).collect();
+    assert_eq!(steps, [json!(["/shop/migrate", "/shop/other"]), json!(["/shop/web"])]);
+    let kept = apply_others().await;
+    let job = &kept.json()["jobs"][0];
+    assert!(kept.status == 200 && kept.json()["deployment"].is_null() && job["before"] == job["after"], "{kept:?}");
+    assert!(files_with(master.data_dir.path(), VALUE).is_empty());
+
+    // A plan would reveal that a guess is right.
+    let made = master.administer("POST /drover/v1/access", br#"{"name":"ci","role":"deployer","path":"/mail"}"#).await.json();
+    let token = format!("Authorization: Bearer {}", made["token"].as_str().unwrap());
+    let guess = json!({ "secrets": { "/shop/a": { "value": VALUE } } }).to_string();
+    for route in ["POST /drover/v1/plan", "POST /drover/v1/apply"] {
+        assert_eq!(master.ask(route, &[&token], guess.as_bytes()).await.status, 403);
+    }
+}
+
+#[tokio::test]
 async fn the_key_is_on_a_majority_before_the_first_secret_and_reaches_every_master() {
     let first = Master::start_with("", "").await;
     let (second, mut third) = (first.join("m2").await, first.join("m3").await);

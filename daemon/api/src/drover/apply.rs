@@ -5,6 +5,7 @@ use crate::{chronos, notifier, v2};
 use drover_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 /// Default of `[master.limits] proposal`: the largest [`ApplyRequest`] that masters accept, in bytes.
 pub const APPLY_BYTES_DEFAULT: usize = 16 << 20;
@@ -28,6 +29,11 @@ pub struct ApplyRequest {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(test, schemars(with = "Vec<crate::openapi::mirrors::NotifierDefinition>"))]
     pub notifiers: Vec<Value>,
+    /// Values of secrets, by their paths. New ones are set together with the definitions, and all apps that name them are part of the
+    /// deployment. Secrets have no owner.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(test, schemars(with = "BTreeMap<String, super::SecretValue>"))]
+    pub secrets: BTreeMap<String, Value>,
     /// Cancel conflicting deployments.
     #[serde(default)]
     pub force: bool,
@@ -78,6 +84,9 @@ pub struct Applied {
     /// Notifiers in the order of the request, followed by removed ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notifiers: Vec<Change>,
+    /// The secrets that get a new value.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<String>,
     /// Settings that are valid but probably not intended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

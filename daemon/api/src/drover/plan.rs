@@ -16,9 +16,27 @@ pub struct Plan {
     pub api_version: ApiVersion,
     /// Apps, then jobs, then notifiers, in the order of the request; each list is followed by the removed ones.
     pub changes: Vec<PlannedChange>,
+    /// The secrets that get a new value.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<String>,
+    /// The images to pull before the request is applied, because instances stop before their replacements pull them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pulls: Vec<PlannedPull>,
     /// Settings that are valid but probably not intended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+}
+
+/// An image that nodes need for a planned change. They may have it already.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct PlannedPull {
+    /// Its complete reference, as in the list of a node's images.
+    pub image: String,
+    /// The ids of the nodes.
+    pub nodes: Vec<String>,
+    /// Whether a task asks the registry even if its node has the image.
+    pub force: bool,
 }
 
 /// A planned change of an app or job.

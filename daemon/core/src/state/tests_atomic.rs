@@ -53,7 +53,8 @@ fn cluster(free_kib: u64) -> ClusterState {
 /// Applies a list for a principal and an owner. Returns the kind of its rejection.
 fn check(before: &ClusterState, mut commands: Vec<Command>) -> Option<&'static str> {
     let owner = OwnerName::parse("me").unwrap();
-    Declaration { owner, take_over: false, apps: BTreeMap::new(), jobs: BTreeMap::new(), notifiers: Default::default() }
+    let apps = [(AppId::parse("/a").unwrap(), false)].into();
+    Declaration { owner, take_over: false, apps, jobs: BTreeMap::new(), notifiers: Default::default() }
         .add_owner_to(&mut commands[..1]);
     let mut state = before.clone();
     let Applied { result, events } = state.apply(&by(Command::Atomic(commands.clone())));

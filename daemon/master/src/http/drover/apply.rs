@@ -18,6 +18,7 @@ mod tests_owners;
 #[cfg(test)]
 mod tests_volumes;
 
+use super::secrets::{PreparedKey, Values};
 use crate::clock;
 use crate::config::Limits;
 use crate::http::api::Api;
@@ -30,11 +31,13 @@ use definitions::{Definitions, id_of, name_of};
 use drover_api::drover::{Applied, ApplyRequest, code};
 use drover_consensus::ProposeError;
 use drover_core::definition_change::{self, fits::Fits};
-use drover_core::ids::DeploymentId;
+use drover_core::ids::{DeploymentId, SecretName};
+use drover_core::secret::SealedValue;
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
 use hyper::StatusCode;
 use partial::EarlierAttempts;
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// After a longer wait for other writes, the definitions are read again: the change is planned for the time when they were read.
@@ -60,23 +63,30 @@ pub(super) async fn apply(
         return Ok(api.read(|state| preview(api, caller, &request, preconditions, state))?.response);
     }
     let limits = api.config.limits;
+    let values = Values::read(&request.secrets, Some((api, caller)))?;
     let mut earlier = EarlierAttempts::default();
     // Reading takes long, and an invalid request must not hold up other writes.
     let mut read = Some(api.read(|state| {
         let definitions = Definitions::read(&request, state, limits, clock::now())?;
         if !definitions.errors.is_empty() {
             check_preconditions(&request, state, preconditions, &earlier)?;
-            plan(&request, &definitions, state, limits, new_id())?;
+            plan(&request, &definitions, &values.seal_new(state, Some(&api.secret_keys), None), state, limits, new_id())?;
         }
         Ok::<_, ProblemResponse>((definitions, Instant::now()))
     })?);
+    let key = if request.secrets.is_empty() { None } else { Some(PreparedKey::get(api).await?) };
     let decide = |state: &ClusterState| {
         let definitions = match read.take() {
             Some((definitions, at)) if at.elapsed() < DEFINITIONS_AGE_MAX && definitions.are_current(state) => definitions,
             _ => Definitions::read(&request, state, limits, clock::now())?,
         };
         check_preconditions(&request, state, preconditions, &earlier)?;
-        let ApplyPlan { commands, response, owner_scope, .. } = plan(&request, &definitions, state, limits, new_id())?;
+        let secrets = values.seal_new(state, Some(&api.secret_keys), key.as_ref().map(|prepared| &prepared.key));
+        let ApplyPlan { commands, mut response, owner_scope, .. } =
+            plan(&request, &definitions, &secrets, state, limits, new_id())?;
+        if let Some(key) = key.as_ref().filter(|_| !secrets.is_empty()) {
+            response.warnings.extend(key.check(state)?);
+        }
         api.check_access(caller, owner_scope.as_slice())?;
         let response = earlier.complete(response);
         if commands.is_empty() {
@@ -103,7 +113,8 @@ pub(super) fn preview(
     let limits = api.config.limits;
     let definitions = Definitions::read(request, state, limits, clock::now())?;
     check_preconditions(request, state, preconditions, &EarlierAttempts::default())?;
-    let plan = plan(request, &definitions, state, limits, new_id())?;
+    let secrets = Values::read(&request.secrets, Some((api, caller)))?.seal_new(state, Some(&api.secret_keys), None);
+    let plan = plan(request, &definitions, &secrets, state, limits, new_id())?;
     api.check_access(caller, plan.owner_scope.as_slice())?;
     api.check_access(caller, &plan.commands)?;
     api.check_state_size(&plan.commands)?;
@@ -112,8 +123,16 @@ pub(super) fn preview(
 
 /// For the fuzzer and tests: plans the request in `body`.
 pub(super) fn plan_on(state: &ClusterState, body: &[u8], now: Timestamp) -> Result<ApplyPlan, ProblemResponse> {
-    let (request, limits) = (parse(body)?, Limits::default());
-    plan(&request, &Definitions::read(&request, state, limits, now)?, state, limits, DeploymentId::new(format!("d{}", now.0)))
+    let (request, limits): (ApplyRequest, _) = (parse(body)?, Limits::default());
+    let secrets = Values::read(&request.secrets, None)?.seal_new(state, None, None);
+    plan(
+        &request,
+        &Definitions::read(&request, state, limits, now)?,
+        &secrets,
+        state,
+        limits,
+        DeploymentId::new(format!("d{}", now.0)),
+    )
 }
 
 fn new_id() -> DeploymentId {
@@ -124,12 +143,13 @@ fn new_id() -> DeploymentId {
 fn plan(
     request: &ApplyRequest,
     definitions: &Definitions,
+    secrets: &BTreeMap<SecretName, SealedValue>,
     state: &ClusterState,
     limits: Limits,
     new_id: DeploymentId,
 ) -> Result<ApplyPlan, ProblemResponse> {
     let invalid = [definitions.errors.clone(), definitions.check_hashes(request, state)].concat();
-    let mut plan = match definition_change::plan(state, &definitions.valid, limits.of_apps(), limits.jobs, new_id) {
+    let mut plan = match definition_change::plan(state, &definitions.valid, secrets, limits.of_apps(), limits.jobs, new_id) {
         Ok(plan) if invalid.is_empty() => plan,
         planned => return Err(errors::problem(request, invalid, planned.err().unwrap_or_default())),
     };

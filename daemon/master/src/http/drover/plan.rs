@@ -3,6 +3,7 @@
 
 mod differences;
 mod effect;
+mod pulls;
 #[cfg(test)]
 mod tests;
 
@@ -58,7 +59,8 @@ pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fit
     let jobs = response.jobs.iter().map(|change| (SubjectKind::Job, change));
     let notifiers = response.notifiers.iter().map(|change| (SubjectKind::Notifier, change));
     let changes = apps.chain(jobs).chain(notifiers).map(|(kind, change)| planned(kind, change)).collect();
-    Plan { api_version: ApiVersion, changes, warnings: response.warnings.clone() }
+    let (secrets, pulls) = (response.secrets.clone(), pulls::of_commands(state, commands));
+    Plan { api_version: ApiVersion, changes, secrets, pulls, warnings: response.warnings.clone() }
 }
 
 /// The apps and jobs that a command changes. They cannot be confused: the id of an app begins with a slash.

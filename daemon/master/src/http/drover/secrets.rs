@@ -1,23 +1,24 @@
-//! `/drover/v1/secrets`. A value is sealed before it is proposed, and no response or error has any part of it.
+//! `/drover/v1/secrets`, and the values in an apply. A value is sealed before it is proposed, and no response or error has any part of it.
 
 use crate::clock;
 use crate::http::api::Api;
 use crate::http::caller::Caller;
 use crate::http::decision::Decision;
 use crate::http::problem::{ProblemResponse, parse};
-use crate::secret_keys::{OpenError, PrepareError, RESTORE_KEY, seal};
+use crate::secret_keys::{OpenError, PrepareError, RESTORE_KEY, SecretKeys, seal};
 use drover_api::drover::{
     ApiVersion, GenerateRequest, SecretChange, SecretItem, SecretOutcome, SecretValue, Secrets, SubjectKind, ValidationError,
     Why,
 };
 use drover_consensus::ProposeError;
-use drover_core::ids::{DeploymentId, GroupId, SecretName};
+use drover_core::ids::{DeploymentId, GroupId, SecretKeyId, SecretName};
 use drover_core::ordered::{Collect, Order};
-use drover_core::secret::SecretRef;
+use drover_core::secret::{SealedValue, SecretRef};
 use drover_core::secret_change;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::sealing::{SealingKey, random_value};
 use hyper::StatusCode;
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -27,6 +28,80 @@ const LENGTHS: RangeInclusive<u32> = 8..=1024;
 
 /// Most apps and jobs that an error names.
 const USERS_NAMED_MAX: usize = 10;
+
+/// The values in a request to `/apply` or `/plan`.
+pub(super) struct Values(BTreeMap<SecretName, Vec<u8>>);
+
+/// The key for new values, which a majority of the masters has.
+pub(super) struct PreparedKey {
+    pub(super) key: SealingKey,
+    /// The key that the state named then.
+    before: Option<SecretKeyId>,
+}
+
+impl Values {
+    /// `writer`: the caller must be allowed to set all of them, also those that do not change.
+    pub(super) fn read(given: &BTreeMap<String, Value>, writer: Option<(&Api, &Caller)>) -> Result<Self, ProblemResponse> {
+        let mut values = BTreeMap::new();
+        for (path, value) in given {
+            let at = format!("/secrets/{}", path.replace('~', "~0").replace('/', "~1"));
+            let name = SecretName::resolve(path, &GroupId::root()).map_err(|error| invalid(&at, error.0))?;
+            writer.iter().try_for_each(|(api, caller)| check_writable(api, caller, &name))?;
+            // The parser's message is left out, because it can quote the value.
+            let form = || invalid(&at, r#"must be {"value": TEXT} or {"base64": TEXT}"#.to_owned());
+            let value = parse::<SecretValue>(value.to_string().as_bytes()).ok().filter(|value| value.version.is_none());
+            values.insert(name, value.ok_or_else(form)?.into_bytes().map_err(|(_, message)| invalid(&at, message))?);
+        }
+        Ok(Self(values))
+    }
+
+    /// Seals those that `keys` does not find to be current. Without a `key` the result is only good for a plan.
+    pub(super) fn seal_new(
+        &self,
+        state: &ClusterState,
+        keys: Option<&SecretKeys>,
+        key: Option<&SealingKey>,
+    ) -> BTreeMap<SecretName, SealedValue> {
+        let current = |name: &SecretName| {
+            let version = state.secrets.get(name)?.version;
+            keys?.open(state, &SecretRef { name: name.clone(), version }).ok()
+        };
+        let new = self.0.iter().filter(|(name, value)| current(name).as_ref() != Some(*value));
+        let sealed = new.map(|(name, value)| {
+            let key = key.cloned().unwrap_or_else(SealingKey::generate);
+            (name.clone(), seal(&key, name.as_str(), state.next_secret_version(name), value))
+        });
+        sealed.collect_map()
+    }
+}
+
+impl PreparedKey {
+    pub(super) async fn get(api: &Api) -> Result<Self, ProblemResponse> {
+        let (_, state) = api.consensus.copy();
+        let key = api.secret_keys.prepare(&state).await.map_err(|error| {
+            let (PrepareError::Elsewhere(reasons) | PrepareError::NoMajority(reasons)) = &error;
+            ProblemResponse::no_leader(error.to_string()).because(reasons.join("; ")).remedy("drover masters list")
+        })?;
+        Ok(Self { key, before: state.secret_key.clone() })
+    }
+
+    /// Checks that values for this state may have the key. Returns a warning if the operator has to save it.
+    pub(super) fn check(&self, state: &ClusterState) -> Result<Option<String>, ProblemResponse> {
+        let is_current = state.secret_key.as_ref().is_some_and(|id| id.as_str() == self.key.id());
+        if state.secret_key != self.before && !is_current {
+            return Err(ProblemResponse::no_leader("another leader has made the key of the secrets").remedy("try again"));
+        }
+        // A key that the leader has made for certificates must be saved from the first secret on.
+        let is_new = !is_current || (state.secrets.is_empty() && state.certificates.account.is_some());
+        let cause = if state.secret_key.is_some() && !is_current { "no master had the former key, so " } else { "" };
+        Ok(is_new.then(|| {
+            format!(
+                "{cause}the masters have made a key for the secrets. No backup contains it: save it with `drover cluster snapshot \
+                 save-key FILE`"
+            )
+        }))
+    }
+}
 
 pub(super) fn list(api: &Api) -> Secrets {
     api.read(|state| {
@@ -140,14 +215,18 @@ pub(super) fn explain_missing_key(api: &Api, why: &mut Why) {
     }
 }
 
-/// The secret that a path names. The access is checked here and not only for the commands, because a response without a change reveals
-/// that a guessed value is the current one.
+/// The secret that a path names.
 fn writable_name(api: &Api, caller: &Caller, path: &str) -> Result<SecretName, ProblemResponse> {
     let name = SecretName::resolve(path, &GroupId::root()).map_err(|error| invalid("name", error.0))?;
+    check_writable(api, caller, &name).map(|()| name)
+}
+
+/// The access is checked here and not only for the commands, because a response without a change reveals that a guessed value is the
+/// current one.
+fn check_writable(api: &Api, caller: &Caller, name: &SecretName) -> Result<(), ProblemResponse> {
     let write = [Command::RemoveSecret { name: name.clone(), at: clock::now() }];
     api.check_access(caller, &write)?;
-    api.read(|state| ProposeError::check_cluster_version(state, &write))?;
-    Ok(name)
+    Ok(api.read(|state| ProposeError::check_cluster_version(state, &write))?)
 }
 
 /// The value of a version that the state still has.
@@ -192,20 +271,13 @@ async fn put(
         let warning = (!change.secret.readable).then(|| OpenError::NoKey(name.clone()).to_string());
         Some(SecretChange { warnings: warning.into_iter().collect(), ..change })
     };
-    let (_, before) = api.consensus.copy();
-    if let Some(response) = unchanged(&before) {
+    if let Some(response) = unchanged(&api.consensus.copy().1) {
         return Ok(response);
     }
-    let key = api.secret_keys.prepare(&before).await.map_err(|error| {
-        let (PrepareError::Elsewhere(reasons) | PrepareError::NoMajority(reasons)) = &error;
-        ProblemResponse::no_leader(error.to_string()).because(reasons.join("; ")).remedy("drover masters list")
-    })?;
+    let key = PreparedKey::get(api).await?;
     let decide = |state: &ClusterState| {
         if let Some(response) = unchanged(state) {
             return Ok(Decision::Respond(response));
-        }
-        if state.secret_key != before.secret_key && !is_key_of(state, &key) {
-            return Err(ProblemResponse::no_leader("another leader has made the key of the secrets").remedy("try again"));
         }
         plan(state, name, value, &key)
     };
@@ -216,10 +288,11 @@ fn plan(
     state: &ClusterState,
     name: &SecretName,
     value: &[u8],
-    key: &SealingKey,
+    key: &PreparedKey,
 ) -> Result<Decision<SecretChange>, ProblemResponse> {
+    let about_key = key.check(state)?;
     let secret = new_item(state, name);
-    let (sealed, now) = (seal(key, name.as_str(), secret.version, value), clock::now());
+    let (sealed, now) = (seal(&key.key, name.as_str(), secret.version, value), clock::now());
     let planned = secret_change::plan(state, name, sealed, DeploymentId::new(clock::new_id()), now);
     let secret_change::Plan { commands, apps } = planned.map_err(|error| match error {
         secret_change::Error::TooMany => ProblemResponse::limit(StatusCode::FORBIDDEN, error.to_string()).remedy("delete some"),
@@ -232,15 +305,7 @@ fn plan(
         replaced.map(|id| format!("deployment {id} is cancelled; the new one continues it")).collect();
     warnings.order();
     warnings.dedup();
-    // A key that the leader has made for certificates must be saved from the first secret on.
-    if !is_key_of(state, key) || (state.secrets.is_empty() && state.certificates.account.is_some()) {
-        let was_lost = state.secret_key.is_some() && !is_key_of(state, key);
-        let cause = if was_lost { "no master had the former key, so " } else { "" };
-        warnings.push(format!(
-            "{cause}the masters have made a key for the secrets. No backup contains it: save it with `drover cluster snapshot \
-             save-key FILE`"
-        ));
-    }
+    warnings.extend(about_key);
     let rolls = !apps.changes.is_empty();
     let response = SecretChange {
         api_version: ApiVersion,
@@ -265,10 +330,6 @@ fn new_item(state: &ClusterState, name: &SecretName) -> SecretItem {
         notifiers: state.destinations_of_secret(name).0.iter().map(ToString::to_string).collect(),
         readable: true,
     }
-}
-
-fn is_key_of(state: &ClusterState, key: &SealingKey) -> bool {
-    state.secret_key.as_ref().is_some_and(|id| id.as_str() == key.id())
 }
 
 fn invalid(path: &str, message: String) -> ProblemResponse {

@@ -33,6 +33,10 @@ pub(super) fn response(state: &ClusterState, definitions: &Definitions, plan: &d
     let removed_jobs =
         commands.iter().filter(|(_, command)| matches!(command, Command::RemoveJob { .. })).map(|(name, _)| *name);
     let jobs = definitions.valid.jobs.iter().flatten().map(|job| &job.name).chain(removed_jobs);
+    let secrets = plan.commands.iter().flat_map(Command::members).filter_map(|command| match command {
+        Command::PutSecret { secret, .. } => Some(secret.name.to_string()),
+        _ => None,
+    });
     let has_deployment = !apps.changes.is_empty();
     Applied {
         api_version: ApiVersion,
@@ -41,6 +45,7 @@ pub(super) fn response(state: &ClusterState, definitions: &Definitions, plan: &d
         apps: definitions.app_ids.iter().chain(removed_apps).map(|id| app_change(state, apps, id, declaration)).collect(),
         jobs: jobs.map(|name| job_change(state, name.as_str(), commands.get(name).copied(), declaration)).collect(),
         notifiers: notifier_changes(state, definitions, plan),
+        secrets: secrets.collect(),
         warnings: plan.warnings.clone(),
     }
 }

@@ -63,6 +63,7 @@ pub(super) fn problem(request: &ApplyRequest, mut listed: Vec<ValidationError>, 
                 };
                 list(&path, &conflict.to_string());
             }
+            Error::Secret(name, error) => list("/secrets", &format!("{name}: {error}")),
             Error::Apps(error) => match v2::change_error(error, &path_of) {
                 drover_api::v2::Error::Invalid(invalid) => invalid.iter().for_each(|(path, message)| list(path, message)),
                 other => without_path = Some(deployment_problem(other)),
