@@ -28,6 +28,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
+/// In place of the versions for [`Client::send_if`]: the subject must not exist yet. No tag looks like this, because tags have quotes.
+pub(crate) const IF_NEW: &str = "new";
+
 /// Options that select the masters and the credentials.
 #[derive(Debug, Default, clap::Args)]
 #[command(next_help_heading = "Everywhere")]
@@ -209,8 +212,10 @@ impl Client {
             request = request.header(header::CONNECTION, "upgrade").header(header::UPGRADE, "websocket");
             request = request.header(header::SEC_WEBSOCKET_VERSION, "13").header(header::SEC_WEBSOCKET_KEY, key);
         }
-        if let Some(versions) = template.if_match {
-            request = request.header(header::IF_MATCH, versions);
+        match template.if_match {
+            Some(IF_NEW) => request = request.header(header::IF_NONE_MATCH, "*"),
+            Some(versions) => request = request.header(header::IF_MATCH, versions),
+            None => {}
         }
         if let Some(id) = template.last_event_id {
             request = request.header("last-event-id", id);

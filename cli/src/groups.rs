@@ -1,6 +1,7 @@
 //! `drover groups`: reads and changes groups of apps through Marathon's API, `/v2/groups`.
 
 use crate::apps::{self, parse_time};
+use crate::client::IF_NEW;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use crate::screen::{Listing, StatusDot, Table};
@@ -123,7 +124,12 @@ pub(crate) async fn run(context: &CommandContext, command: GroupsCommand) -> Res
     match command {
         GroupsCommand::List => list(context).await,
         GroupsCommand::Show { group, version } => show(context, &path_of(&group)?, version.as_deref()).await,
-        GroupsCommand::Deploy { file, options } => change(context, "/", &read_file(&file)?, None, &options).await,
+        GroupsCommand::Deploy { file, options } => {
+            let body = read_file(&file)?;
+            let versions = context.client.find(routes::GetGroupVersions::at(&path_of(text_of(&body, "id"))?)).await?;
+            let versions = versions.map(|reply| reply.decode()).transpose()?.unwrap_or_default();
+            change(context, "/", &body, versions.first(), &options).await
+        }
         GroupsCommand::Scale { group, factor, options } => {
             let group = path_of(&group)?;
             let versions = context.client.read(routes::GetGroupVersions::at(&group)).await?;
@@ -280,7 +286,8 @@ fn differences(older: &Value, newer: &Value) -> String {
     text::listed(all.iter().map(String::as_str).take(DIFFERENCES_MAX), all.len())
 }
 
-/// Prints the steps of a change, sends it, and waits until it is deployed. `seen`: the version that the change refers to.
+/// Prints the steps of a change, sends it, and waits until it is deployed. `seen`: the version that the change refers to; `None`
+/// for a new group.
 async fn change(
     context: &CommandContext,
     group: &str,
@@ -289,8 +296,8 @@ async fn change(
     options: &ChangeOptions,
 ) -> Result<Exit, Failure> {
     let (client, screen) = (&context.client, &context.screen);
-    let if_match = seen.map(|version| format!("\"{version}\""));
-    let planned = client.send_if(routes::PutGroup::at(group).with("dryRun", true), body, if_match.as_deref()).await?;
+    let if_match = seen.map_or_else(|| IF_NEW.to_owned(), |version| format!("\"{version}\""));
+    let planned = client.send_if(routes::PutGroup::at(group).with("dryRun", true), body, Some(&if_match)).await?;
     let (mut change, mut lines) = (Change::default(), String::new());
     for (index, step) in planned.items("steps").iter().enumerate() {
         for action in items(step, "actions") {
@@ -317,7 +324,7 @@ async fn change(
         context.confirm(&format!("This deletes {}", text::count(change.removed.len() as u64, "app")), options.yes)?;
     }
     let watch = Watch::open(context, &options.wait).await;
-    let reply = client.send_if(routes::PutGroup::at(group).with("force", options.force), body, if_match.as_deref()).await?;
+    let reply = client.send_if(routes::PutGroup::at(group).with("force", options.force), body, Some(&if_match)).await?;
     warn(screen, &reply.warnings());
     let text = |member: &str| reply.json[member].as_str().map(str::to_owned);
     finish(context, watch, Change { deployment: text("deploymentId"), version: text("version"), ..change }, &options.wait).await
