@@ -10,11 +10,11 @@ use crate::record::Attempt;
 use crate::sources::SourceArgs;
 use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
-use crate::{plan, project_secrets, service, text};
+use crate::{images, plan, service, text};
 use drover_api::drover::{self, ChangeKind, code};
 use drover_api::ordered::Collect;
 use drover_api::routes;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -149,13 +149,20 @@ pub(crate) async fn apply_documents(
         plan::show(context, &plan, documents)?;
         return Ok(Exit::Ok);
     }
-    // The plan guards a project, and no secret changes unless the masters accept the definitions.
-    if documents.project.is_some() {
-        plan::request(context, documents, Vec::new(), request.options.force, &request.owner).await?;
-        project_secrets::set(context, documents).await?;
-    }
     let mut wait = wait.clone();
     let mut body = request_of(documents, request.options.force, &request.owner);
+    let plan = if documents.project.is_some() {
+        // The plan guards a project.
+        Some(plan::request(context, documents, Vec::new(), request.options.force, &request.owner).await?)
+    } else if documents.apps.values().any(may_stop_before_pull) && !request.attempt.as_ref().is_some_and(Attempt::is_at_boot) {
+        // The request itself reports the same errors.
+        send(context, routes::Plan::at(), documents, &body).await.ok()
+    } else {
+        None
+    };
+    for pull in plan.into_iter().flat_map(|plan| plan.pulls) {
+        images::pull_before_change(context, pull, wait.timeout).await?;
+    }
     request.attempt.as_ref().map_or(Ok(()), Attempt::begin)?;
     let protected = request.owner.protected(documents);
     let (watch, applied) = loop {
@@ -181,9 +188,16 @@ pub(crate) async fn apply_documents(
         wait.timeout = attempt.time_left();
         attempt.finish()?;
     }
+    applied.secrets.iter().for_each(|name| context.screen.notice(&format!("set secret {name}")));
     let files = documents.by_name();
     for (kind, changes) in [("", &applied.apps), ("job ", &applied.jobs)] {
-        changes.iter().for_each(|change| print_change(&context.screen, kind, change, files.get(change.name.as_str()).copied()));
+        for change in changes {
+            if !applied.secrets.is_empty() && kind_of(change) == ChangeKind::None && has_new_version(change) {
+                context.screen.notice(&format!("new version of {}", change.name));
+            } else {
+                print_change(&context.screen, kind, change, files.get(change.name.as_str()).copied());
+            }
+        }
     }
     applied.notifiers.iter().for_each(|change| print_change(&context.screen, "notifier ", change, None));
     let removed = |changes: &[drover::Change]| -> Vec<String> {
@@ -191,12 +205,7 @@ pub(crate) async fn apply_documents(
     };
     let (removed, removed_jobs) = (removed(&applied.apps), removed(&applied.jobs));
     // Apps that do not change may have been failing before, so they are not waited for. If nothing changes, all are.
-    // The same definition gets a new version if its rollout has failed.
-    let is_retry = |change: &drover::Change| {
-        change.name.starts_with('/')
-            && change.before.as_ref().zip(change.after.as_ref()).is_some_and(|(a, b)| a["version"] != b["version"])
-    };
-    let is_change = |change: &&drover::Change| kind_of(change) != ChangeKind::None || is_retry(change);
+    let is_change = |change: &&drover::Change| kind_of(change) != ChangeKind::None || has_new_version(change);
     let changes_anything = applied.apps.iter().chain(&applied.jobs).chain(&applied.notifiers).any(|change| is_change(&change));
     let changed: BTreeSet<&String> = applied.apps.iter().filter(is_change).map(|change| &change.name).collect_set();
     let apps: Vec<String> = documents.apps.keys().filter(|app| !changes_anything || changed.contains(app)).cloned().collect();
@@ -212,4 +221,16 @@ pub(crate) async fn apply_documents(
     }
     let change = Change { deployment: applied.deployment, version: applied.version, apps, removed, removed_jobs };
     finish(context, watch, change, &wait).await
+}
+
+/// The same definition of an app gets a new version if its rollout has failed, or if one of its secrets has a new value.
+fn has_new_version(change: &drover::Change) -> bool {
+    change.name.starts_with('/')
+        && change.before.as_ref().zip(change.after.as_ref()).is_some_and(|(a, b)| a["version"] != b["version"])
+}
+
+/// Whether an app has images and volumes. Only then is a plan worth its time.
+fn may_stop_before_pull(app: &Value) -> bool {
+    let has_any = |paths: &[&str]| paths.iter().any(|path| app.pointer(path).is_some());
+    has_any(&["/image", "/container/docker", "/init", "/sidecars"]) && has_any(&["/volumes", "/container/volumes"])
 }

@@ -3,9 +3,11 @@
 use crate::context::CommandContext;
 use crate::documents::{Documents, Protected};
 use crate::exit::{Exit, Failure};
-use drover_api::drover::{ApplyRequest, code};
+use drover_api::drover::{ApplyRequest, SecretValue, code};
+use drover_api::ordered::Collect;
 use drover_api::routes::{Call, Target};
 use serde::de::DeserializeOwned;
+use serde_json::json;
 
 /// The remedy for files that are too large for one request.
 pub(crate) const TOO_LARGE_REMEDY: &str =
@@ -43,6 +45,7 @@ pub(crate) fn request_of(documents: &Documents, force: bool, owner: &OwnerArgs) 
         apps: documents.apps.values().cloned().collect(),
         jobs: documents.jobs.iter().map(|(_, job)| job.clone()).collect(),
         notifiers: documents.notifiers.values().cloned().collect(),
+        secrets: documents.secrets().map(|(name, secret)| (name.clone(), json!(SecretValue::of(&secret.value)))).collect_map(),
         force,
         owner: owner.owner.clone(),
         take_over: owner.take_over,
@@ -60,14 +63,12 @@ pub(crate) async fn send<C: Call<Request = ApplyRequest, Response: DeserializeOw
     context.client.send(target, request).await.and_then(|reply| reply.decode()).map_err(|mut failure| {
         let lines = failure.because.iter().map(|line| documents.with_source(line));
         failure.because = lines.collect();
-        // A leader of the previous release does not support owners. The next leader may.
-        if failure.because.iter().chain([&failure.error]).any(|line| line.contains("unknown field `owner`")) {
-            let error = "the release of the leader does not support owners; nothing was changed".to_owned();
-            return Failure { exit: Exit::Unavailable, error, ..failure };
-        }
-        if failure.because.iter().chain([&failure.error]).any(|line| line.contains("unknown field `notifiers`")) {
-            let error = "the release of the leader does not support notifiers; nothing was changed".to_owned();
-            return Failure { exit: Exit::Unavailable, error, ..failure };
+        // A leader of an earlier release does not support these. The next leader may.
+        for (member, what) in [("owner", "owners"), ("notifiers", "notifiers"), ("secrets", "secrets")] {
+            if failure.because.iter().chain([&failure.error]).any(|line| line.contains(&format!("unknown field `{member}`"))) {
+                let error = format!("the release of the leader does not support {what}; nothing was changed");
+                return Failure { exit: Exit::Unavailable, error, ..failure };
+            }
         }
         if failure.code.as_deref() == Some(code::BAD_REQUEST) {
             failure = Failure { exit: Exit::Usage, error: "the files are invalid; nothing was changed".to_owned(), ..failure };

@@ -6,7 +6,7 @@ mod run;
 mod view;
 
 use crate::apply::{ApplyOptions, Request, apply_documents};
-use crate::changes::field_line;
+use crate::changes::{field_line, without_variables};
 use crate::client::calls::Reply;
 use crate::client::own_code;
 use crate::context::CommandContext;
@@ -220,8 +220,11 @@ pub(crate) async fn run(context: &CommandContext, command: AppsCommand) -> Resul
         AppsCommand::Resume { app, wait } => rollout::proceed(context, &app, RolloutAction::Resume, &wait).await,
         AppsCommand::Rebalance(args) => rebalance::run(context, args).await,
         AppsCommand::Stop { app, force, wait } => {
-            if let Some(group) = group_of(&app)? {
-                let ids: Vec<String> = apps_in(context, &group).await?.iter().map(id_of).collect();
+            if let Some(group) = names::group_of(&app)? {
+                // A request for such an app would only repeat a `beforeDeploy` that has failed.
+                let is_command = |app: &&Value| app["instances"] == 0 && app["beforeDeploy"].is_object();
+                let ids: Vec<String> =
+                    names::apps_in(context, &group).await?.iter().filter(|app| !is_command(app)).map(id_of).collect();
                 let body: Value = ids.iter().map(|id| json!({"id": id, "instances": 0})).collect();
                 let request = context.client.send(routes::PatchApps::at().with("force", force), &body);
                 return change(context, request, ids, false, &wait).await;
@@ -371,28 +374,6 @@ fn scaled(current: u64, amount: &str) -> Result<u64, String> {
     if instances > u64::from(u32::MAX) { Err(bad()) } else { Ok(instances) }
 }
 
-/// The path of a group, if the name ends with a slash: `/shop/`. Rejects `./`, which a shell may complete: it would match all apps.
-fn group_of(name: &str) -> Result<Option<String>, Failure> {
-    let Some(path) = name.strip_suffix('/').map(|path| path.trim_matches('/')).filter(|path| !path.is_empty()) else {
-        return Ok(None);
-    };
-    if path.split('/').any(|segment| matches!(segment, "." | "..")) {
-        return Err(Failure::new(Exit::Usage, format!("{name:?} is not a group"))
-            .because("write the absolute path of the group, such as /shop/, without '.' and '..'")
-            .remedy("drover apps list"));
-    }
-    Ok(Some(format!("/{path}")))
-}
-
-/// All apps in a group and its subgroups. Fails if there is none.
-async fn apps_in(context: &CommandContext, group: &str) -> Result<Vec<Value>, Failure> {
-    let apps = context.client.call(routes::GetAppsBelow::at(group)).await?.items("*").to_vec();
-    if apps.is_empty() {
-        return Err(Failure::new(Exit::NotFound, format!("there is no app in {group}")).remedy("drover apps list"));
-    }
-    Ok(apps)
-}
-
 fn id_of(app: &Value) -> String {
     app["id"].as_str().unwrap_or_default().to_owned()
 }
@@ -401,7 +382,7 @@ fn id_of(app: &Value) -> String {
 const LISTED_MAX: usize = 20;
 
 pub(crate) async fn delete_group(context: &CommandContext, group: &str, yes: bool, wait: &WaitArgs) -> Result<Exit, Failure> {
-    let apps = apps_in(context, group).await?;
+    let apps = names::apps_in(context, group).await?;
     let ids: Vec<String> = apps.iter().map(id_of).collect();
     let instances: u64 = apps.iter().filter_map(|app| app["tasksRunning"].as_u64()).sum();
     context.screen.notice(&text::listed(ids.iter().map(String::as_str).take(LISTED_MAX), ids.len()));
@@ -414,7 +395,7 @@ pub(crate) async fn delete_group(context: &CommandContext, group: &str, yes: boo
 }
 
 async fn delete(context: &CommandContext, name: &str, yes: bool, wait: &WaitArgs) -> Result<Exit, Failure> {
-    if let Some(group) = group_of(name)? {
+    if let Some(group) = names::group_of(name)? {
         return delete_group(context, &group, yes, wait).await;
     }
     let id = names::exact_app(&context.client, name).await?;
@@ -519,7 +500,7 @@ async fn rollback(
         reject_if_secret_is_newer(context, &id, successor, &to).await?;
     }
     let arrow = context.screen.err.arrow();
-    let changes: Vec<String> = changes.iter().map(|change| field_line(change, arrow)).collect();
+    let changes: Vec<String> = changes.into_iter().map(|change| field_line(&without_variables(change), arrow)).collect();
     context.screen.notice(&format!("{id}: restoring {to}  {}", changes.join("  ")));
     let force = force || has_own_deployment(context, &id).await?;
     let watch = Watch::open(context, wait).await;

@@ -3,10 +3,17 @@
 use crate::screen::{Color, Screen, Style};
 use crate::{spelling, text};
 use drover_api::drover::{Change, ChangeKind, FieldChange, OwnerChange, changed_fields};
+use drover_api::secret::HIDDEN;
 use serde_json::Value;
 
 /// Changed fields of one app that are printed at most.
 const FIELDS_MAX: usize = 8;
+
+/// The members that have variables, in Marathon's and Chronos' spelling.
+const VARIABLES: [&str; 3] = ["env", "environment", "environmentVariables"];
+
+/// The lists whose items can have variables.
+const LISTS: [&str; 4] = ["init", "sidecars", "containers", "parameters"];
 
 /// Prints a change of an app or job. `file`: its new definition as it was sent.
 pub(crate) fn print_change(screen: &Screen, kind: &str, change: &Change, file: Option<&Value>) {
@@ -30,7 +37,8 @@ pub(crate) fn print_change(screen: &Screen, kind: &str, change: &Change, file: O
         None => format!("adopted by {after}"),
         Some(before) => format!("taken over by {after} from {before}"),
     });
-    let fields = changes.iter().take(FIELDS_MAX).map(|change| field_line(change, screen.err.arrow()));
+    let fields =
+        changes.iter().take(FIELDS_MAX).map(|change| field_line(&without_variables(change.clone()), screen.err.arrow()));
     let shown: Vec<String> = owner.into_iter().chain(fields).collect();
     let more = changes.len().saturating_sub(FIELDS_MAX);
     let more = if more == 0 { String::new() } else { format!("  and {more} more") };
@@ -57,12 +65,40 @@ pub(crate) fn paint(style: Style, change: ChangeKind, word: &str) -> String {
     }
 }
 
+/// Hides the values of variables. They are often passwords, and the output of a deployment is kept in the logs of other systems.
+pub(crate) fn without_variables(mut change: FieldChange) -> FieldChange {
+    let path: Vec<&str> = change.path.split('/').collect();
+    [&mut change.before, &mut change.after].into_iter().flatten().for_each(|value| hide(&path, value));
+    FieldChange { parts: change.parts.into_iter().map(without_variables).collect(), ..change }
+}
+
+fn hide(path: &[&str], value: &mut Value) {
+    let is_variable = match path {
+        ["", "labels", ..] | [.., "env" | "environment", _, "secret"] => false,
+        // The option `env` of `docker run`.
+        [.., "parameters", _, "value"] => value.as_str().is_some_and(|text| text.contains('=')),
+        // A plan has shortened the list to a text.
+        [.., last] if LISTS.contains(last) && value.is_string() => true,
+        _ => path.iter().any(|segment| VARIABLES.contains(segment)),
+    };
+    match value {
+        Value::Object(members) => members.iter_mut().for_each(|(key, value)| hide(&[path, &[key.as_str()]].concat(), value)),
+        Value::Array(items) => items.iter_mut().for_each(|item| hide(&[path, &["0"]].concat(), item)),
+        _ if is_variable => *value = HIDDEN.into(),
+        _ => {}
+    }
+}
+
 /// `env.CACHE "off"→"on"`.
 pub(crate) fn field_line(change: &FieldChange, arrow: &str) -> String {
     if !change.parts.is_empty() {
         return change.parts.iter().map(|part| field_line(part, arrow)).collect::<Vec<_>>().join("  ");
     }
-    let shown = |value: &Option<Value>| value.as_ref().map_or_else(|| "(unset)".to_owned(), Value::to_string);
+    let shown = |value: &Option<Value>| match value {
+        None => "(unset)".to_owned(),
+        Some(value) if value == HIDDEN => HIDDEN.to_owned(),
+        Some(value) => value.to_string(),
+    };
     let path = change.path.strip_prefix("/files/").map_or_else(|| change.path.clone(), |file| format!("file {file}"));
     let path = path.trim_start_matches('/').replace('/', ".").replace("~1", "/").replace("~0", "~");
     format!("{path} {}{arrow}{}", shown(&change.before), shown(&change.after))

@@ -6,7 +6,8 @@ use crate::exit::{Exit, Failure};
 use crate::names::exact_node;
 use crate::screen::{Format, Listing, Table};
 use crate::text;
-use drover_api::drover::{ImageOperation, Images, Node, NodeState, PullRequest, code};
+use crate::warning::warn;
+use drover_api::drover::{ImageOperation, Images, Node, NodeState, PlannedPull, PullRequest, code};
 use drover_api::ordered::Order;
 use drover_api::routes;
 use futures_util::{StreamExt, stream};
@@ -21,6 +22,9 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long a node or the leader may be unavailable during a pull or a prune.
 const UNAVAILABLE_MAX: Duration = Duration::from_secs(30);
+
+/// How many nodes get requests at a time, by default.
+const PARALLEL_DEFAULT: u8 = 16;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum ImagesCommand {
@@ -75,7 +79,7 @@ pub(crate) struct Selection {
     #[arg(long = "node", value_name = "NODE")]
     nodes: Vec<String>,
     /// How many nodes at a time, at most 32
-    #[arg(long, value_name = "N", default_value = "16", value_parser = clap::value_parser!(u8).range(1..=32))]
+    #[arg(long, value_name = "N", default_value_t = PARALLEL_DEFAULT, value_parser = clap::value_parser!(u8).range(1..=32))]
     parallel: u8,
 }
 
@@ -94,6 +98,38 @@ pub(crate) async fn run(context: &CommandContext, command: ImagesCommand) -> Res
             operate(context, &selection, "prune", start, timeout).await
         }
     }
+}
+
+/// Has nodes pull an image of a plan, unless they have it. If a node cannot be asked, the change continues: it may be the repair.
+pub(crate) async fn pull_before_change(context: &CommandContext, pull: PlannedPull, timeout: Duration) -> Result<(), Failure> {
+    let PlannedPull { image, nodes, force } = pull;
+    let (client, request) = (&context.client, PullRequest { image });
+    let image = &request.image;
+    let start = async |node: &Node| -> Result<Option<ImageOperation>, Failure> {
+        if !force && client.read(routes::ListImages::at(&node.id)).await?.images.iter().any(|it| it.references.contains(image))
+        {
+            return Ok(None);
+        }
+        client.send(routes::PullImage::at(&node.id), &request).await?.decode().map(Some)
+    };
+    let run = async |node: &Node| {
+        match start(node).await {
+            Ok(Some(started)) => {
+                context.screen.notice(&format!("{}: pulling {image}", node.name));
+                wait_at_most(context, node, started, "pull", timeout).await?;
+            }
+            Ok(None) => {}
+            Err(Failure { error, .. }) => {
+                warn(&context.screen, &[format!("an instance on {} stops before {image} is pulled: {error}", node.name)]);
+            }
+        }
+        Ok::<_, Failure>(())
+    };
+    let results = on_nodes(context, &Selection { nodes, parallel: PARALLEL_DEFAULT }, run).await;
+    results.and_then(|(_, exit)| exit).map(drop).map_err(|failure| {
+        let error = format!("{image} was not pulled: {}; nothing was changed", failure.error);
+        Failure { error, ..failure }
+    })
 }
 
 async fn list(context: &CommandContext, selection: &Selection) -> Result<Exit, Failure> {
@@ -128,11 +164,7 @@ async fn operate(
     start: impl AsyncFn(&Node) -> Result<Reply<ImageOperation>, Failure>,
     timeout: Duration,
 ) -> Result<Exit, Failure> {
-    let run = async |node: &Node| {
-        let started = start(node).await?.decode()?;
-        let late = || Failure::new(Exit::TimedOut, format!("the {action} has not ended in time; it continues"));
-        tokio::time::timeout(timeout, wait(context, node, started)).await.map_err(|_| late())?
-    };
+    let run = async |node: &Node| wait_at_most(context, node, start(node).await?.decode()?, action, timeout).await;
     let (operations, exit) = on_nodes(context, selection, run).await?;
     let mut table = Table::new(&["NODE", "RESULT"]);
     for (node, ImageOperation { image, digests, .. }) in &operations {
@@ -146,6 +178,17 @@ async fn operate(
     let names = operations.into_iter().map(|(node, _)| node).collect();
     context.screen.list(&Listing { kind: "operations", items: &items, names, table, empty: "" })?;
     exit
+}
+
+async fn wait_at_most(
+    context: &CommandContext,
+    node: &Node,
+    started: ImageOperation,
+    action: &str,
+    timeout: Duration,
+) -> Result<ImageOperation, Failure> {
+    let late = || Failure::new(Exit::TimedOut, format!("the {action} has not ended in time; it continues"));
+    tokio::time::timeout(timeout, wait(context, node, started)).await.map_err(|_| late())?
 }
 
 /// Waits until an operation has succeeded.

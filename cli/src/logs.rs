@@ -28,7 +28,7 @@ const JOINED_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-A target is an app, a job, a run (JOB@SLOT, JOB@last), a task or a node; app:, job:, task: or node: before it selects the kind.
+A target is an app, a group (/shop/), a job, a run (JOB@SLOT, JOB@last), a task or a node; app:, job:, task: or node: before it selects the kind.
 With -f the stream of a task or a run ends with it, and the exit code is that of its process.
 
 Examples:
@@ -100,6 +100,18 @@ pub(crate) async fn run(context: &CommandContext, args: LogsArgs) -> Result<Exit
     let mut is_finite = true;
     let mut unknown = None;
     for target in &args.targets {
+        if target.starts_with('/')
+            && let Some(group) = names::group_of(target)?
+        {
+            for app in names::apps_in(context, &group).await? {
+                let selected = ("app", app["id"].as_str().unwrap_or_default().to_owned());
+                if !selection.contains(&selected) {
+                    selection.push(selected);
+                }
+            }
+            is_finite = false;
+            continue;
+        }
         let found = match names::any(context, target).await {
             // The journals may still contain it. Only for a single target without `-f`: there are no new lines, and with several targets an
             // unknown one must be reported.

@@ -47,7 +47,6 @@ mod offers;
 mod other_systems;
 mod plan;
 mod project_guard;
-mod project_secrets;
 mod proxy;
 mod record;
 mod recover;

@@ -12,6 +12,7 @@ use crate::exit::{Exit, Failure};
 use drover_api::drover::{Framework, Frameworks, JobDetail, Node, Role, Roles, Run, Task, code};
 use drover_api::routes;
 use drover_api::v2::envelope;
+use serde_json::Value;
 
 /// Matches that an error lists at most.
 const CANDIDATES_MAX: usize = 12;
@@ -143,6 +144,28 @@ pub(crate) fn exact_node<'a>(nodes: &'a [Node], text: &str, is_meant: impl Fn(&N
                 .remedy("the same command with an id"))
         }
     }
+}
+
+/// The path of a group, if the name ends with a slash: `/shop/`. Rejects `./`, which a shell may complete: it would match all apps.
+pub(crate) fn group_of(name: &str) -> Result<Option<String>, Failure> {
+    let Some(path) = name.strip_suffix('/').map(|path| path.trim_matches('/')).filter(|path| !path.is_empty()) else {
+        return Ok(None);
+    };
+    if path.split('/').any(|segment| matches!(segment, "." | "..")) {
+        return Err(Failure::new(Exit::Usage, format!("{name:?} is not a group"))
+            .because("write the absolute path of the group, such as /shop/, without '.' and '..'")
+            .remedy("drover apps list"));
+    }
+    Ok(Some(format!("/{path}")))
+}
+
+/// All apps in a group and its subgroups. Fails if there is none.
+pub(crate) async fn apps_in(context: &CommandContext, group: &str) -> Result<Vec<Value>, Failure> {
+    let apps = context.client.call(routes::GetAppsBelow::at(group)).await?.items("*").to_vec();
+    if apps.is_empty() {
+        return Err(Failure::new(Exit::NotFound, format!("there is no app in {group}")).remedy("drover apps list"));
+    }
+    Ok(apps)
 }
 
 /// The id of an app that a command changes: `/prod/web` or `prod/web`.

@@ -1,14 +1,14 @@
 //! `drover plan`: shows what `drover apply` would do with the same files.
 
 use crate::apply_request::{OwnerArgs, request_of, send};
-use crate::changes::{field_line, paint};
+use crate::changes::{field_line, paint, without_variables};
 use crate::context::CommandContext;
 use crate::documents::{self, Documents};
 use crate::exit::{Exit, Failure};
 use crate::screen::{Color, Style};
 use crate::sources::SourceArgs;
 use crate::warning::warn;
-use crate::{project_guard, project_secrets, spelling, text};
+use crate::{project_guard, spelling, text};
 use drover_api::drover::{ChangeKind, FileChange, Plan, SubjectKind};
 use drover_api::routes;
 
@@ -41,7 +41,8 @@ pub(crate) async fn run(context: &CommandContext, args: PlanArgs) -> Result<Exit
         let (documents, errors) = args.sources.read(&context.screen, args.owner.owner.is_some()).await?;
         let plan = request(context, &documents, errors, args.force, &args.owner.clone().or_of(&documents)).await?;
         show(context, &plan, &documents)?;
-        Ok(if plan.changes.iter().all(|change| change.change == ChangeKind::None) { Exit::Ok } else { Exit::Changes })
+        let is_same = plan.secrets.is_empty() && plan.changes.iter().all(|change| change.change == ChangeKind::None);
+        Ok(if is_same { Exit::Ok } else { Exit::Changes })
     };
     // 1 means that something would change.
     shown.await.map_err(|failure: Failure| match failure.exit {
@@ -59,8 +60,6 @@ pub(crate) async fn request(
     force: bool,
     owner: &OwnerArgs,
 ) -> Result<Plan, Failure> {
-    let planned = project_secrets::without_missing(context, documents).await;
-    let documents = planned.as_ref().unwrap_or(documents);
     if errors.is_empty() {
         let plan = send(context, routes::Plan::at(), documents, &request_of(documents, force, owner)).await?;
         project_guard::check(context, documents, &plan, owner.is_implied).await?;
@@ -87,13 +86,15 @@ pub(crate) fn show(context: &CommandContext, plan: &Plan, documents: &Documents)
     let changing = plan.changes.iter().filter(|change| change.change != ChangeKind::None);
     let names: Vec<&str> = changing.map(|change| change.name.as_str()).collect();
     screen.object(&value, &names.join("\n"), || render(plan, documents, screen.out))?;
-    project_secrets::print_planned(context, documents);
     screen.hint("nothing was changed: this is a plan");
     Ok(())
 }
 
 fn render(plan: &Plan, documents: &Documents, style: Style) -> String {
     let (mut out, definitions) = (String::new(), documents.by_name());
+    for name in &plan.secrets {
+        out.push_str(&format!("{} secret {name}\n", paint(style, ChangeKind::Update, "set")));
+    }
     for change in &plan.changes {
         let (kind, file) = match change.kind {
             SubjectKind::Notifier => ("notifier", None),
@@ -105,7 +106,7 @@ fn render(plan: &Plan, documents: &Documents, style: Style) -> String {
         };
         out.push_str(&format!("{} {kind} {}\n", paint(style, change.change, word), change.name));
         let fields = spelling::as_in(file, change.fields.clone());
-        let fields = fields.iter().map(|field| field_line(field, style.arrow()));
+        let fields = fields.into_iter().map(|field| field_line(&without_variables(field), style.arrow()));
         let files = change.files.iter().flat_map(|file| file_lines(file, style));
         fields.chain(files).chain(change.effect.iter().cloned()).for_each(|line| out.push_str(&format!("    {line}\n")));
     }

@@ -322,7 +322,7 @@ fn a_plan_shows_fields_and_effects_and_changes_nothing() {
         outcome.expect(exit, &["warning: mind the gap\n"]);
         assert_eq!(
             outcome.out,
-            "update app /web\n    cpus 0.5→2\n    env.CACHE (unset)→\"on\"\n    2 instances are replaced, at most 1 at a time; \
+            "update app /web\n    cpus 0.5→2\n    env.CACHE (unset)→(hidden)\n    2 instances are replaced, at most 1 at a time; \
              at least 1 stays up\nunchanged job etl\ncreate job new\n"
         );
     }
@@ -338,7 +338,7 @@ fn a_plan_shows_fields_and_effects_and_changes_nothing() {
         json!([{"path": "/command", "before": "a", "after": "b"}, {"path": "/environmentVariables/A", "after": "1"}]);
     server.on("POST /drover/v1/plan", [answer(json!([job]))]);
     let (_jobs, jobs) = file("etl.json", r#"{"name": "etl", "cmd": "b", "schedule": "@daily", "env": {"A": "1"}}"#);
-    assert_eq!(run(&server, &["plan", "-f", &jobs]).out, "update job etl\n    cmd \"a\"→\"b\"\n    env.A (unset)→\"1\"\n");
+    assert_eq!(run(&server, &["plan", "-f", &jobs]).out, "update job etl\n    cmd \"a\"→\"b\"\n    env.A (unset)→(hidden)\n");
     let locked = json!({"error": "another deployment is at work there", "because": "deployment d0", "code": "D1007"});
     server.on("POST /drover/v1/plan", [Answer::problem(409, locked)]);
     run(&server, &["plan", "-f", &path]).expect(2, &["another deployment is at work there"]);
@@ -514,6 +514,32 @@ fn what_destroys_must_be_confirmed() {
 }
 
 #[test]
+fn a_group_is_only_deployed_over_the_version_whose_steps_were_shown() {
+    let (server, (_dir, path)) = (Server::start(), file("shop.json", r#"{"id": "shop", "apps": []}"#));
+    for route in ["PUT /v2/groups", "PUT /v2/groups/"] {
+        server.on(route, [ok(json!({"steps": [], "deploymentId": "d1", "version": V2}))]);
+    }
+    let deploy = || run(&server, &["groups", "deploy", "--no-block", "-f", &path]);
+    deploy().expect(0, &[]);
+    server.on("GET /v2/groups/shop/versions", [ok(json!([V2, V1]))]);
+    deploy().expect(0, &[]);
+    let sent = server.asked().into_iter().filter(|asked| asked.method == "PUT");
+    let conditions: Vec<_> = sent.map(|asked| (asked.if_match, asked.if_none_match)).collect();
+    let (new, seen) = ((None, Some("*".to_owned())), (Some(format!("\"{V2}\"")), None));
+    assert_eq!(conditions, [new.clone(), new, seen.clone(), seen]);
+}
+
+#[test]
+fn the_log_of_a_group_is_that_of_its_apps() {
+    let server = Server::start();
+    server.on("GET /v2/apps/shop/*", [ok(json!({"*": [{"id": "/shop/db"}, {"id": "/shop/web"}]}))]);
+    run(&server, &["logs", "/shop/"]);
+    let asked = server.asked();
+    let query = asked.iter().find_map(|asked| asked.path.strip_prefix("/drover/v1/logs?")).unwrap_or_default();
+    assert!(query.replace("%2F", "/").starts_with("app=/shop/db&app=/shop/web"), "{query}");
+}
+
+#[test]
 fn a_group_is_named_with_a_slash_at_its_end() {
     let server = Server::start();
     let present = |id: &str, version: &str| json!({"id": id, "instances": 2, "tasksRunning": 2, "version": version});
@@ -527,6 +553,9 @@ fn a_group_is_named_with_a_slash_at_its_end() {
     let [deleted] = &server.asked_of("DELETE /v2/groups/shop?force=true")[..] else { panic!("once") };
     assert_eq!(deleted.if_match, Some(format!("\"{V2}\"")), "nothing that is newer than what was told");
     server.on("PATCH /v2/apps?force=false", [begun()]);
+    // A request for it would repeat a command that has failed.
+    let migration = json!({"id": "/shop/migrate", "instances": 0, "beforeDeploy": {"cmd": "migrate"}});
+    server.on("GET /v2/apps/shop/*", [ok(json!({"*": [present("/shop/web", V2), migration, present("/shop/db/main", V1)]}))]);
     run(&server, &["apps", "stop", "shop/", "--no-block"]).expect(0, &[]);
     let [stopped] = &server.asked_of("PATCH /v2/apps?force=false")[..] else { panic!("once") };
     assert_eq!(stopped.body, json!([{"id": "/shop/web", "instances": 0}, {"id": "/shop/db/main", "instances": 0}]));

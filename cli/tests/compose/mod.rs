@@ -1,35 +1,33 @@
 //! Compose files in `apply`, `plan`, `validate` and `convert`.
 
-use crate::support::{Server, drover, finish};
+use crate::support::{Answer, Server, drover, finish};
 use crate::{V1, file, ok, run};
 use serde_json::json;
 
 const APPLY: &str = "POST /drover/v1/apply";
 const PLAN: &str = "POST /drover/v1/plan";
-const SET: &str = "PUT /drover/v1/secrets/shop/key";
 
 const PROJECT: &str = "name: shop\nservices: {web: {image: shop, secrets: [key], tty: true}}\nsecrets: {key: {file: key}}";
 
 fn server() -> Server {
     let server = Server::start();
-    let secret = json!({"name": "/shop/key", "version": 1, "changedAt": V1, "apps": [], "jobs": [], "readable": true});
-    server.on(SET, [ok(json!({"apiVersion": "drover/v1", "secret": secret, "change": "created"}))]);
-    server.on("GET /drover/v1/secrets", [ok(json!({"apiVersion": "drover/v1", "secrets": []}))]);
     server.on(PLAN, [ok(json!({"apiVersion": "drover/v1", "changes": []}))]);
     server.on(APPLY, [ok(json!({"apiVersion": "drover/v1", "apps": [], "jobs": []}))]);
     server
 }
 
 #[test]
-fn a_project_is_its_owner_and_only_apply_sets_its_secrets() {
+fn a_project_is_its_owner_and_its_secrets_are_sent_with_its_apps() {
     let (server, (dir, path)) = (server(), file("compose.yaml", PROJECT));
     std::fs::write(dir.path().join("key"), "s3cret").unwrap();
-    run(&server, &["plan", "-f", &path]).expect(0, &["services.web.tty: has no effect", "apply sets the secret /shop/key"]);
-    assert!(server.asked_of(SET).is_empty());
+    server.on(PLAN, [ok(json!({"apiVersion": "drover/v1", "changes": [], "secrets": ["/shop/key"]}))]);
+    server.on(APPLY, [ok(json!({"apiVersion": "drover/v1", "apps": [], "jobs": [], "secrets": ["/shop/key"]}))]);
+    let plan = run(&server, &["plan", "-f", &path]);
+    assert_eq!(plan.expect(1, &["services.web.tty: has no effect"]).out, "set secret /shop/key\n");
     assert_eq!(server.asked_of(PLAN)[0].body["owner"], "shop");
 
     run(&server, &["apply", "--no-block", "-f", &path]).expect(0, &["set secret /shop/key"]);
-    assert_eq!(server.asked_of(SET)[0].body["base64"], "czNjcmV0");
+    assert_eq!(server.asked_of(APPLY)[0].body["secrets"], json!({"/shop/key": {"base64": "czNjcmV0"}}));
     let sent = &server.asked_of(APPLY)[0].body;
     assert_eq!((&sent["owner"], &sent["apps"][0]["files"][0]["secret"]), (&json!("shop"), &json!("/shop/key")));
 
@@ -45,7 +43,7 @@ fn a_refusal_changes_nothing_and_comes_with_the_other_errors() {
     std::fs::write(dir.path().join("key"), "s3cret").unwrap();
     let server = server();
     run(&server, &["apply", "-f", &path]).expect(2, &["compose.yaml: services.db.pid: is not supported"]);
-    assert!(server.asked_of(SET).is_empty() && server.asked_of(APPLY).is_empty());
+    assert!(server.asked_of(APPLY).is_empty());
     for command in ["validate", "convert compose"] {
         let words: Vec<&str> = command.split(' ').chain(["-f", &path]).collect();
         let outcome = finish(drover(&words));
@@ -104,4 +102,56 @@ fn a_renamed_service_does_not_start_without_its_data() {
         );
         run(&server, &["apply", "--no-block", "-f", &path]).expect(2, &["/shop/new:data would be empty"]);
     }
+}
+
+#[test]
+fn an_app_that_stops_first_is_only_changed_when_its_node_has_the_image() {
+    const PULL: &str = "POST /drover/v1/nodes/a1/images/pull";
+    let image = "docker.io/library/db:2";
+    let pulled = |error: Option<&str>| ok(json!({"apiVersion": "drover/v1", "id": "o", "done": true, "error": error}));
+    let forbidden = Answer::problem(403, json!({"error": "this takes the role admin"}));
+    let files = [
+        file("compose.yaml", "name: shop\nservices: {db: {image: 'db:2'}}"),
+        file("db.json", r#"{"id": "/db", "image": "db:2", "volumes": [{"name": "data", "path": "/d"}]}"#),
+    ];
+    // The image that the node has, `forcePullImage`, the response to a pull, and what follows.
+    for (present, force, response, pulls, code, text) in [
+        ("db:1", false, pulled(Some("manifest unknown")), 1, 1, "n1: manifest unknown"),
+        ("db:1", false, pulled(None), 1, 0, "n1: pulling docker.io/library/db:2"),
+        (image, false, pulled(Some("no registry")), 0, 0, ""),
+        (image, true, pulled(Some("no registry")), 1, 1, "nothing was changed"),
+        ("db:1", false, forbidden, 1, 0, "warning: an instance on n1 stops before"),
+    ] {
+        for (_, path) in &files {
+            let server = server();
+            let node = json!({
+                "id": "a1", "name": "n1", "state": "up", "resources": {}, "used": {}, "tasks": 1, "systemd": 252, "bootId": "b",
+                "seenAgoMs": null,
+            });
+            let stored = json!({"digest": "sha256:5d", "references": [present], "sizeBytes": 1, "lastUsed": V1, "inUse": true});
+            let pull = json!({"image": image, "nodes": ["a1"], "force": force});
+            server.on(PLAN, [ok(json!({"apiVersion": "drover/v1", "changes": [], "pulls": [pull]}))]);
+            server.on("GET /drover/v1/nodes", [ok(json!({"apiVersion": "drover/v1", "nodes": [node]}))]);
+            server.on("GET /drover/v1/nodes/a1/images", [ok(json!({"apiVersion": "drover/v1", "images": [stored]}))]);
+            server.on(PULL, [response.clone()]);
+            run(&server, &["apply", "--no-block", "-f", path]).expect(code, &[text]);
+            assert_eq!((server.asked_of(PULL).len(), server.asked_of(APPLY).is_empty()), (pulls, code != 0));
+        }
+    }
+}
+
+#[test]
+fn the_values_of_variables_are_not_printed() {
+    let (server, (_dir, path)) = (server(), file("compose.yaml", "name: shop\nservices: {db: {image: db}}"));
+    let app = |value: &str| {
+        let (env, parameters) = (json!({"PASSWORD": value}), json!([{"key": "env", "value": format!("A={value}")}]));
+        json!({"env": env, "sidecars": [{"name": "a", "env": env}], "container": {"docker": {"parameters": parameters}}})
+    };
+    let mut after = app("s3cret-2");
+    after["init"] = after["sidecars"].clone();
+    let change = json!({"name": "/shop/db", "before": app("s3cret-1"), "after": after});
+    server.on(APPLY, [ok(json!({"apiVersion": "drover/v1", "apps": [change], "jobs": []}))]);
+    let outcome = run(&server, &["apply", "--no-block", "-f", &path]);
+    outcome.expect(0, &[" env.PASSWORD (hidden)→(hidden)", "sidecars.0.env.PASSWORD (hidden)", r#""name":"a""#]);
+    assert!(!format!("{outcome:?}").contains("s3cret"), "{outcome:?}");
 }

@@ -98,6 +98,7 @@ pub(crate) struct Asked {
     pub(crate) path: String,
     pub(crate) last_event_id: Option<String>,
     pub(crate) if_match: Option<String>,
+    pub(crate) if_none_match: Option<String>,
     pub(crate) authorization: Option<String>,
     pub(crate) body: Value,
 }
@@ -256,11 +257,12 @@ async fn answer(script: Arc<Mutex<Script>>, request: Request<Incoming>) -> Resul
     let path = request.uri().path_and_query().map_or_else(String::new, ToString::to_string);
     let header = |name: &str| request.headers().get(name).and_then(|value| value.to_str().ok()).map(str::to_owned);
     let (last_event_id, if_match, authorization) = (header("last-event-id"), header("if-match"), header("authorization"));
+    let if_none_match = header("if-none-match");
     let body = request.into_body().collect().await.map(|body| body.to_bytes()).unwrap_or_default();
     let body = serde_json::from_slice(&body).unwrap_or(Value::Null);
     let mut script = script.lock().expect("no test panics while holding it");
     let key = format!("{method} {path}");
-    script.asked.push(Asked { method, path, last_event_id, if_match, authorization, body });
+    script.asked.push(Asked { method, path, last_event_id, if_match, if_none_match, authorization, body });
     let without_query = key.split('?').next().unwrap_or_default();
     let place = |wanted: &str| script.routes.iter().position(|(known, _)| known == wanted);
     let place = place(&key).or_else(|| place(without_query));
