@@ -65,6 +65,16 @@ with subtest("a migration that fails replaces no instance"):
     out = compose("apply", 6)
     assert 'relation "oders" does not exist' in out, out
     unchanged(invocations(is_open("applied failed", "hello")), first)
+    plan = compose("plan", 1)
+    assert all(f"update app /shop/{name}" in plan and "its failed rollout" not in plan for name in ["migrate", "web"]), plan
+
+with subtest("the database keeps running if its new image cannot be pulled"):
+    master.succeed("sed -i s/postgres:17/postgres:71/ /root/compose/compose.yaml")
+    out = compose("apply", 1)
+    assert "postgres:71 was not pulled" in out, out
+    master.succeed("sed -i s/postgres:71/postgres:17/ /root/compose/compose.yaml")
+    assert "unchanged app /shop/shop-db" in compose("plan", 1)
+    assert ids(running("/shop/shop-db")) == [db["id"]]
 
 with subtest("an update loses no request"):
     master.succeed("sed -i s/oders/orders/ /root/shop/schema.sql && sed -i s/hello/welcome/ /root/shop/shop.ini")
