@@ -30,8 +30,12 @@ use crate::types::{self, Entry, LogId, Raft, StorageError, Types, Vote};
 
 use crate::wal::{self, EntryLocation, Opened, Wal};
 
-/// Size limit of the cache, in bytes of JSON. Replication and `apply` find nearly all entries in it.
-const CACHE_BYTES: usize = 32 << 20;
+/// Size limit of the cache, in bytes of JSON. Replication and `apply` find nearly all entries in it. The decoded commands take several
+/// times as much memory, and writes are faster if they reuse it soon.
+const CACHE_BYTES: usize = 2 << 20;
+
+/// Number of entries that are cached whatever their size: those in flight.
+const CACHE_ENTRIES_MIN: usize = 2;
 
 /// Size limit of the entries in one message to a follower. A single entry may be larger.
 const REPLICATION_BYTES: u64 = 1 << 20;
@@ -309,7 +313,7 @@ impl InMemoryLog {
     fn cache_entry(&mut self, entry: Entry, bytes: usize) {
         self.cached_bytes += bytes;
         self.cache.push_back((entry, bytes));
-        while self.cached_bytes > CACHE_BYTES {
+        while self.cached_bytes > CACHE_BYTES && self.cache.len() > CACHE_ENTRIES_MIN {
             self.evict_oldest();
         }
     }
@@ -395,16 +399,12 @@ impl LogStore {
                 LocatedEntry::Cached(_) => None,
             })
             .collect();
-        let mut entries = Vec::with_capacity(locations.len() + found.len());
+        let mut entries = Vec::new();
         if !locations.is_empty() {
-            let read = tasks::blocking(move || wal::read(&locations)).await;
-            let bytes = read
-                .map_err(|error| StorageIOError::read_logs(&error))?
-                .map_err(|error| StorageIOError::read_logs(&io::Error::from(error)))?;
-            for bytes in bytes {
-                let entry = decode(&self.dir, &bytes);
-                entries.push(entry.map_err(|error| StorageIOError::read_logs(&io::Error::from(error)))?);
-            }
+            let dir = self.dir.clone();
+            let read = move || wal::read(&locations)?.iter().map(|bytes| decode(&dir, bytes)).collect();
+            let read: Result<_, StoreError> = tasks::blocking(read).await.map_err(|error| StorageIOError::read_logs(&error))?;
+            entries = read.map_err(|error| StorageIOError::read_logs(&io::Error::from(error)))?;
         }
         entries.extend(found.filter_map(|found| match found {
             LocatedEntry::Cached(entry) => Some(entry),
