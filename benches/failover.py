@@ -2,9 +2,12 @@
 
 The leader's process is killed (SIGKILL), or its node loses its power, so that no connection is closed. From that moment, one client for each
 remaining master writes until a write is acknowledged. The report also contains the lower bound: the election timeout of the followers.
+
+For a planned stop, these clients write all the time. Its result is the longest time between two acknowledgements.
 """
 
 import http.client
+import itertools
 import statistics
 import threading
 import time
@@ -16,7 +19,8 @@ from report import Ratio, Report, Table, spread
 # Default `election_timeout`, seconds.
 ELECTION_TIMEOUT = 1.0
 TARGET = 2.0
-KILLS = CUTS = 7
+STOP_TARGET = 0.3
+KILLS = CUTS = STOPS = 7
 JOBS = 2000
 
 
@@ -32,6 +36,8 @@ def measure(enclosure) -> Report:
     table.add("killed", "0", str(KILLS), spread(killed))
     cut = [after(nodes, power_cut) for _ in range(CUTS)]
     table.add("power cut", "0", str(CUTS), spread(cut))
+    pauses, failures = zip(*(planned_stop(nodes) for _ in range(STOPS)))
+    table.add("stopped", "0", str(STOPS), spread(pauses))
     for number in range(JOBS):
         nodes.ask("POST", "/v1/scheduler/iso8601", cluster.disabled_job(f"job-{number}"))
     more = [after(nodes, kill) for _ in range(3)]
@@ -39,8 +45,10 @@ def measure(enclosure) -> Report:
     report.tables.append(table)
     for name, seconds in (("failover-kill", killed), ("failover-cut", cut)):
         median = statistics.median(seconds)
-        meaning = f"seconds to the next committed write; {median / ELECTION_TIMEOUT:.2f} of the election timeout"
-        report.ratios.append(Ratio(name, median, TARGET, meaning, True))
+        meaning = "time to the next committed write, divided by the election timeout"
+        report.ratios.append(Ratio(name, median / ELECTION_TIMEOUT, TARGET, meaning, True))
+    meaning = f"longest pause of writes when the leader is stopped, divided by the election timeout; {sum(failures)} writes have failed"
+    report.ratios.append(Ratio("failover-stop", statistics.median(pauses) / ELECTION_TIMEOUT, STOP_TARGET, meaning, True))
     report.notes.append(f"Lower bound: followers start an election {ELECTION_TIMEOUT:g} to {ELECTION_TIMEOUT * 4 / 3:.2g} s after the last heartbeat.")
     return report
 
@@ -59,6 +67,37 @@ def all_follow(nodes) -> bool:
     followers = [master for master in masters if master["role"] == "follower"]
     current = [master for master in followers if master.get("lag") == 0 and master.get("seenAgoMs", 9999) < 500]
     return len(current) == 2
+
+
+def planned_stop(nodes: cluster.Cluster) -> tuple[float, int]:
+    """Stops the leader's unit during writes. Returns their longest pause and the number of those that failed. Then restores the cluster."""
+    nodes.story.wait_whole()
+    nodes.wait("all masters have the complete log", lambda: all_follow(nodes))
+    leader = nodes.leader()
+    is_over = threading.Event()
+    results: list[tuple[float, int]] = []
+
+    def write(address: str) -> None:
+        while not is_over.wait(0.005):
+            status, _ = cluster.request(address, "POST", "/v1/scheduler/iso8601", {**cluster.disabled_job(f"at-{address}"), "description": str(len(results))})
+            results.append((time.monotonic(), status))
+
+    def wait_for_writes() -> None:
+        count = len(results)
+        nodes.wait("writes are acknowledged", lambda: sum(status == 204 for _, status in results[count:]) >= 10)
+
+    writers = [threading.Thread(target=write, args=(master.address,), daemon=True) for master in nodes.masters if master is not leader]
+    for writer in writers:
+        writer.start()
+    wait_for_writes()
+    leader.succeed("systemctl stop droverd-master")
+    wait_for_writes()
+    is_over.set()
+    for writer in writers:
+        writer.join(40)
+    leader.succeed("systemctl start droverd-master")
+    times = sorted(at for at, status in results if status == 204)
+    return max(later - earlier for earlier, later in itertools.pairwise(times)), len(results) - len(times)
 
 
 def after(nodes, stop) -> float:

@@ -1,6 +1,5 @@
 //! [`Consensus`], the handle that the rest of the master uses. Other modules add methods: members, versions, backups.
 
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -41,8 +40,6 @@ pub struct RaftMetrics {
     pub snapshot_index: Option<u64>,
     /// Index of the last entry purged from the log.
     pub purged_index: Option<u64>,
-    /// Milliseconds since a majority last responded to this leader.
-    pub quorum_seen_ago_ms: Option<u64>,
     /// Whether the membership is between the two steps of a change, where a commit needs a majority of the old voters too.
     pub is_joint: bool,
 }
@@ -63,16 +60,14 @@ pub(crate) struct Inner {
     pub(crate) proposer: Proposer,
     pub(crate) read_index: ReadIndex,
     pub(crate) leadership: watch::Receiver<Leadership>,
-    /// The term in which this master is to stop leading; 0 is none.
-    pub(crate) abdication: Arc<AtomicU64>,
+    pub(crate) is_handing_over: watch::Sender<bool>,
     pub(crate) fatal: watch::Receiver<Option<String>>,
     /// Held while the membership or the cluster's version is changed.
     pub(crate) membership_lock: tokio::sync::Mutex<()>,
     /// Why this master has no vote yet, as the other masters reported it. `None` if it has one, or has not asked yet.
     pub(crate) no_vote_reason: Mutex<Option<String>>,
     pub(crate) heartbeat: Duration,
-    /// A master that has not responded for this long counts as unreachable.
-    pub(crate) peer_timeout: Duration,
+    pub(crate) election_timeout: Duration,
     pub(crate) stop: CancellationToken,
     pub(crate) tracker: TaskTracker,
     /// Set when another master sends an entry of a version that this build cannot read.
@@ -132,17 +127,6 @@ impl Consensus {
         self.inner.leadership.clone()
     }
 
-    /// Makes this master stop leading within a heartbeat interval, so that the others elect a leader. Returns false, and does nothing, if
-    /// it does not lead or no other master has a vote.
-    pub fn abdicate(&self) -> bool {
-        let Leadership { term, is_me, .. } = *self.inner.leadership.borrow();
-        let has_successor = is_me && self.inner.raft.server_metrics().borrow().membership_config.voter_ids().count() > 1;
-        if has_successor {
-            self.inner.abdication.store(term, Ordering::Relaxed);
-        }
-        has_successor
-    }
-
     /// Waits for a leader until `deadline`. A request is forwarded at most once: two masters that each believe the other leads would
     /// otherwise forward it for ever. So a request that `is_forwarded` already waits until this master leads.
     pub async fn find_leader(&self, is_forwarded: bool, deadline: Instant) -> Option<Leader> {
@@ -187,7 +171,6 @@ impl Consensus {
             applied_index: known.last_applied.map(|id| id.index),
             snapshot_index: known.snapshot.map(|id| id.index),
             purged_index: known.purged.map(|id| id.index),
-            quorum_seen_ago_ms: known.millis_since_quorum_ack,
             is_joint: known.membership_config.membership().get_joint_config().len() > 1,
         }
     }

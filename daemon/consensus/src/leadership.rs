@@ -1,8 +1,6 @@
 //! Watches which master is the leader.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -15,9 +13,6 @@ use crate::tasks;
 use crate::types::{Master, MasterNode, Raft};
 
 type ServerMetrics = openraft::metrics::RaftServerMetrics<u64, MasterNode>;
-
-/// How many election timeouts a leader that abdicates waits for a successor.
-const ABDICATION_TIMEOUTS: u32 = 4;
 
 /// The current leader, as far as this master knows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -39,21 +34,21 @@ pub enum Leader {
     Other(Master),
 }
 
-/// Starts the task that watches the leader. `abdication` gets the term in which this master is to stop leading; 0 is none.
+/// Starts the task that watches the leader.
 pub(crate) fn watch(
     raft: &Raft,
     network: &Network,
     settings: &Settings,
     resumed: Option<ResumedTerm>,
-    abdication: Arc<AtomicU64>,
+    is_handing_over: watch::Receiver<bool>,
     tracker: &TaskTracker,
     stop: CancellationToken,
 ) -> watch::Receiver<Leadership> {
     let (sender, receiver) = watch::channel(Leadership::default());
-    let watcher = Watcher { raft: raft.clone(), network: network.clone(), settings: *settings, resumed, abdication, sender };
+    let watcher = Watcher { raft: raft.clone(), network: network.clone(), settings: *settings, resumed, sender };
     tasks::spawn_in(tracker, async move {
         tokio::select! {
-            () = watcher.run() => {}
+            () = watcher.run(is_handing_over) => {}
             () = stop.cancelled() => {}
         }
         // Consensus stops, so this master does not lead any more.
@@ -74,12 +69,11 @@ struct Watcher {
     network: Network,
     settings: Settings,
     resumed: Option<ResumedTerm>,
-    abdication: Arc<AtomicU64>,
     sender: watch::Sender<Leadership>,
 }
 
 impl Watcher {
-    async fn run(&self) {
+    async fn run(&self, mut is_handing_over: watch::Receiver<bool>) {
         let mut metrics = self.raft.server_metrics();
         loop {
             let known = metrics.borrow_and_update().clone();
@@ -89,16 +83,13 @@ impl Watcher {
                 Some(Master { id, name: node.name, address: node.address })
             });
             let is_me = leader.as_ref().is_some_and(|leader| leader.id == known.id);
-            if is_me && *self.network.removed().borrow() {
-                // Removed masters that are started again may be a majority of their old membership, and elect one of them.
+            // Removed masters that are started again may be a majority of their old membership, and elect one of them.
+            if is_me && (*is_handing_over.borrow_and_update() || *self.network.removed().borrow()) {
                 publish(&self.sender, Leadership { term, leader: None, is_me: false });
-                if metrics.changed().await.is_err() {
-                    return;
+                tokio::select! {
+                    changed = metrics.changed() => if changed.is_err() { return },
+                    Ok(()) = is_handing_over.changed() => {}
                 }
-                continue;
-            }
-            if is_me && self.abdication.swap(0, Ordering::Relaxed) == term {
-                self.abdicate(term).await;
                 continue;
             }
             if is_me && !self.is_confirmed(&known) {
@@ -114,22 +105,10 @@ impl Watcher {
             publish(&self.sender, Leadership { term, leader, is_me });
             tokio::select! {
                 changed = metrics.changed() => if changed.is_err() { return },
+                Ok(()) = is_handing_over.changed() => {}
                 () = tokio::time::sleep(self.settings.heartbeat_interval), if is_me => {}
             }
         }
-    }
-
-    /// openraft 0.9 cannot transfer the leadership. So this master stops working as the leader and sends no heartbeats, until a follower
-    /// starts an election. If none does, it leads again.
-    async fn abdicate(&self, term: u64) {
-        publish(&self.sender, Leadership { term, leader: None, is_me: false });
-        self.raft.runtime_config().heartbeat(false);
-        let mut metrics = self.raft.server_metrics();
-        let election = metrics.wait_for(|known| known.vote.leader_id().term != term);
-        if tokio::time::timeout(self.settings.election_timeout * ABDICATION_TIMEOUTS, election).await.is_err() {
-            tracing::warn!(term, "no other master has become the leader");
-        }
-        self.raft.runtime_config().heartbeat(true);
     }
 
     fn is_confirmed(&self, known: &ServerMetrics) -> bool {

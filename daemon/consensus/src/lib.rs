@@ -38,6 +38,7 @@ mod wire;
 mod propose;
 
 mod fatal;
+mod handover;
 mod leadership;
 mod read_index;
 

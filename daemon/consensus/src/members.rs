@@ -2,6 +2,7 @@
 
 use drover_core::ordered::{Collect, Order};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::handle::Consensus;
 use crate::types::{Master, MasterNode};
@@ -110,6 +111,11 @@ impl Consensus {
     /// Whether a master has responded to this leader recently.
     pub(crate) fn is_reachable(&self, id: u64) -> bool {
         id == self.inner.local.id
-            || self.inner.network.last_response_at(id).is_some_and(|at| at.elapsed() < self.inner.peer_timeout)
+            || self.inner.network.last_response_at(id).is_some_and(|at| at.elapsed() < self.peer_timeout())
+    }
+
+    /// A master that has not responded for this long counts as unreachable.
+    pub(crate) fn peer_timeout(&self) -> Duration {
+        self.inner.election_timeout * 2
     }
 }

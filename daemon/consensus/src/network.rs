@@ -18,7 +18,7 @@ use tokio::sync::watch;
 use crate::peer::{CallError, LastResponse, Peer, RESPONSE_BYTES_MAX, status_error};
 use crate::types::{Fatal, MasterNode, Types, Vote};
 use crate::upload;
-use crate::wire::{self, SnapshotHeader, SupportedVersion};
+use crate::wire::{self, SnapshotHeader, SupportedVersion, Transfer};
 
 /// Timeout of the first request to a new address.
 const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -81,6 +81,12 @@ impl Network {
         let is_later = |response: &Option<LastResponse>| response.as_ref().is_some_and(|response| response.sent_at > start);
         let response = last_response.wait_for(is_later).await.ok()?;
         response.clone()
+    }
+
+    /// Asks a follower to start an election. Returns whether it has.
+    pub(crate) async fn transfer(&self, id: u64, request: &Transfer) -> bool {
+        let Some(peer) = self.known_peer(id) else { return false };
+        peer.rpc(RPCTypes::Vote, &peer.client, wire::TRANSFER, request, peer.heartbeat).await.unwrap_or(false)
     }
 
     fn known_peer(&self, id: u64) -> Option<Arc<Peer>> {

@@ -13,7 +13,7 @@ use drover_core::access::Forbidden;
 use drover_core::state::{ClusterState, ClusterVersion, Command, Rejection};
 use openraft::error::{ClientWriteError, ForwardToLeader};
 use openraft::raft::ClientWriteResult;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -30,7 +30,7 @@ const COMMANDS_MAX: usize = 256;
 const ENTRY_BYTES: usize = 1 << 20;
 
 /// Number of entries in flight.
-const IN_FLIGHT: usize = 2;
+const IN_FLIGHT: u32 = 2;
 
 /// Length of the queue. When it is full, callers get [`ProposeError::TooBusy`].
 const QUEUE_MAX: usize = 4096;
@@ -120,6 +120,7 @@ pub(crate) struct Proposer {
     shared: Arc<SharedState>,
     /// Size limit of one caller's group in bytes.
     group_bytes: usize,
+    in_flight: Arc<Semaphore>,
 }
 
 /// The commands that one caller proposes together.
@@ -142,8 +143,8 @@ impl Proposer {
         stop: CancellationToken,
     ) -> Self {
         let (sender, queue) = mpsc::channel(QUEUE_MAX);
-        let in_flight = Arc::new(Semaphore::new(IN_FLIGHT));
-        let batcher = ProposalBatcher { raft, shared: shared.clone(), queue, deferred: None, in_flight };
+        let in_flight = Arc::new(Semaphore::new(IN_FLIGHT as usize));
+        let batcher = ProposalBatcher { raft, shared: shared.clone(), queue, deferred: None, in_flight: in_flight.clone() };
         let replies = tracker.clone();
         tasks::spawn_in(tracker, async move {
             tokio::select! {
@@ -151,7 +152,15 @@ impl Proposer {
                 () = stop.cancelled() => {}
             }
         });
-        Self { queue: sender, shared, group_bytes }
+        Self { queue: sender, shared, group_bytes, in_flight }
+    }
+
+    /// Waits until the queued proposals have their results. Later ones stay in the queue until the permit is dropped.
+    pub(crate) async fn pause(&self) -> SemaphorePermit<'_> {
+        if let Ok(last) = self.submit_group(Vec::new()) {
+            last.await.ok();
+        }
+        self.in_flight.acquire_many(IN_FLIGHT).await.expect("the semaphore is never closed")
     }
 
     /// Puts commands into the queue.
@@ -223,7 +232,7 @@ struct ProposalBatcher {
     raft: Raft,
     shared: Arc<SharedState>,
     queue: mpsc::Receiver<Group>,
-    /// The group that did not fit into the last entry.
+    /// The first group of the next entry.
     deferred: Option<Group>,
     in_flight: Arc<Semaphore>,
 }
@@ -231,9 +240,16 @@ struct ProposalBatcher {
 impl ProposalBatcher {
     async fn run(mut self, replies: TaskTracker) {
         loop {
-            // The permit first: whatever is proposed until one is free goes into the next entry.
+            if self.deferred.is_none() {
+                let Some(first) = self.queue.recv().await else { return };
+                self.deferred = Some(first);
+            }
+            // Whatever is proposed until a permit is free goes into the same entry.
             let permit = self.in_flight.clone().acquire_owned().await.expect("the semaphore is never closed");
-            let Some(groups) = self.next_groups().await else { return };
+            let groups = self.next_groups();
+            if groups.is_empty() {
+                continue;
+            }
             let mut batches = Vec::with_capacity(groups.len());
             let mut callers = Vec::with_capacity(groups.len());
             for group in groups {
@@ -258,17 +274,11 @@ impl ProposalBatcher {
         }
     }
 
-    /// Waits for a group. Returns it with as many of the queued groups as fit into the same entry.
-    async fn next_groups(&mut self) -> Option<Vec<Group>> {
+    /// As many of the queued groups as fit into one entry.
+    fn next_groups(&mut self) -> Vec<Group> {
         let mut groups: Vec<Group> = Vec::new();
         let (mut commands, mut bytes) = (0, 0);
-        loop {
-            let next = match self.deferred.take() {
-                Some(deferred) => Some(deferred),
-                None if groups.is_empty() => Some(self.queue.recv().await?),
-                None => self.queue.try_recv().ok(),
-            };
-            let Some(group) = next else { return Some(groups) };
+        while let Some(group) = self.deferred.take().or_else(|| self.queue.try_recv().ok()) {
             if group.reply.is_closed() {
                 // The caller timed out and got `Unavailable`, which leaves the outcome open. Dropping the proposal is safe.
                 continue;
@@ -277,10 +287,11 @@ impl ProposalBatcher {
             bytes += group.batch.bytes();
             if !groups.is_empty() && (commands > COMMANDS_MAX || bytes > ENTRY_BYTES) {
                 self.deferred = Some(group);
-                return Some(groups);
+                break;
             }
             groups.push(group);
         }
+        groups
     }
 }
 

@@ -96,7 +96,7 @@ impl Consensus {
                 return (member.name, Ok(SupportedVersion::current()));
             }
             let response = self.inner.network.response_after(member.id, start);
-            let response = tokio::time::timeout(self.inner.peer_timeout, response).await.ok().flatten();
+            let response = tokio::time::timeout(self.peer_timeout(), response).await.ok().flatten();
             (member.name, version_in(response))
         });
         join_all(responses).await

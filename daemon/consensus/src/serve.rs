@@ -1,4 +1,4 @@
-//! The receiving side of Raft between masters; see [`wire`](crate::network) for what is on the wire.
+//! The receiving side of Raft between masters; see [`wire`] for what is on the wire.
 
 use std::path::PathBuf;
 
@@ -18,9 +18,9 @@ use tokio::sync::watch;
 
 use crate::computing::computing;
 use crate::snapshot::SnapshotDir;
-use crate::tasks;
 use crate::types::{self, Raft, Types, Vote};
-use crate::wire::{self, SnapshotHeader, SupportedVersion};
+use crate::wire::{self, SnapshotHeader, SupportedVersion, Transfer};
+use crate::{handover, tasks};
 
 /// Size limit of a message with entries. A leader sends at most 1 MiB, or a single larger entry.
 const MESSAGE_LIMIT: usize = 64 << 20;
@@ -60,6 +60,7 @@ pub(crate) async fn serve(
         _ if is_revoked && !is_member(raft, sender) => Err(RpcError::gone(sender)),
         (&Method::POST, wire::APPEND) => append(raft, unsupported_entry, sender, request.into_body()).await,
         (&Method::POST, wire::VOTE) => vote(raft, sender, request.into_body()).await,
+        (&Method::POST, wire::TRANSFER) => transfer(raft, sender, request.into_body()).await,
         (&Method::POST, wire::SNAPSHOT) => snapshot(raft, snapshots, sender, request.into_body()).await,
         _ => Err(RpcError(StatusCode::NOT_FOUND, "unknown message".to_owned())),
     };
@@ -105,6 +106,12 @@ async fn vote(raft: &Raft, sender: &PeerIdentity, body: Incoming) -> Result<Byte
         return Err(RpcError::gone(sender));
     }
     Ok(encode(&raft.vote(request).await))
+}
+
+async fn transfer(raft: &Raft, sender: &PeerIdentity, body: Incoming) -> Result<Bytes, RpcError> {
+    let request: Transfer = read(body).await?;
+    check_sender(sender, &request.vote)?;
+    Ok(encode(&handover::take_over(raft, request).await))
 }
 
 async fn snapshot(raft: &Raft, snapshots: &SnapshotDir, sender: &PeerIdentity, mut body: Incoming) -> Result<Bytes, RpcError> {

@@ -107,9 +107,9 @@ impl Consensus {
         let read_index = ReadIndex::start(raft.clone(), resumed, settings.election_timeout * 2, &tracker, stop.clone());
         let marker = VoterMarker::new(dir, log_identity);
         tasks::spawn_in(&tracker, removal::watch(raft.clone(), network.clone(), marker, stop.clone()));
-        let abdication = Arc::default();
+        let is_handing_over = watch::Sender::new(false);
         let leadership =
-            leadership::watch(&raft, &network, &settings, resumed, Arc::clone(&abdication), &tracker, stop.clone());
+            leadership::watch(&raft, &network, &settings, resumed, is_handing_over.subscribe(), &tracker, stop.clone());
         let unsupported_entry = watch::Sender::new(None);
         let fatal = fatal::watch(&raft, unsupported_entry.subscribe(), &tracker, stop.clone());
         removal::retire(raft.clone(), network.removed(), &tracker, stop.clone());
@@ -124,12 +124,12 @@ impl Consensus {
             proposer,
             read_index,
             leadership,
-            abdication,
+            is_handing_over,
             fatal,
             membership_lock: tokio::sync::Mutex::new(()),
             no_vote_reason: Mutex::default(),
             heartbeat: settings.heartbeat_interval,
-            peer_timeout: settings.election_timeout * 2,
+            election_timeout: settings.election_timeout,
             stop,
             tracker,
             unsupported_entry,

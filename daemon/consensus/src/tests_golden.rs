@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::join::{AddMasterRequest, AddMasterResponse};
 use super::types::{Entry, Fatal, Types, Vote};
-use super::wire::SnapshotHeader;
+use super::wire::{SnapshotHeader, Transfer};
 use super::{files, snapshot, wal};
 
 #[derive(Serialize, Deserialize)]
@@ -26,6 +26,7 @@ enum Message {
     Snapshot(SnapshotHeader),
     AddMasterRequest(AddMasterRequest),
     AddMasterResponse(AddMasterResponse),
+    Transfer(Transfer),
 }
 
 /// The body of a response, by the type of its errors.

@@ -5,6 +5,7 @@
 //! ```text
 //! POST /raft/v1/append     AppendEntriesRequest  → {"Ok": AppendEntriesResponse} or {"Err": …}
 //! POST /raft/v1/vote       VoteRequest           → {"Ok": VoteResponse} or {"Err": …}
+//! POST /raft/v1/transfer   Transfer              → {"Ok": whether it is a candidate} or {"Err": …}; 404 up to cluster version 11
 //! POST /raft/v1/snapshot   a line of JSON, then the snapshot file → {"Ok": SnapshotResponse} or {"Err": …}
 //! ```
 //!
@@ -22,16 +23,24 @@ use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncReadExt;
 
-use crate::types::{SnapshotMeta, Vote};
+use crate::types::{LogId, SnapshotMeta, Vote};
 
 /// Prefix of the paths of Raft messages. Only masters may use them.
 pub const PREFIX: &str = "/raft/v1/";
 
 pub(crate) const APPEND: &str = "/raft/v1/append";
 pub(crate) const VOTE: &str = "/raft/v1/vote";
+pub(crate) const TRANSFER: &str = "/raft/v1/transfer";
 pub(crate) const SNAPSHOT: &str = "/raft/v1/snapshot";
 
 const SNAPSHOT_CHUNK: usize = 256 << 10;
+
+/// The leader's request to a follower to [start an election](crate::handover).
+#[derive(PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Transfer {
+    pub(crate) vote: Vote,
+    pub(crate) last_log_id: Option<LogId>,
+}
 
 /// The line before a snapshot file.
 #[derive(Serialize, Deserialize)]

@@ -25,6 +25,7 @@ use drover_core::leader::LaunchQueue;
 use drover_history::History;
 use drover_pki::client::{Body, full};
 use drover_pki::{Credentials, PeerIdentity, Role, tls};
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -122,7 +123,7 @@ async fn serve(
     let cluster_socket = listen(config.cluster_listen, "other nodes", "cluster_listen")?;
 
     let tracker = TaskTracker::new();
-    let stop = shutdown.child_token();
+    let stop = CancellationToken::new();
     let handler: Handler = {
         let (api, agents, consensus) = (Arc::clone(&api), Arc::clone(&agents), consensus.clone());
         Arc::new(move |peer, request| Box::pin(route(Arc::clone(&api), Arc::clone(&agents), consensus.clone(), peer, request)))
@@ -183,7 +184,8 @@ async fn serve(
 
     let mut fatal = consensus.fatal();
     let result = tokio::select! {
-        () = shutdown.cancelled() => Ok(()),
+        // While the listeners still run: the successor needs this master's vote, and waiting requests go to it.
+        () = shutdown.cancelled().then(|()| consensus.hand_over()) => Ok(()),
         reason = fatal.wait_for(Option::is_some) => match reason {
             Ok(reason) => Err(anyhow::anyhow!("consensus failed: {}", reason.as_deref().unwrap_or_default())),
             Err(_) => Err(anyhow::anyhow!("consensus stopped")),

@@ -1,7 +1,16 @@
 # nodes: masters=3 agents=3 vm=false
 """The leader loses its power: another master becomes the leader within seconds, no task is restarted, no acknowledged write is lost, and the
 old leader returns as a follower. A job that runs every second fires each slot exactly once, even if a second leader loses its power. With its
-large `epsilon`, each late slot gets its own run. Guarantees 2 and 5."""
+large `epsilon`, each late slot gets its own run. A leader that is stopped hands over. Guarantees 2 and 5."""
+
+# Writes through the master of its machine until /run/enough exists, and prints each status.
+WRITER = """
+job='{"name": "written-%s", "command": "echo %s", "schedule": "R/2099-01-01T00:00:00Z/P1D"}'
+while [ ! -e /run/enough ]; do
+  printf "$job" $$ $((count += 1)) | curl --silent --output /dev/null --write-out '%{http_code}\\n' --unix-socket /run/droverd/api.sock \\
+    --json @- localhost/v1/scheduler/iso8601
+done >>/run/statuses
+"""
 
 bring_up_cluster()
 start = start_ticking()
@@ -37,6 +46,24 @@ with subtest("the old leader returns as a follower and receives the missing entr
     power_on(old)
     wait_whole()
     eventually("it has the current state", lambda: len(api(old, "GET", "/v2/apps//web")["app"]["tasks"]) == 5)
+
+with subtest("a leader that is stopped has a successor before it exits, and no write through another master fails"):
+    stopped = leader()
+    others = [master for master in masters if master is not stopped]
+    for master in others:
+        write_file(master, "/run/writer", WRITER)
+        master.succeed(*(f"systemd-run --unit=writer-{number} sh /run/writer" for number in range(2)))
+        master.wait_until_succeeds("test -s /run/statuses", timeout=SOON)
+    stopped.succeed("systemctl stop droverd-master")
+    said = stopped.succeed("journalctl --unit=droverd-master --output=cat").rpartition("this master is the leader")[2]
+    assert "another master is the leader" in said, said
+    for master in others:
+        master.succeed("touch /run/enough")
+    for master in others:
+        master.wait_until_fails("systemctl is-active writer-0 writer-1", timeout=SOON)
+        assert set(master.succeed("cat /run/statuses").split()) == {"204"}
+    stopped.succeed("systemctl start droverd-master")
+    wait_whole()
 
 with subtest("the returned master counts for a majority again"):
     wait_ticking()

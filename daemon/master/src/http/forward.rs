@@ -13,7 +13,9 @@ use drover_pki::client::{self, Body, ClientError, ClusterClient};
 use drover_pki::tls::Expect;
 use futures_util::StreamExt;
 use http_body_util::{BodyExt, BodyStream, StreamBody};
-use hyper::header::{AUTHORIZATION, CONNECTION, CONTENT_LENGTH, COOKIE, EXPECT, HOST, TRANSFER_ENCODING};
+use hyper::header::{
+    AUTHORIZATION, CONNECTION, CONTENT_LENGTH, COOKIE, EXPECT, HOST, HeaderName, HeaderValue, TRANSFER_ENCODING,
+};
 use hyper::http::request::Parts;
 use hyper::{Request, Response, StatusCode};
 use std::collections::HashMap;
@@ -28,6 +30,12 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pause before the next attempt to reach a leader that does not respond.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// How long a write still waits for its response after the leader has changed. A leader that hands over answers all that it has got.
+const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Marks the response of a master that has not handled a forwarded request, because another one leads.
+const NOT_LEADER: HeaderName = HeaderName::from_static("drover-not-leader");
 
 /// The cluster listener serves the API below this path.
 pub(crate) const FORWARD_PREFIX: &str = "/api";
@@ -99,8 +107,14 @@ impl Forwarder {
     ) -> Option<Response<Body>> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
         loop {
-            let address = match self.consensus.find_leader(is_forwarded, deadline).await {
+            let address = match self.consensus.find_leader(false, deadline).await {
                 Some(Leader::Me) => return None,
+                // Two masters that each believe the other leads would forward it for ever.
+                Some(Leader::Other(_)) if is_forwarded => {
+                    let mut response = dialect.no_leader();
+                    response.headers_mut().insert(NOT_LEADER, HeaderValue::from_static("true"));
+                    return Some(response);
+                }
                 Some(Leader::Other(leader)) => {
                     let address = leader.address;
                     debug!(leader = address, "forwarding the request to the leader at {address}");
@@ -108,14 +122,21 @@ impl Forwarder {
                 }
                 None => return Some(dialect.no_leader()),
             };
+            let gives_up = async {
+                self.leader_changes(&address).await;
+                if !is_read(&head.method) {
+                    tokio::time::sleep(LAST_RESPONSE_TIMEOUT).await;
+                }
+            };
             let result = tokio::select! {
                 result = self.send(&address, caller, head, client::full(body.clone()), is_streamed(route, head, body)) => Some(result),
-                () = self.leader_changes(&address) => None,
+                () = gives_up => None,
             };
             let (may_be_received, reason) = match result {
                 Some(Ok(response)) if response.headers().contains_key(STREAM_ID) => {
                     return Some(response.map(|stream| end_with(stream, self.leader_changes(&address))));
                 }
+                Some(Ok(response)) if response.headers().contains_key(NOT_LEADER) => (false, "it does not lead".to_owned()),
                 Some(Ok(response)) => return Some(response),
                 Some(Err(error)) => (may_be_received(&error), error.to_string()),
                 None => (true, "it does not lead any more".to_owned()),

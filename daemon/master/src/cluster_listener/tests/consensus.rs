@@ -97,6 +97,46 @@ async fn a_leader_that_restarts_within_its_term_has_what_it_acknowledged() {
     assert!(confirmed >= index, "confirmed up to {confirmed}, acknowledged up to {index}");
 }
 
+/// With five masters, the votes of the old leader and of one follower are no majority.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_hands_over_in_one_election_and_commits_what_is_queued() {
+    // Long enough that no master starts an election by itself.
+    let settings =
+        Settings { heartbeat_interval: Duration::from_millis(500), election_timeout: Duration::from_secs(6), ..SETTINGS };
+    let mut machines = three(settings).await;
+    let (started_at, token) = (tokio::time::Instant::now(), machines[0].token(NodeRole::Master, Timestamp(i64::MAX), 2).await);
+    for name in ["n4", "n5"] {
+        machines.push(Machine::join(&machines[0], &token, name).await);
+    }
+    // A leader grants no vote right after its own election.
+    tokio::time::sleep_until(started_at + settings.election_timeout * 2 / 3).await;
+    let old = machines[0].consensus();
+    let term = old.metrics().term;
+    let queued: Vec<_> = (0..1000).map(|at| old.submit(vec![weight(at)])).collect();
+    old.hand_over().await;
+    let known = old.leadership().borrow().clone();
+    assert!(!known.is_me && known.leader.is_some() && known.term == term + 1, "after term {term}: {known:?}");
+    for proposal in queued {
+        proposal.results().await.remove(0).unwrap();
+    }
+    let index = machines[leader(&machines).await].consensus().propose(weight(1)).await.unwrap();
+    agree(&machines, index).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_without_a_successor_leads_again() {
+    let mut machines = three(SETTINGS).await;
+    let leading = leader(&machines).await;
+    let others = [(leading + 1) % 3, (leading + 2) % 3];
+    for at in others {
+        machines[at].stop().await;
+    }
+    soon("it gives up", machines[leading].consensus().hand_over()).await;
+    machines[others[0]].start().await.unwrap();
+    // Its log is longer, so no other master can be elected.
+    leader(&machines).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_names_the_leader_and_a_minority_commits_nothing() {
     let mut machines = three(SETTINGS).await;
