@@ -9,7 +9,10 @@ use drover_core::event::{Event, EventKind};
 use drover_core::ids::JobName;
 use drover_core::notifier::Notifier;
 use drover_core::state::{AppRecord, ClusterState, JobEntry, Replaced};
+use serde::Serialize;
 use serde_json::Value;
+use serde_json::ser::Formatter;
+use std::io::{self, Write};
 use std::sync::Arc;
 
 /// Most fields that a change names, and the most characters of each.
@@ -102,28 +105,28 @@ impl Change {
                         (recorded.change, recorded.fields) = (Some(ChangeKind::Update), vec!["/instances".to_owned()]);
                     }
                     _ => compare(&mut recorded, &records, |record| {
-                        serde_json::to_vec(&v2::app::App::definition(&record.app, &v2::embed::Embed::default()))
+                        lines(&v2::app::App::definition(&record.app, &v2::embed::Embed::default()))
                     }),
                 }
             }
             Definitions::Job(entries) => {
-                compare(&mut recorded, &entries, |entry| serde_json::to_vec(&chronos::job(entry, chronos::Version::Two)));
+                compare(&mut recorded, &entries, |entry| lines(&chronos::job(entry, chronos::Version::Two)));
             }
             Definitions::Notifier(notifiers) => {
-                compare(&mut recorded, &notifiers, |notifier| serde_json::to_vec(&NotifierDefinition::from(notifier)));
+                compare(&mut recorded, &notifiers, |notifier| lines(&NotifierDefinition::from(notifier)));
             }
         });
         recorded
     }
 }
 
-fn compare<T>(recorded: &mut RecordedChange, definitions: &[Option<Arc<T>>; 2], show: fn(&T) -> serde_json::Result<Vec<u8>>) {
+fn compare<T>(recorded: &mut RecordedChange, definitions: &[Option<Arc<T>>; 2], show: fn(&T) -> Vec<u8>) {
     recorded.change = Some(match definitions {
         [_, None] => ChangeKind::Remove,
         [None, _] => ChangeKind::Create,
         [Some(before), Some(after)] => {
-            let (before, after) = (show(before).unwrap_or_default(), show(after).unwrap_or_default());
-            let (before, after) = (members(&before), members(&after));
+            let (before, after) = (show(before), show(after));
+            let (before, after) = members(&before, &after);
             let fields = changed_fields(&without(&before, &after), &without(&after, &before));
             let paths = fields.iter().take(FIELDS_MAX).map(|field| field.path.chars().take(FIELD_CHARS_MAX).collect());
             recorded.fields = paths.collect();
@@ -132,23 +135,46 @@ fn compare<T>(recorded: &mut RecordedChange, definitions: &[Option<Arc<T>>; 2], 
     });
 }
 
-/// The members of an object in compact JSON, each with its name. Most are equal in two definitions, and to compare their text is ten
-/// times faster than to compare values.
-fn members(json: &[u8]) -> Vec<&[u8]> {
-    let (mut members, mut start, mut depth, mut is_text, mut is_escaped) = (Vec::with_capacity(64), 1, 0, false, false);
-    for (at, byte) in json.iter().enumerate() {
-        match byte {
-            _ if is_escaped => is_escaped = false,
-            b'\\' => is_escaped = true,
-            b'"' => is_text = !is_text,
-            _ if is_text => {}
-            b',' | b'}' if depth == 1 => members.push(&json[std::mem::replace(&mut start, at + 1)..at]),
-            b'{' | b'[' => depth += 1,
-            b'}' | b']' => depth -= 1,
-            _ => {}
-        }
+/// An object as a line of JSON for each member. Most are equal in two definitions, and to compare their text is ten times faster than
+/// to compare values.
+fn lines(object: &impl Serialize) -> Vec<u8> {
+    let mut text = Vec::with_capacity(4096);
+    let written = object.serialize(&mut serde_json::Serializer::with_formatter(&mut text, MemberLines { depth: 0 }));
+    if written.is_ok() { text } else { Vec::new() }
+}
+
+struct MemberLines {
+    depth: usize,
+}
+
+impl Formatter for MemberLines {
+    fn begin_object<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
+        self.depth += 1;
+        if self.depth > 1 { writer.write_all(b"{") } else { Ok(()) }
     }
-    members
+
+    fn end_object<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
+        self.depth -= 1;
+        if self.depth > 0 { writer.write_all(b"}") } else { Ok(()) }
+    }
+
+    fn begin_object_key<W: ?Sized + Write>(&mut self, writer: &mut W, is_first: bool) -> io::Result<()> {
+        if is_first { Ok(()) } else { writer.write_all(if self.depth > 1 { b"," } else { b"\n" }) }
+    }
+}
+
+/// The members in two results of [`lines`], without those with which both begin and end.
+fn members<'a>(before: &'a [u8], after: &'a [u8]) -> (Vec<&'a [u8]>, Vec<&'a [u8]>) {
+    const STEP: usize = 16;
+    let is_break = |byte: &u8| *byte == b'\n';
+    let equal = before.as_chunks::<STEP>().0.iter().zip(after.as_chunks().0).take_while(|(a, b)| a == b).count() * STEP;
+    let start = before[..equal].iter().rposition(is_break).map_or(0, |at| at + 1);
+    let (before, after) = (&before[start..], &after[start..]);
+    let ends = before.as_rchunks::<STEP>().1.iter().rev().zip(after.as_rchunks().1.iter().rev());
+    let equal = ends.take_while(|(a, b)| a == b).count() * STEP;
+    let end = before[before.len() - equal..].iter().position(is_break).map_or(0, |at| equal - at);
+    let split = |text: &'a [u8]| text[..text.len() - end].split(is_break).filter(|line| !line.is_empty()).collect();
+    (split(before), split(after))
 }
 
 /// The object of those `members` that are not among the `others`.
@@ -172,12 +198,29 @@ mod tests {
 
     #[test]
     fn only_members_that_differ_are_parsed() {
-        let text = r#"},"a":[\"#;
-        let before = json!({"a": text, "b": {"c": [1, {"d": text}], "e": 2}, "f": [1, 2], "g": 1}).to_string();
-        let after = json!({"b": {"c": [1, {"d": text}], "e": 3}, "f": [1, 2], "g": 1, "h": null}).to_string();
-        let (before, after) = (members(before.as_bytes()), members(after.as_bytes()));
+        let text = "},\n\"a\":[\\";
+        let before = json!({"a": text, "b": {"c": [1, {"d": text}], "e": 2}, "f": [1, 2], "g": 1});
+        let after = json!({"b": {"c": [1, {"d": text}], "e": 3}, "f": [1, 2], "g": 1, "h": null});
+        let (before, after) = (lines(&before), lines(&after));
+        let (before, after) = members(&before, &after);
         assert_eq!(without(&before, &after), json!({"a": text, "b": {"c": [1, {"d": text}], "e": 2}}));
         assert_eq!(without(&after, &before), json!({"b": {"c": [1, {"d": text}], "e": 3}, "h": null}));
         assert_eq!(without(&after, &after), json!({}));
+    }
+
+    #[test]
+    fn a_changed_member_is_found_at_every_position() {
+        let object = |changed: usize, value: &str| -> Value {
+            (0..12).map(|at| (format!("member-{at:02}"), json!(if at == changed { value } else { "the same" }))).collect()
+        };
+        for (changed, length) in (0..12).flat_map(|changed| (0..40).map(move |length| (changed, length))) {
+            let (name, value) = (format!("member-{changed:02}"), "e".repeat(length));
+            let (before, after) = (lines(&object(changed, "the same")), lines(&object(changed, &value)));
+            let (before, after) = members(&before, &after);
+            assert_eq!(
+                (without(&before, &after), without(&after, &before)),
+                (json!({&name: "the same"}), json!({&name: value}))
+            );
+        }
     }
 }
