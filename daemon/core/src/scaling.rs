@@ -594,8 +594,8 @@ fn has_all_instances(state: &ClusterState, id: &AppId, is_good: impl Fn(&App, Se
     let app = &record.app;
     let (desired, count) = (app.instances as usize, state.instance_count_of_app(id));
     // `Settling::of` goes through all instances, so first try cheaper checks.
-    let is_terminating = |instance: Instance<'_>| instance.is_being_killed() && instance.state() != TaskState::Unreachable;
-    if count < desired || (count > desired && state.instances_of_app(id).any(is_terminating)) {
+    let reachable = state.instances_of_app(id).filter(|instance| instance.state() != TaskState::Unreachable);
+    if count < desired || (count > desired && reachable.enumerate().any(|(at, one)| at == desired || one.is_being_killed())) {
         return false;
     }
     let settling = Settling::of(state, app);
