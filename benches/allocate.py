@@ -9,7 +9,7 @@ The schedulers use a real master on the loopback device, with simulated agents. 
 import asyncio
 import time
 
-import machine
+import reference
 from lab import host
 from local import Agents, Master, loopback
 from report import Ratio, Report, Table
@@ -40,14 +40,14 @@ def prepare() -> list:
 
 
 def measure(enclosure) -> Report:
-    found = machine.load("allocate", *SIZES)
+    found, fixed = reference.load("allocate", *SIZES)
     report = Report("allocate")
     table = Table("Milliseconds, median", ["what", *(f"{size} agents" for size in SIZES)])
     for row in found["rows"]:
         table.add(row["what"], *row["values"])
-        meaning = f"ms, {SIZES[-1]} agents: {row['what']}"
-        report.ratios.append(Ratio(f"allocate-{row['name']}", row["values"][-1], row["goal"], meaning, True))
+        report.ratios.append(fixed.ratio(f"allocate-{row['name']}", row["values"][-1], row["goal"], f"{SIZES[-1]} agents, {row['what']}"))
     report.tables.append(table)
+    report.notes.append(fixed.note)
 
     loopback()
     master = Master(enclosure.directory)

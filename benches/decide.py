@@ -4,7 +4,7 @@ Runs in one thread of one process, without a cluster. With 10,000 agents there a
 compares the two largest sizes: 0 is independent of the size, 1 is proportional. `~` marks estimates of what would take too long.
 """
 
-import machine
+import reference
 from report import Ratio, Report, Table, number
 
 SIZES = [100, 1000, 10_000]
@@ -16,14 +16,17 @@ def prepare() -> list:
 
 
 def measure(_enclosure) -> Report:
-    found = machine.load("decide", *SIZES)
+    found, fixed = reference.load("decide", *SIZES)
     report = Report("decide")
     table = Table("The leader's decisions", ["what", *(f"{size} agents" for size in SIZES), "exponent"])
     for row in found["rows"]:
         cells = [("~" if is_estimated else "") + number(value) for value, is_estimated in zip(row["values"], row["estimated"])]
         table.add(f"{row['what']}, {row['unit']}", *cells, "?" if row["exponent"] is None else row["exponent"])
-        if row["goal"] is not None:
+        if row["goal"] is not None and row["unit"] == "ms":
+            report.ratios.append(fixed.ratio(f"decide-{row['name']}", row["values"][-1], row["goal"], f"{SIZES[-1]} agents, {row['what']}"))
+        elif row["goal"] is not None:
             meaning = f"{row['unit']}, {SIZES[-1]} agents: {row['what']}"
             report.ratios.append(Ratio(f"decide-{row['name']}", row["values"][-1], row["goal"], meaning, True))
     report.tables.append(table)
+    report.notes.append(fixed.note)
     return report

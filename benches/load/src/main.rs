@@ -7,6 +7,7 @@ mod disk;
 mod growth;
 mod history;
 mod pages;
+mod reference;
 mod writes;
 
 use clap::Parser;
@@ -30,6 +31,8 @@ enum Arguments {
         #[arg(long)]
         seconds: f64,
     },
+    /// A fixed computation, to which times are compared.
+    Reference,
     /// Simulated agents, connected to the leader of a cluster until standard input is closed.
     Agents(agents::Options),
     /// Adds finished runs to the history of a stopped master.
@@ -60,6 +63,7 @@ fn main() -> anyhow::Result<()> {
     let report = match Arguments::parse() {
         Arguments::Writes(options) => writes::run(&options)?,
         Arguments::Disk { directory, seconds } => disk::run(&directory, seconds)?,
+        Arguments::Reference => reference::run(),
         Arguments::Agents(options) => agents::run(&options)?,
         Arguments::History(options) => history::run(&options)?,
         Arguments::Pages(options) => pages::run(options)?,

@@ -1,0 +1,30 @@
+"""Turns a goal for the time of a computation into a ratio: to the time of a fixed computation in the same run."""
+
+import statistics
+from dataclasses import dataclass
+
+import machine
+from report import Ratio, spread
+
+# The goals are milliseconds on a machine that needs this long for `drover-load reference`: a Xeon with 2.0 GHz.
+NOMINAL_MILLIS = 90
+
+
+@dataclass(frozen=True)
+class Reference:
+    rounds: list[float]
+
+    def ratio(self, name: str, millis: float, goal: float, what: str) -> Ratio:
+        meaning = f"{what}: its time, divided by that of the reference"
+        return Ratio(name, millis / statistics.median(self.rounds), goal / NOMINAL_MILLIS, meaning, True)
+
+    @property
+    def note(self) -> str:
+        return f"The reference, 100,000 look-ups in an ordered map, took {spread(self.rounds)} ms before and after these times."
+
+
+def load(*argv: object) -> tuple[dict, Reference]:
+    """As `machine.load`, between two measurements of the reference."""
+    before = machine.load("reference")["millis"]
+    found = machine.load(*argv)
+    return found, Reference(before + machine.load("reference")["millis"])
