@@ -47,8 +47,9 @@ def measure(enclosure) -> Report:
         median = statistics.median(seconds)
         meaning = "time to the next committed write, divided by the election timeout"
         report.ratios.append(Ratio(name, median / ELECTION_TIMEOUT, TARGET, meaning, True))
-    meaning = f"longest pause of writes when the leader is stopped, divided by the election timeout; {sum(failures)} writes have failed"
+    meaning = "longest pause of writes when the leader is stopped, divided by the election timeout"
     report.ratios.append(Ratio("failover-stop", statistics.median(pauses) / ELECTION_TIMEOUT, STOP_TARGET, meaning, True))
+    report.notes.append(f"{sum(failures)} writes have failed during the planned stops.")
     report.notes.append(f"Lower bound: followers start an election {ELECTION_TIMEOUT:g} to {ELECTION_TIMEOUT * 4 / 3:.2g} s after the last heartbeat.")
     return report
 
