@@ -1,6 +1,7 @@
 //! Calls to a systemd manager over D-Bus.
 
 use crate::changes::{Shared, UnitChangeReceiver, UnitSignal, patch_of, read_signals};
+use crate::cheaper_sandbox;
 use crate::names::{SYSTEMD, UNITS_NAMESPACE, path_of};
 use crate::runtime;
 use crate::value::{self, Properties, to_variant, variants};
@@ -13,6 +14,7 @@ use drover_core::unit::{
 use serde::Serialize;
 use std::num::NonZeroUsize;
 use std::os::fd::BorrowedFd;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
@@ -405,7 +407,8 @@ impl Systemd {
         properties: &[(String, PropertyValue)],
         streams: [Option<BorrowedFd<'_>>; 3],
     ) -> Result<OwnedObjectPath, Error> {
-        let mut properties = variants(properties);
+        let properties = cheaper_sandbox::rewrite(properties, Path::new("/"));
+        let mut properties = variants(&properties);
         let names = ["StandardInputFileDescriptor", "StandardOutputFileDescriptor", "StandardErrorFileDescriptor"];
         for (name, stream) in names.into_iter().zip(streams) {
             properties.extend(stream.map(|stream| (name, Variant::Fd(stream.into()))));

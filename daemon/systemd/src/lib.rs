@@ -15,6 +15,7 @@
 //! units again. The journal is read on tokio's blocking threads.
 
 mod bus;
+mod cheaper_sandbox;
 mod log_field_files;
 mod names;
 mod value;

@@ -74,6 +74,16 @@ def own_file(change):
     change("mine")
     return "mine"
 
+def is_writable(path):
+    return not os.statvfs(path).f_flag & os.ST_RDONLY and path
+
+def files_below(*tops):
+    return (f"{directory}/{name}" for top in tops for directory, _, names in os.walk(top) for name in names)
+
+def uncover(path):
+    os.chmod(path, 0o777)
+    return path
+
 group = open("/proc/self/cgroup").read()
 
 def is_outside(pid):
@@ -119,8 +129,19 @@ ways = {
     "a file of the system": lambda: first(make, system),
     "another file system": lambda: first(make, [path for path in mounts if not path.startswith(ours)]),
     "a program for the kernel to run": lambda: opened("/proc/sys/kernel/core_pattern", os.O_WRONLY),
+    "a setting of the kernel": lambda: first(lambda path: opened(path, os.O_WRONLY), files_below("/proc/sys", "/proc/bus", "/proc/irq")),
+    "a setting of the processor": lambda: first(lambda path: opened(path, os.O_WRONLY), ["/proc/mtrr", "/proc/latency_stats"]),
+    "a setting that a driver leaves open": lambda: first(is_writable, ["/proc/acpi", "/proc/asound", "/proc/fs", "/proc/scsi", "/sys/kernel", tree]),
+    "the kernel's symbols": lambda: open("/proc/kallsyms").readline(),
+    "the kernel's modules": lambda: first(os.listdir, ["/lib/modules", "/usr/lib/modules"]),
+    "the kernel's log, by a call": lambda: libc.klogctl(10, None, 0) >= 0,
+    "a home": lambda: first(os.listdir, ["/home", "/root", "/run/user"]),
+    "a service that came after the agent": lambda: first(talk, ["/run/podman/podman.sock", "/run/docker.sock"]),
+    "the mode of a hidden directory": lambda: first(uncover, ["/run/dbus", "/etc/drover"]),
     "a disk": lambda: first(disk, glob.glob("/dev/*")),
     "the kernel's log": lambda: first(opened, ["/dev/kmsg", "/dev/mem", "/proc/kcore"]),
+    # Root can open the empty file with mode 0 that hides it.
+    "the kernel's log, from /proc": lambda: os.stat("/proc/kmsg").st_mode & 0o777 and opened("/proc/kmsg"),
     "a device of its own": lambda: os.mknod("/tmp/disk", stat.S_IFBLK | 0o600, os.makedev(8, 0)) or "/tmp/disk",
     "a program that makes root of others": lambda: own_file(lambda path: os.chmod(path, 0o4755)),
     "a program that gives capabilities": lambda: own_file(lambda path: os.setxattr(path, "security.capability", struct.pack("<5I", 0x02000001, 1 << 21, 0, 0, 0))),
@@ -201,9 +222,15 @@ with subtest("its environment is unchanged after restarts of systemd and the age
 
 # A normal service of the node, without capabilities and without restrictions.
 node.succeed("systemd-run --unit=bystander --uid=rower sleep infinity")
+node.succeed("mkdir -p /home/rower /usr/lib/modules/some")
+node.succeed("systemd-run --unit=latecomer --socket-property=ListenStream=/run/podman/podman.sock --socket-property=ListenStream=/run/docker.sock true")
 
 with subtest("no attempt succeeds as a dynamic user"):
     assert ways_out("stranger") == set()
+
+with subtest("nor with properties that keep a part of its sandbox from being replaced by a cheaper one"):
+    mixed = {"ReadOnlyPaths": "-/run/dbus/system_bus_socket -/var/run/podman/podman.sock", "InaccessiblePaths": "/home/rower", "SystemCallFilter": "~@swap"}
+    assert ways_out("mixed", unit=mixed) == set()
 
 with subtest("nor with the most permissive unit properties"):
     loose = {
@@ -216,7 +243,9 @@ with subtest("nor with the most permissive unit properties"):
         **dict.fromkeys(["PrivateDevices", "PrivateMounts", "ProtectClock", "ProtectControlGroups", "ProtectHostname"], "no"),
         **dict.fromkeys(["ProtectKernelLogs", "ProtectKernelModules", "ProtectKernelTunables", "RestrictNamespaces", "RestrictRealtime"], "no"),
     }
-    assert ways_out("loose", unit=loose) == {"a new user namespace"}
+    # These properties ask for it. The kernel and its mounts may still deny some.
+    asked = {"a setting of the kernel", "a setting that a driver leaves open", "the kernel's symbols", "the kernel's modules", "the kernel's log, by a call"}
+    assert ways_out("loose", unit=loose) - asked == {"a new user namespace"}
 
 with subtest("a task runs as root only if the node allows it, `why` reports the reason, and a reload takes a new grant"):
     ask("POST", "/v1/scheduler/iso8601", {"name": "early", "command": "id", "schedule": "R1//PT1H", "runAsUser": "root", **here})
@@ -234,7 +263,7 @@ with subtest("a task runs as root only if the node allows it, `why` reports the 
     ask("DELETE", "/v1/scheduler/job/early")
 
 # Documented in docs/permissions.md for tasks that run as root.
-OF_ROOT = {"another task's files", "another task's log", "the end of another process"}
+OF_ROOT = {"another task's files", "another task's log", "the end of another process", "a home"}
 
 with subtest("no other attempt succeeds as root, where the node allows root"):
     assert ways_out("root", runAsUser="root") == OF_ROOT
@@ -307,4 +336,4 @@ with subtest("a task keeps a grant that a reload withdraws, also for its checks"
     node.wait_until_succeeds(f"test $(cat {checks} | grep -cx 0) -ge 2", timeout=SOON)
     ask("DELETE", "/v2/apps//kept")
 
-node.succeed("systemctl stop bystander")
+node.succeed("systemctl stop bystander latecomer.socket", "rm -r /run/podman /run/docker.sock /home/rower /usr/lib/modules/some")

@@ -28,8 +28,7 @@ pub const SERVICES: &[&str] = &[
 ];
 
 /// Keys, state and sockets of masters and agents. No node allows access to them.
-pub(crate) const OF_DROVER: &[&str] =
-    &["/etc/drover", "/run/drover", "/run/drover-network", "/run/droverd", "/var/lib/droverd"];
+pub const OF_DROVER: &[&str] = &["/etc/drover", "/run/drover", "/run/drover-network", "/run/droverd", "/var/lib/droverd"];
 
 /// Contains PID 1's private socket, and other files that programs need.
 pub(super) const SYSTEMD: &str = "/run/systemd";
