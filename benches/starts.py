@@ -1,7 +1,7 @@
-"""Task starts per second of one agent, compared with a loop that only calls StartTransientUnit on the same node.
+"""Task starts per second of one agent, compared with a loop that starts units without any sandbox on the same node.
 
 The agent starts the instances of a normal app: the master launches them, and the agent writes each to its ledger, calls systemd, waits for the
-unit, and reports its status. The loop starts units with the same properties in the same slices, with the same parallelism, while the agent is
+unit, and reports its status. The loop only calls StartTransientUnit, for the same program and with the same parallelism, while the agent is
 stopped. Both durations are measured by the clock of PID 1, from the first unit that leaves "inactive" to the last one that becomes "active".
 """
 
@@ -12,12 +12,11 @@ import cluster
 import machine
 from report import Ratio, Report, Table, number, spread
 
-TARGET = 0.8
-# Number of parallel starts, as for an agent: STARTS_MAX in daemon/core/src/node.rs.
+TARGET = 0.6
+# Number of parallel starts, as for an agent: STARTS_MAX in daemon/core/src/node/state.rs.
 PARALLEL = 8
 # Number of existing units, number of additional starts, and number of rounds.
 CASES = [(0, 100, 4), (0, 300, 4), (200, 300, 3), (500, 300, 3)]
-LEDGER = "/var/lib/droverd/agent/ledger"
 
 
 def prepare() -> list:
@@ -55,7 +54,7 @@ def measure(enclosure) -> Report:
                   statistics.median(costs), statistics.median(pid1s), statistics.median(pid1_bares))  # fmt: skip
     for (there, count), each in ratios.items():
         name = f"starts-{count}" + (f"-on-{there}" if there else "")
-        meaning = f"{count} starts with {there} existing units, divided by the rate of the loop; rounds {number(min(each))}–{number(max(each))}"
+        meaning = f"{count} starts with {there} existing units, divided by the rate of the loop without a sandbox; rounds {number(min(each))}–{number(max(each))}"
         report.ratios.append(Ratio(name, statistics.median(each), TARGET, meaning))
     report.tables.append(table)
     report.machine["systemd"] = agent.succeed("systemctl --version").split()[1]
@@ -78,10 +77,10 @@ def by_agent(nodes, agent, count: int) -> tuple[float, float, float, float]:
 def bare(nodes, agent, count: int) -> tuple[float, float]:
     agent.succeed("systemctl stop droverd-agent")
     pid1 = pid1_seconds(agent)
-    agent.succeed(f"bare_starts {LEDGER} {count} {PARALLEL}")
+    agent.succeed(f"bare_starts {count} {PARALLEL} /bin/sh -c 'exec sleep infinity'")
     pid1 = (pid1_seconds(agent) - pid1) / count * 1000
-    rate = rate_of(agent, "drover-bare.*", count)
-    agent.succeed("systemctl stop 'drover-bare.*'", "systemctl start droverd-agent")
+    rate = rate_of(agent, "bare.*.service", count)
+    agent.succeed("systemctl stop bare.slice", "systemctl start droverd-agent")
     nodes.wait("the agent is connected again", lambda: nodes.ask("GET", "/drover/v1/status")["agents"]["up"] == 1)
     return rate, pid1
 
