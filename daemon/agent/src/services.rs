@@ -31,7 +31,7 @@ const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 /// The same on another node. It only matters after a loss of power, which no task survives.
 const SYNC_INTERVAL_OF_OTHERS: Duration = Duration::from_secs(30);
 
-/// How long an assignment waits for the file at most. The session sends no heartbeat meanwhile.
+/// How long an assignment waits for the file at most. The session reads no message meanwhile.
 const STORE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The edge or DNS server of this node, as [`run`](crate::run) sees it.

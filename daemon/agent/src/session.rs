@@ -6,7 +6,7 @@
 //! everything again after the next [`FromLeader::Connected`].
 //!
 //! One Tokio task, started by the agent's `run` and stopped by its token. Both channels are bounded: if the driver is
-//! stuck and its channel is full, the session stops reading from the leader. If that lasts too long, it then reconnects.
+//! stuck and its channel is full, the session stops reading from the leader, but sends heartbeats. If that lasts too long, it reconnects.
 
 use crate::background;
 use crate::last_contact::since_boot;
@@ -267,11 +267,8 @@ impl Session {
         let request = Request::post(SESSION_PATH).body(batched(wire, |message, to| write_line(&message, to)));
         let request = request.expect("the path is valid");
         send(&to_wire, self.hello_message()).await?;
-        let response = tokio::time::timeout(timeout, client.send(request)).await.map_err(|_| {
-            // Has no effect on a connection that is still being opened. The next attempt uses it.
-            client.disconnect();
-            DisconnectReason::NoReply
-        })??;
+        // After a timeout the connection stays open, unless its pings fail: a busy master has no time for another TLS handshake.
+        let response = tokio::time::timeout(timeout, client.send(request)).await.map_err(|_| DisconnectReason::NoReply)??;
         let mut lines = self.accept(response).await?;
 
         let mut keepalive = Keepalive::new(since_boot());
@@ -308,14 +305,15 @@ impl Session {
                             self.learn(master, &masters);
                             self.look_up_leader_address(master);
                             self.stream_connection.send_replace(Some(StreamConnection::for_session(&client)));
-                            self.notify_driver(FromLeader::Connected { usage_every }).await?;
+                            with_heartbeats(self.notify_driver(FromLeader::Connected { usage_every }), &mut keepalive, &to_wire).await??;
                             self.renew_if_due(&client);
                         }
                         MasterMessage::Services { revision, full, changes, more, confirm } => {
                             if let Some(Follower { updates, .. }) = &self.services {
                                 let _stored = Some(services_stored.next());
-                                // An error means that nothing on this node uses the services any more.
-                                updates.send(Update { revision, is_full: full, changes, has_more: more, _stored }).await.ok();
+                                let update = Update { revision, is_full: full, changes, has_more: more, _stored };
+                                // The inner error means that nothing on this node uses the services any more.
+                                with_heartbeats(updates.send(update), &mut keepalive, &to_wire).await?.ok();
                             }
                             if confirm {
                                 let received = EdgeReport { revision, ..EdgeReport::default() };
@@ -323,8 +321,8 @@ impl Session {
                             }
                         }
                         other => {
-                            services_stored.wait_before(&other).await;
-                            self.notify_driver(FromLeader::Message(other)).await?;
+                            with_heartbeats(services_stored.wait_before(&other), &mut keepalive, &to_wire).await?;
+                            with_heartbeats(self.notify_driver(FromLeader::Message(other)), &mut keepalive, &to_wire).await??;
                         }
                     }
                 }
@@ -349,7 +347,7 @@ impl Session {
                     self.renew_if_due(&client);
                 }
                 Some(Ok(Some(renewed))) = self.renewal.join_next() => self.credentials = renewed,
-                () = tokio::time::sleep(keepalive.next_deadline().saturating_sub(since_boot())) => match keepalive.poll(since_boot()) {
+                timer = next_timer(&mut keepalive) => match timer {
                     Some(Timer::Heartbeat) => send(&to_wire, AgentMessage::Heartbeat).await?,
                     Some(Timer::TimedOut(elapsed)) => return Err(DisconnectReason::TimedOut(elapsed)),
                     None => {}
@@ -359,7 +357,7 @@ impl Session {
     }
 
     fn client_of(&mut self, master: &str) -> ClusterClient {
-        let new = || ClusterClient::new(&self.credentials, master, Expect::AnyMaster);
+        let new = || ClusterClient::new(&self.credentials, master, Expect::AnyMaster).for_session();
         self.clients.entry(master.to_owned()).or_insert_with(new).clone()
     }
 
@@ -445,6 +443,32 @@ impl Session {
 
 async fn send(to_wire: &mpsc::Sender<AgentMessage>, message: AgentMessage) -> Result<(), DisconnectReason> {
     to_wire.send(message).await.map_err(|_| DisconnectReason::Closed)
+}
+
+/// Cancel safe.
+async fn next_timer(keepalive: &mut Keepalive) -> Option<Timer> {
+    tokio::time::sleep(keepalive.next_deadline().saturating_sub(since_boot())).await;
+    keepalive.poll(since_boot())
+}
+
+/// Waits for another part of the agent. That may be busy for longer than the leader waits for a heartbeat.
+async fn with_heartbeats<T>(
+    wait: impl Future<Output = T>,
+    keepalive: &mut Keepalive,
+    to_wire: &mpsc::Sender<AgentMessage>,
+) -> Result<T, DisconnectReason> {
+    let mut wait = std::pin::pin!(wait);
+    loop {
+        tokio::select! {
+            biased;
+            result = &mut wait => return Ok(result),
+            timer = next_timer(keepalive) => match timer {
+                Some(Timer::Heartbeat) => send(to_wire, AgentMessage::Heartbeat).await?,
+                Some(Timer::TimedOut(_)) => return Err(DisconnectReason::Paused),
+                None => {}
+            },
+        }
+    }
 }
 
 /// Returns any number. Used to spread reconnections.
@@ -566,16 +590,19 @@ pub(crate) mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn a_master_that_does_not_lead_yet_is_tried_again_over_the_same_connection() {
+    async fn a_master_that_is_busy_or_does_not_lead_yet_is_tried_again_over_the_same_connection() {
         let (directory, listener, address, acceptor) = new_cluster().await;
         let master = tokio::spawn(async move {
             // It accepts no second connection.
             let stream = acceptor.accept(listener.accept().await.unwrap().0).await.unwrap();
             let attempts = AtomicU64::new(0);
             let session = service_fn(move |_request: Request<Incoming>| {
-                let leads = attempts.fetch_add(1, Ordering::Relaxed) == 2;
+                let attempt = attempts.fetch_add(1, Ordering::Relaxed);
                 async move {
-                    if !leads {
+                    if attempt == 0 {
+                        std::future::pending::<()>().await;
+                    }
+                    if attempt == 1 {
                         let mut response = Response::new(full(serde_json::to_vec(&NotLeader { leader: None }).unwrap()));
                         *response.status_mut() = StatusCode::MISDIRECTED_REQUEST;
                         return Ok::<_, Infallible>(response);
@@ -597,6 +624,48 @@ pub(crate) mod tests {
         let mut session = start(agent, vec![address], learned, info(), None, 1 << 10, shutdown.clone());
         let first = tokio::time::timeout(Duration::from_secs(60), session.from_leader.recv()).await;
         assert!(matches!(first, Ok(Some(FromLeader::Connected { .. }))), "{first:?}");
+        shutdown.cancel();
+        master.abort();
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn heartbeats_continue_while_the_driver_reads_nothing() {
+        let (directory, listener, address, acceptor) = new_cluster().await;
+        let (received, mut heartbeats) = mpsc::channel(64);
+        let master = tokio::spawn(async move {
+            let stream = acceptor.accept(listener.accept().await.unwrap().0).await.unwrap();
+            let session = service_fn(move |request: Request<Incoming>| {
+                let received = received.clone();
+                async move {
+                    let (to_agent, messages) = mpsc::channel(256);
+                    let heartbeat = Millis::from_secs(1);
+                    let welcome = MasterMessage::Welcome { protocol: 1, heartbeat, masters: Vec::new(), usage_every: None };
+                    to_agent.try_send(welcome).unwrap();
+                    (0..200).for_each(|_| to_agent.try_send(MasterMessage::Acknowledge { statuses: Vec::new() }).unwrap());
+                    tokio::spawn(async move {
+                        let mut lines = Lines::new(request.into_body(), 1 << 20);
+                        while let Ok(Some(arrived)) = lines.next().await {
+                            if let LineProgress::Line(line) = arrived
+                                && let AgentMessage::Heartbeat = serde_json::from_slice(&line).unwrap()
+                            {
+                                received.send(()).await.unwrap();
+                            }
+                        }
+                        drop(to_agent);
+                    });
+                    Ok::<_, Infallible>(Response::new(batched(messages, |message, to| write_line(&message, to))))
+                }
+            });
+            http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), session).await
+        });
+
+        let agent = Credentials::load(directory.path(), Role::Agent).unwrap();
+        let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
+        let _session = start(agent, vec![address], learned, info(), None, 1 << 10, shutdown.clone());
+        // One may precede the Welcome, and one follows it immediately.
+        for _ in 0..3 {
+            assert_eq!(tokio::time::timeout(Duration::from_secs(20), heartbeats.recv()).await, Ok(Some(())));
+        }
         shutdown.cancel();
         master.abort();
     }

@@ -82,6 +82,11 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The same for agents, with the same sum. The timer of this interval wakes the connection although heartbeats arrive. With the shorter
+/// one, it would do so once for each heartbeat.
+const AGENT_PING_INTERVAL: Duration = Duration::from_secs(10);
+const AGENT_PING_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// How long connections may take to close at shutdown. Sessions do not end by themselves.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -188,7 +193,7 @@ impl ClusterListener {
         let (unauthenticated, _permit) = match &peer {
             None => (Some(unauthenticated), None),
             Some(_) => {
-                drop(unauthenticated);
+                unauthenticated.authenticated();
                 let Ok(permit) = self.limiter.try_acquire(address) else { return };
                 (None, Some(permit))
             }
@@ -200,14 +205,13 @@ impl ClusterListener {
             async move { Ok::<_, Infallible>(shared.handle(peer, request).await) }
         });
         let mut http = http2::Builder::new(TokioExecutor::new());
-        http.timer(TokioTimer::new())
-            .max_concurrent_streams(streams_max)
-            .keep_alive_interval(PING_INTERVAL)
-            .keep_alive_timeout(PING_TIMEOUT);
+        http.timer(TokioTimer::new()).max_concurrent_streams(streams_max);
         if is_agent {
+            http.keep_alive_interval(AGENT_PING_INTERVAL).keep_alive_timeout(AGENT_PING_TIMEOUT);
             http.initial_stream_window_size(STREAM_WINDOW).initial_connection_window_size(AGENT_WINDOW);
             http.max_frame_size(LARGE_FRAME_BYTES);
         } else {
+            http.keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_TIMEOUT);
             // This sets the window of the connection to that of a single stream. That is fine where everything is read immediately.
             http.adaptive_window(true);
             if unauthenticated.is_none() {

@@ -46,6 +46,10 @@ pub fn empty() -> Body {
 /// Timeout for opening a connection, including TLS.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The same for the session of an agent. After a change of the leader, thousands wait for their handshake. If one stopped waiting, the
+/// leader would have to start its handshake again, and more would time out behind it.
+const SESSION_CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+
 /// Timeout for the response to a small request.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -172,6 +176,7 @@ struct Inner {
     tls: Arc<ClientConfig>,
     /// Size limit of the frames that it receives; `None`: the default.
     frame_bytes: Option<u32>,
+    connect_timeout: Duration,
     connection: Mutex<Option<SendRequest<Body>>>,
 }
 
@@ -193,7 +198,11 @@ impl ClusterClient {
     }
 
     fn with_tls(address: impl Into<String>, tls: Arc<ClientConfig>) -> Self {
-        Self { inner: Arc::new(Inner { address: address.into(), tls, frame_bytes: None, connection: Mutex::new(None) }) }
+        Self::with_limits(address.into(), tls, None, CONNECT_TIMEOUT)
+    }
+
+    fn with_limits(address: String, tls: Arc<ClientConfig>, frame_bytes: Option<u32>, connect_timeout: Duration) -> Self {
+        Self { inner: Arc::new(Inner { address, tls, frame_bytes, connect_timeout, connection: Mutex::new(None) }) }
     }
 
     /// A client of the same master with its own connection. For large or slowly read responses, which must not delay others.
@@ -205,8 +214,13 @@ impl ClusterClient {
     /// As [`Self::apart`], with frames of [`LARGE_FRAME_BYTES`]. For a connection that carries one large stream.
     #[must_use]
     pub fn for_transfer(&self) -> Self {
-        let (address, tls) = (self.inner.address.clone(), self.inner.tls.clone());
-        Self { inner: Arc::new(Inner { address, tls, frame_bytes: Some(LARGE_FRAME_BYTES), connection: Mutex::new(None) }) }
+        Self::with_limits(self.inner.address.clone(), self.inner.tls.clone(), Some(LARGE_FRAME_BYTES), CONNECT_TIMEOUT)
+    }
+
+    /// As [`Self::apart`], but it waits longer for a master that has accepted the TCP connection. For the session of an agent.
+    #[must_use]
+    pub fn for_session(&self) -> Self {
+        Self::with_limits(self.inner.address.clone(), self.inner.tls.clone(), None, SESSION_CONNECT_TIMEOUT)
     }
 
     /// Address of the master.
@@ -307,7 +321,7 @@ impl ClusterClient {
         }
         *slot = None;
         let address = || self.inner.address.clone();
-        let sender = tokio::time::timeout(CONNECT_TIMEOUT, self.connect())
+        let sender = tokio::time::timeout(self.inner.connect_timeout, self.connect())
             .await
             .map_err(|_| ClientError::Timeout { address: address() })??;
         *slot = Some(sender.clone());
@@ -317,11 +331,15 @@ impl ClusterClient {
     async fn connect_tls(&self, config: Arc<ClientConfig>) -> Result<TlsStream<TcpStream>, ClientError> {
         let address = || self.inner.address.clone();
         let name = server_name(&self.inner.address).ok_or_else(|| ClientError::BadAddress(address()))?;
-        let found = lookup_host(&self.inner.address).await;
-        let found: Vec<SocketAddr> = found.map_err(|source| ClientError::NoAddress { address: address(), source })?.collect();
-        let tcp = TcpStream::connect(found.as_slice())
-            .await
-            .map_err(|source| ClientError::Unreachable { address: address(), source })?;
+        let tcp = async {
+            let found = lookup_host(&self.inner.address).await;
+            let found: Vec<SocketAddr> =
+                found.map_err(|source| ClientError::NoAddress { address: address(), source })?.collect();
+            TcpStream::connect(found.as_slice()).await.map_err(|source| ClientError::Unreachable { address: address(), source })
+        };
+        // Also for a session: the kernel's pauses between its attempts grow, and would delay the return after a partition.
+        let tcp =
+            tokio::time::timeout(CONNECT_TIMEOUT, tcp).await.map_err(|_| ClientError::Timeout { address: address() })??;
         if let Err(error) = tcp.set_nodelay(true) {
             tracing::debug!(%error, "cannot switch off Nagle's algorithm, ignoring");
         }

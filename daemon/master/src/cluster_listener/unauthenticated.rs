@@ -2,8 +2,8 @@
 //! clients.
 //!
 //! At the limit, the next connection waits in the kernel's queue. It is accepted when another one ends, or when the oldest is older than
-//! [`MIN_TIME`], which is then closed. So ten thousand nodes can connect at the same time, and clients that keep connections open cannot block
-//! the port.
+//! [`MIN_TIME`] and no node has completed a handshake for [`STALL_TIME`]; the oldest is then closed. So ten thousand nodes can connect at the
+//! same time, and clients that keep connections open cannot block the port.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,6 +16,10 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
 /// A connection is not closed before this time, however many others wait. Enough for a TLS handshake over a slow link.
 const MIN_TIME: Duration = Duration::from_secs(2);
 
+/// No connection is closed for this time after a node has completed its handshake. The others may only be slow because this master is
+/// busy, and it would have to repeat their handshakes.
+const STALL_TIME: Duration = Duration::from_secs(1);
+
 /// The limit of one listener.
 pub(super) struct UnauthenticatedLimiter {
     max: usize,
@@ -27,6 +31,8 @@ struct Connections {
     /// By number. The lowest is the oldest.
     open: Mutex<BTreeMap<u64, Connection>>,
     one_closed: Notify,
+    /// When a node has last completed its handshake.
+    authenticated_at: Mutex<Option<Instant>>,
 }
 
 struct Connection {
@@ -66,7 +72,9 @@ impl UnauthenticatedLimiter {
         if open.len() >= self.max
             && let Some(oldest) = open.first_entry()
         {
-            let retry_at = oldest.get().opened_at + MIN_TIME;
+            let authenticated_at = *self.connections.authenticated_at.lock().expect("nothing panics while it holds this");
+            let retry_at =
+                authenticated_at.map(|at| at + STALL_TIME).into_iter().fold(oldest.get().opened_at + MIN_TIME, Instant::max);
             if retry_at > now {
                 return Err(retry_at);
             }
@@ -80,6 +88,11 @@ impl UnauthenticatedLimiter {
 }
 
 impl UnauthenticatedPermit {
+    /// Returns the permit because the peer has shown the certificate of a node.
+    pub(super) fn authenticated(self) {
+        *self.connections.authenticated_at.lock().expect("nothing panics while it holds this") = Some(Instant::now());
+    }
+
     /// Waits until the connection has to be closed to make room for another one.
     pub(super) fn must_close(&self) -> WaitForCancellationFuture<'_> {
         self.must_close.cancelled()
@@ -117,5 +130,17 @@ mod tests {
         assert_eq!(acquire(MIN_TIME).err(), Some(MIN_TIME + MIN_TIME / 2), "the fourth has the permit of the first");
         drop((third, fourth));
         assert!(limiter.connections.open.lock().unwrap().is_empty());
+    }
+
+    #[test]
+    fn no_connection_is_closed_while_nodes_complete_their_handshakes() {
+        let limiter = UnauthenticatedLimiter::new(2);
+        let (before, long_ago) = (Instant::now(), Instant::now() - MIN_TIME * 2);
+        let slow = limiter.try_acquire(long_ago).ok().unwrap();
+        limiter.try_acquire(long_ago).ok().unwrap().authenticated();
+        let _next = limiter.try_acquire(before).ok().unwrap();
+        let retry_at = limiter.try_acquire(before).err().unwrap();
+        assert!(!slow.must_close.is_cancelled());
+        assert!(limiter.try_acquire(retry_at).is_ok() && slow.must_close.is_cancelled());
     }
 }
