@@ -1,7 +1,8 @@
 """Time from the power failure of a node until its instances run on others, with three nodes and default settings.
 
-The lower bound is about the configured `agent_timeout` (15 s): the time since the node's last message, which is up to a heartbeat interval (3 s)
-older than the power failure. The app has no additional delay.
+The lower bound is the leader's timeout for a connected node (7 s). If the lab only kills a node, this machine's kernel closes its connections, and
+the timeout starts then. So every second time the node's cable is pulled first, as in a real power failure. Then the timeout starts at its last
+message, which is up to a heartbeat interval (3 s) older. The app has no additional delay.
 """
 
 import statistics
@@ -10,8 +11,8 @@ import time
 import cluster
 from report import Ratio, Report, Table, spread
 
-# Default `agent_timeout`, seconds.
-FLOOR = 15.0
+# Default timeout of a connected node, seconds.
+FLOOR = 7.0
 TARGET = 1.1
 # Number of instances on all three nodes, and number of repetitions.
 CASES = [(3, 2), (30, 2), (150, 2)]
@@ -33,7 +34,7 @@ def measure(enclosure) -> Report:
         for _ in range(times):
             node = nodes.agents[count % len(nodes.agents)]
             count += 1
-            lost, first, last = lose(nodes, node, instances)
+            lost, first, last = lose(nodes, node, instances, is_silent=count % 2 == 0)
             lost_at_once.add(lost)
             firsts.append(first)
             alls.append(last)
@@ -41,7 +42,7 @@ def measure(enclosure) -> Report:
         table.add("–".join(map(str, sorted(lost_at_once))), str(times), spread(firsts), spread(alls))
     report.tables.append(table)
     median = statistics.median(every)
-    report.ratios.append(Ratio("nodeloss", median / FLOOR, TARGET, f"median of all cases until the lost instances run on other nodes, divided by agent_timeout ({FLOOR:g} s)", True))
+    report.ratios.append(Ratio("nodeloss", median / FLOOR, TARGET, f"median of all cases until the lost instances run on other nodes, divided by the timeout ({FLOOR:g} s)", True))
     return report
 
 
@@ -51,12 +52,14 @@ def scale(nodes, instances: int) -> None:
     nodes.wait("no deployment is in progress", lambda: not nodes.ask("GET", "/v2/deployments"))
 
 
-def lose(nodes, node, instances: int) -> tuple[int, float, float]:
+def lose(nodes, node, instances: int, is_silent: bool) -> tuple[int, float, float]:
     """Cuts the power of a node. Returns its number of instances, and the seconds until the first and the last of them run on other nodes."""
     before = nodes.running("/lost")
     remaining = {task["id"] for task in before if task["node"] != node.name}
-    nodes.story.cut_power(node)
+    if is_silent:
+        node.block()
     started_at = time.monotonic()
+    nodes.story.cut_power(node)
     first = None
 
     def replaced() -> bool:

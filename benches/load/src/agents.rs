@@ -11,6 +11,7 @@
 
 use anyhow::{Context, ensure};
 use drover_agent::{SimulationTotals, simulate};
+use drover_core::ability::Ability;
 use drover_core::agent::{AgentInfo, TASKS_MAX, unreserved};
 use drover_core::ids::AgentId;
 use drover_core::resources::{Ports, Scalars};
@@ -80,7 +81,8 @@ async fn start(
         }
         let id = AgentId::new(credentials.identity.id.clone());
         let address = Ipv4Addr::from_bits(u32::from(Ipv4Addr::new(127, 1, 0, 0)) + number as u32);
-        let info = AgentInfo { address: Some(IpAddr::V4(address)), ..node(id, node_name(number)) };
+        let abilities = [Ability::SteadyHeartbeats.as_str().to_owned()].into();
+        let info = AgentInfo { address: Some(IpAddr::V4(address)), abilities, ..node(id, node_name(number)) };
         tokio::spawn(simulate(credentials, info, number < with_dns, totals, shutdown.clone()));
     }
 }

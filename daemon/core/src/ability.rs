@@ -54,6 +54,8 @@ pub enum Ability {
     Sidecars,
     /// It connects tasks to the [cluster network](crate::network).
     ClusterNetwork,
+    /// It sends heartbeats while it is busy, and announces that it stops. No task needs this: the leader waits less long for such an agent.
+    SteadyHeartbeats,
 }
 
 /// Lists the abilities that agents announce by name, in [`AgentInfo::abilities`]. Every agent of this release has them, unless its
@@ -80,7 +82,7 @@ macro_rules! named {
     };
 }
 
-named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Sidecars "sidecars", Files "files");
+named!(StatusChecks "status-checks", Terminals "terminals", Init "init", ImageArchives "image-archives", JobGroups "job-groups", ResourceLimits "resource-limits", Resizes "resizes", Restarts "restarts", Devices "devices", Volumes "volumes", SharedDirectories "shared-directories", ExecutorImages "executor-images", Downloads "downloads", Secrets "secrets", Exec "exec", OneOffs "one-offs", Sidecars "sidecars", Files "files", SteadyHeartbeats "steady-heartbeats");
 
 impl AgentInfo {
     /// Whether the agent has an ability. The oldest ones, and those that depend on the node, have fields of their own.
@@ -127,6 +129,7 @@ impl fmt::Display for Ability {
             Self::OneOffs => ("beforeDeploy", "it"),
             Self::Sidecars => ("init, sidecars and scratch", "them"),
             Self::Files => ("files", "them"),
+            Self::SteadyHeartbeats => ("steady heartbeats", "them"),
             Self::ContainerOptions => ("container", "networks, volumes and parameters"),
             Self::ImageArchives => ("image", "images from the Nix store"),
             Self::Init => ("container", "the parameter init or pid"),

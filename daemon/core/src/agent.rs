@@ -153,7 +153,7 @@ pub const HOST_BYTES_MAX: usize = 253;
 pub enum Reachability {
     /// It is reachable.
     Up,
-    /// It has not sent a message for `agent_timeout`. The time is when it was marked unreachable.
+    /// It has not sent a message for too long. The time is when it was marked unreachable.
     Unreachable(Timestamp),
     /// The agent announced at this time that its daemon stops. Its tasks keep running, and count as running for
     /// [`Agent::absence`].

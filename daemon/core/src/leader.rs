@@ -1,6 +1,6 @@
 //! The leader's scheduling decisions. A decision returns the commands to propose. It depends on the replicated state, the
 //! time of last contact with each agent, and the current time. The caller requests one when a command was applied, when an
-//! agent has connected, and at [`Decision::wake_at`], but only after all commands proposed earlier were applied or rejected.
+//! agent has connected or is silent, and at [`Decision::wake_at`], but only after all commands proposed earlier were applied or rejected.
 //!
 //! ```text
 //! what has changed ─▶ liveness, scaling, runs ─▶ launch queue ─▶ an agent for each task ─▶ commands
@@ -43,11 +43,13 @@ use frameworks::{FrameworkEvent, Frameworks};
 use launch::has_ports;
 use queue::{QueuePosition, QueueState};
 use quotas::Quotas;
+use silences::Silences;
 use subnets::Subnets;
 use timers::Timers;
 
 pub use launch::{LaunchKey, recent_failures, role_of_app, role_of_jobs};
 pub use queue::{LaunchQueue, QueuedLaunch};
+pub use silences::Silence;
 
 mod borrowers;
 pub mod burst;
@@ -71,6 +73,7 @@ mod replacements;
 mod reported;
 pub mod resizes;
 pub mod session;
+mod silences;
 mod subnets;
 mod timers;
 pub mod upgrades;
@@ -123,6 +126,7 @@ pub struct Scheduler {
     timers: Timers<WorkloadId, Timestamp>,
     /// When to check each agent's last contact. It may have sent something since.
     contacts: Timers<AgentId, Duration>,
+    silences: Silences,
     /// The tasks on unreachable agents.
     unreachable_tasks: BTreeSet<TaskId>,
     /// The agents with their free resources.
@@ -216,6 +220,7 @@ impl Scheduler {
             recheck: Changes::default(),
             timers: Timers::default(),
             contacts: Timers::default(),
+            silences: Silences::default(),
             unreachable_tasks: BTreeSet::new(),
             capacities: AgentCapacities::default(),
             shares: Shares::default(),
@@ -266,6 +271,17 @@ impl Scheduler {
         if let Ok(name) = reference.parse() {
             self.fetch_locations.record(Fetched::Image(name), agent);
         }
+    }
+
+    /// Sets the time without a message after which an agent is unreachable if its session has reported a [`Silence`]. Without it,
+    /// only `agent_timeout` applies.
+    pub fn set_silence_timeout(&mut self, timeout: Option<Millis>) {
+        self.silences.timeout = timeout;
+    }
+
+    /// Records what the session of an agent has noticed, if the agent had [sent a heartbeat](session::Session::has_heartbeats) there.
+    pub fn record_silence(&mut self, agent: AgentId, silence: Silence) {
+        self.silences.add(agent, silence);
     }
 
     /// Returns the commands to propose now. `last_contact` returns when an agent last sent something, by the monotonic clock.
@@ -378,6 +394,7 @@ impl Scheduler {
         let wake_at = [
             self.timers.next(),
             self.contacts.next().map(|at| now.after(at)),
+            self.silences.next_check().map(|at| now.after(at)),
             expunge_at,
             notifying_run_at,
             self.drains.next_deadline(),
@@ -476,11 +493,12 @@ impl Scheduler {
         last_contact: &dyn Fn(&AgentId) -> Duration,
         now: Now,
     ) -> Vec<Command> {
+        let mut lost = BTreeSet::new();
+        lost.extend(self.silences.take_lost(state, last_contact, self.contacts.len(), self.agent_timeout, now.monotonic));
         // Also check agents whose deadline is soon. Most have sent something since, so this avoids a separate decision for
         // each.
         let soon = now.monotonic + self.agent_timeout.to_duration() / 3;
         let due: Vec<AgentId> = std::iter::from_fn(|| self.contacts.pop(soon)).collect();
-        let mut lost = BTreeSet::new();
         for id in due {
             let Some(agent) = state.agents.get(&id) else { continue };
             let deadline = contact_deadline(agent, last_contact(&id), self.agent_timeout);

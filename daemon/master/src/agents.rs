@@ -26,6 +26,7 @@ use bytes::Bytes;
 use drover_api::agent::{EncodedServices, MasterMessage};
 use drover_consensus::Consensus;
 use drover_core::ids::AgentId;
+use drover_core::leader::Silence;
 use drover_core::leader::edges::Edges;
 use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
@@ -91,7 +92,7 @@ const PULLS_MAX: usize = 1000;
 /// Maximum size of the messages to executors that wait for agents, in bytes.
 const EXECUTOR_MESSAGES_BYTES_MAX: usize = 64 << 20;
 
-/// The window of the [`Rush`] during which the timeouts of agents that have not connected yet do not start.
+/// The window of the [`Rush`] during which the timeouts of agents do not start.
 const FIRST_CONTACTS_WINDOW: Duration = Duration::from_secs(5);
 
 /// The agents that are connected to this leader.
@@ -101,6 +102,10 @@ pub(crate) struct Agents {
     first_contacts: Mutex<(Rush, Option<Duration>)>,
     /// Changes when an agent has connected, so that the scheduler runs immediately.
     agent_connected: watch::Sender<u64>,
+    /// The silences since the scheduler's last decision.
+    silences: Mutex<BTreeMap<AgentId, Silence>>,
+    /// Notified of each of them.
+    pub(crate) silence_recorded: Notify,
     /// Number of the next session.
     next_session: AtomicU64,
     /// Open sessions by agent and number.
@@ -197,6 +202,8 @@ impl Agents {
             contacts: Mutex::default(),
             first_contacts: Mutex::default(),
             agent_connected: watch::Sender::new(0),
+            silences: Mutex::default(),
+            silence_recorded: Notify::new(),
             next_session: AtomicU64::new(0),
             open_sessions: Mutex::default(),
             streams: Mutex::default(),
@@ -228,6 +235,16 @@ impl Agents {
         std::mem::take(&mut self.pulls.lock().expect("nothing panics while it holds the lock"))
     }
 
+    fn record_silence(&self, agent: &AgentId, silence: Silence) {
+        self.silences.lock().expect("nothing panics while it holds the lock").insert(agent.clone(), silence);
+        self.silence_recorded.notify_one();
+    }
+
+    /// The silences that were recorded since the last call.
+    pub(crate) fn take_silences(&self) -> BTreeMap<AgentId, Silence> {
+        std::mem::take(&mut self.silences.lock().expect("nothing panics while it holds the lock"))
+    }
+
     /// Number of agents with a session.
     pub(crate) fn connected(&self) -> usize {
         self.contacts().values().filter(|contact| contact.to_agent.is_some()).count()
@@ -240,12 +257,12 @@ impl Agents {
 
     /// When the timeout of an agent starts, by the monotonic clock: at its last message.
     ///
-    /// An agent that has not connected to this leader yet may be waiting behind thousands of others. Its timeout starts when that
-    /// rush is over. Otherwise the leader would replace healthy tasks, and this work would delay even more agents. Each agent has
-    /// only one first contact, so nobody can prolong the rush at will.
+    /// While thousands of agents connect, one may be waiting behind the others, even after its Hello: it tries again if the reply
+    /// is late. So no timeout starts before that rush is over. Otherwise the leader would replace healthy tasks, and this work would
+    /// delay even more agents. Each agent has only one first contact, so nobody can prolong the rush at will.
     pub(crate) fn timeout_start(&self, agent: &AgentId) -> Option<Duration> {
         let last_contact = self.contacts().get(agent).map(|contact| contact.last_contact);
-        last_contact.or_else(|| self.first_contacts().1)
+        last_contact.max(self.first_contacts().1)
     }
 
     /// Records the Hello of an agent that was accepted.
@@ -433,7 +450,7 @@ mod tests {
     use crate::rush::RUSH_AGENTS;
 
     #[test]
-    fn the_timeout_of_an_agent_that_has_not_connected_yet_starts_after_the_rush() {
+    fn the_timeouts_of_agents_start_after_the_rush() {
         let agents = Agents::new(Millis(1000), 1 << 20, 1000);
         let connect = |numbers: std::ops::Range<usize>, second| {
             let at = Duration::from_secs(second);
@@ -447,7 +464,8 @@ mod tests {
         assert_eq!(connect(200..300, 20), Some(20));
         assert_eq!(connect(100..300, 30), Some(20), "agents that connect again do not prolong it");
         assert_eq!(connect(300..303, 40), Some(20), "it is over");
-        assert_eq!(agents.timeout_start(&AgentId::new("0")), Some(Duration::from_secs(1)), "this one has connected");
+        assert_eq!(agents.timeout_start(&AgentId::new("0")), Some(Duration::from_secs(20)), "it may have missed the reply");
+        assert_eq!(agents.timeout_start(&AgentId::new("300")), Some(Duration::from_secs(40)));
     }
 
     #[test]

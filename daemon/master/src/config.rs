@@ -42,6 +42,8 @@ pub struct MasterConfig {
     pub snapshot_every: u64,
     /// Time without a message after which an agent is marked unreachable.
     pub agent_timeout: Millis,
+    /// The same for an agent that was connected to this leader. `None`: `agent_timeout`.
+    pub silence_timeout: Option<Millis>,
     /// Interval of the heartbeats between agents and the leader.
     pub agent_heartbeat: Millis,
     /// Time after which an offer of resources to a framework is rescinded.
@@ -231,6 +233,8 @@ impl MasterConfig {
             election_timeout: Duration::from_secs(1),
             snapshot_every: 10_000,
             agent_timeout: Millis::from_secs(15),
+            // One heartbeat interval, a pause of 3 s, and a second in reserve.
+            silence_timeout: Some(Millis::from_secs(7)),
             agent_heartbeat: Millis::from_secs(3),
             offer_timeout: OFFER_TIMEOUT,
             weights_milli: BTreeMap::new(),

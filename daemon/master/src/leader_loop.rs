@@ -67,6 +67,7 @@ impl LeaderLoop {
             Scheduler::new(self.config.agent_timeout, self.config.limits.restart_pause, clock::time_and_monotonic());
         scheduler.limit_proposals(self.config.limits.proposal_bytes as u64);
         scheduler.set_offer_timeout(self.config.offer_timeout);
+        scheduler.set_silence_timeout(self.config.silence_timeout);
         scheduler.set_network(self.config.network);
         let mut network_warnings: Vec<String> = Vec::new();
         let mut framework_calls = self.frameworks.lead();
@@ -109,6 +110,7 @@ impl LeaderLoop {
                 changed = agent_connected.changed() => if changed.is_err() { return },
                 changed = edges.changed(), if decision.waits_for_edges => if changed.is_err() { return },
                 changed = leadership.changed() => if changed.is_err() { return },
+                () = self.agents.silence_recorded.notified() => {}
                 () = framework_calls.wait() => {}
                 () = tokio::time::sleep(wait) => {}
             }
@@ -130,6 +132,7 @@ impl LeaderLoop {
         let (state, last_entry_with_events) = self.consensus.read(|state| (state.clone(), events.last_index()));
         scheduler.set_edges(edges, last_entry_with_events);
         self.agents.take_pulls().into_iter().for_each(|(reference, agent)| scheduler.record_pull(reference, &agent));
+        self.agents.take_silences().into_iter().for_each(|(agent, silence)| scheduler.record_silence(agent, silence));
         let last_contact = |agent: &AgentId| self.agents.timeout_start(agent);
         let decision = scheduler.decide(&state, &last_contact, clock::time_and_monotonic(), &mut clock::new_id);
         metrics::DECISION.observe_duration([], started.elapsed());

@@ -31,6 +31,9 @@ pub const EPOCH: i64 = 1_714_564_800_000;
 /// Time without a message after which an agent is marked unreachable, in milliseconds.
 pub(crate) const AGENT_TIMEOUT: u64 = 15_000;
 
+/// The same for an agent that was connected to the leader.
+pub(crate) const SILENCE_TIMEOUT: u64 = 7_000;
+
 /// Minimum delay before a failed instance is replaced, in milliseconds.
 pub(crate) const RESTART_PAUSE: u64 = 1000;
 

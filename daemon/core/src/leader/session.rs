@@ -118,6 +118,7 @@ pub struct Session {
     agent: AgentId,
     heartbeat: Duration,
     is_welcomed: bool,
+    has_heartbeats: bool,
     /// The last assignment that was sent: its generation, and its tasks. `None` before the first one.
     sent: Option<(u64, BTreeMap<TaskId, SentTask>)>,
     /// Whether the agent was known to [restart](crate::restarts) instances then.
@@ -141,6 +142,7 @@ impl Session {
             agent,
             heartbeat: heartbeat.to_duration(),
             is_welcomed: false,
+            has_heartbeats: false,
             sent: None,
             has_sent_backoffs: false,
             pending: None,
@@ -155,6 +157,12 @@ impl Session {
     /// The id of the agent.
     pub fn agent(&self) -> &AgentId {
         &self.agent
+    }
+
+    /// Whether the agent has sent a heartbeat. Then a ping of [`Session::poll`] and a closed connection are a
+    /// [`Silence`](super::Silence). Before that, the agent may have stopped waiting for a busy leader, and try again much later.
+    pub fn has_heartbeats(&self) -> bool {
+        self.has_heartbeats
     }
 
     /// Handles a message from the agent. `state` is the current replicated state.
@@ -198,6 +206,7 @@ impl Session {
             }
             // The leader replies with its own heartbeat. With thousands of agents, this saves a wake-up and a packet for each.
             SessionInput::Heartbeat => {
+                self.has_heartbeats = true;
                 self.ping_at = now.monotonic + self.heartbeat * 3 / 2;
                 return Ok(SessionEffect::Send(vec![SessionOutput::Ping]));
             }

@@ -45,6 +45,7 @@ mod rebalance;
 mod replacing;
 mod resizes;
 mod services;
+mod silences;
 mod store_paths;
 mod upgrades;
 mod volumes;

@@ -41,6 +41,11 @@ impl<K: Ord + Clone, T: Ord + Copy> Timers<K, T> {
         self.by_key.contains_key(key)
     }
 
+    /// The number of deadlines.
+    pub(super) fn len(&self) -> usize {
+        self.by_key.len()
+    }
+
     /// The keys that have a deadline.
     pub(super) fn keys(&self) -> impl Iterator<Item = &K> {
         self.by_key.keys()

@@ -40,7 +40,7 @@ use std::collections::BTreeMap;
 pub enum Command {
     /// An agent has registered, or has connected again, or its [`AgentInfo`] has changed.
     AdmitAgent { info: Box<AgentInfo>, at: Timestamp },
-    /// An agent has not sent a message for `agent_timeout`.
+    /// An agent has not sent a message for too long.
     MarkAgentUnreachable { agent: AgentId, at: Timestamp },
     /// An agent has announced that it stops. `absence`: how long its tasks count as running in the meantime; `None`: they stop
     /// with it, usually because the machine is shut down.

@@ -37,6 +37,7 @@ pub(super) fn master(reader: &mut Reader<'_>, name: &str, advertised: Option<&st
         let advertise = text(value)?;
         host_and_port(&advertise).map(|()| advertise)
     });
+    let has_default_timeouts = !reader.has("agent_timeout") && !reader.has("agent_heartbeat");
     let config = MasterConfig {
         cluster_name: reader.optional("cluster_name", cluster_name),
         api_socket: reader.value("api_socket", default.api_socket, unless_off(absolute, PathBuf::from)),
@@ -48,6 +49,7 @@ pub(super) fn master(reader: &mut Reader<'_>, name: &str, advertised: Option<&st
         election_timeout: reader.value("election_timeout", default.election_timeout, span),
         snapshot_every: reader.value("snapshot_every", default.snapshot_every, count(100..=10_000_000)),
         agent_timeout: reader.value("agent_timeout", default.agent_timeout, duration),
+        silence_timeout: default.silence_timeout.filter(|_| has_default_timeouts),
         agent_heartbeat: reader.value("agent_heartbeat", default.agent_heartbeat, duration),
         offer_timeout: reader.value("offer_timeout", default.offer_timeout, span),
         network: reader.table("network", network),

@@ -9,6 +9,7 @@ use drover_api::agent::{AgentMessage, EncodedChanges, EncodedServices, MasterMes
 use drover_api::drover as api;
 use drover_consensus::{Consensus, tasks};
 use drover_core::ids::{AgentId, TaskId};
+use drover_core::leader::Silence;
 use drover_core::leader::edges::next_revision;
 use drover_core::leader::session::{self, SessionEffect, SessionInput, SessionOutput};
 use drover_core::network::Subnet;
@@ -220,6 +221,9 @@ impl Session {
                 edges.disconnected(self.logic.agent(), self.number, clock::time_and_monotonic().monotonic)
             });
         }
+        if let CloseReason::Closed = reason {
+            self.record_silence(Silence::Closed);
+        }
         metrics::SESSIONS_ENDED.inc([reason.label()]);
         match reason {
             CloseReason::Closed | CloseReason::Logic(session::SessionError::NotLeader) => debug!("session closed"),
@@ -242,10 +246,12 @@ impl Session {
         let mut superseded = pin!(self.handle.superseded.clone().cancelled_owned());
         let mut deposed =
             pin!(async move { while leadership.changed().await.is_ok() && leadership.borrow_and_update().is_me {} });
+        let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
         loop {
             if let Err(reason) = self.send_what_is_due() {
                 return reason;
             }
+            timer.as_mut().reset(clock::instant(self.logic.next_deadline()));
             let needed = self.held.as_ref().map(|held| held.entry);
             let held_until = self.held.as_ref().map(|held| held.until);
             let result = tokio::select! {
@@ -261,9 +267,13 @@ impl Session {
                     Err(TooLong(max)) => Err(CloseReason::TooLong(max)),
                 },
                 () = self.handle.agent_changed.notified() => self.assign(),
-                () = tokio::time::sleep_until(clock::instant(self.logic.next_deadline())) => {
+                () = &mut timer => {
                     match self.logic.poll(clock::time_and_monotonic()) {
-                        Ok(message) => message.map_or(Ok(()), |message| self.send_message(message)).and_then(|()| self.assign()),
+                        Ok(Some(ping)) => {
+                            self.record_silence(Silence::Late);
+                            self.send_message(ping).and_then(|()| self.assign())
+                        }
+                        Ok(None) => self.assign(),
                         Err(reason) => Err(reason.into()),
                     }
                 }
@@ -288,6 +298,12 @@ impl Session {
             if let Err(reason) = result {
                 return reason;
             }
+        }
+    }
+
+    fn record_silence(&self, silence: fn(Duration) -> Silence) {
+        if self.logic.has_heartbeats() {
+            self.agents.record_silence(self.logic.agent(), silence(clock::time_and_monotonic().monotonic));
         }
     }
 

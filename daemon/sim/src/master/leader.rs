@@ -9,7 +9,7 @@ use crate::reference::{
     every_queued_launch_has_reasons, frameworks_launch_only_with_valid_offers, health_checks_kill_no_more_than_allowed,
     no_app_falls_below_its_minimum, offers_and_tasks_fit_together, offers_stay_within_limits, runs_follow_their_policies,
 };
-use crate::world::{AGENT_TIMEOUT, RESTART_PAUSE, World, note};
+use crate::world::{AGENT_TIMEOUT, RESTART_PAUSE, SILENCE_TIMEOUT, World, note};
 use drover_core::ids::{AgentId, OfferId};
 use drover_core::leader::frameworks::FrameworkEvent;
 use drover_core::leader::offers::Offer;
@@ -51,6 +51,7 @@ impl World {
         let mut scheduler = match std::mem::replace(&mut proc.phase, Phase::Idle) {
             Phase::Idle if proc.leads => {
                 let mut scheduler = Box::new(Scheduler::new(Millis(AGENT_TIMEOUT), Millis(RESTART_PAUSE), now));
+                scheduler.set_silence_timeout(Some(Millis(SILENCE_TIMEOUT)));
                 // With 28 addresses on a node, they are reused during a run.
                 scheduler.set_network(NetworkSettings { node_prefix: 27, ..NetworkSettings::default() });
                 scheduler
@@ -67,7 +68,7 @@ impl World {
             // The leadership was lost and regained while the master waited for its proposals.
             Phase::Waiting { input: previous, .. } if previous.term != input.term => return true,
             Phase::Waiting { scheduler, until, input: previous } => {
-                if previous == input && until > self.now && !proc.subscriptions.has_calls() {
+                if previous == input && until > self.now && !proc.subscriptions.has_calls() && proc.silences.is_empty() {
                     proc.phase = Phase::Waiting { scheduler, until, input };
                     return false;
                 }
@@ -82,6 +83,7 @@ impl World {
         self.coverage.decisions += 1;
         let subscribed = proc.subscriptions.pass_to(&mut scheduler);
         let offers: Vec<Arc<Offer>> = scheduler.offers().cloned().collect();
+        proc.silences.drain(..).for_each(|(agent, silence)| scheduler.record_silence(agent, silence));
         let last_contact = |agent: &AgentId| proc.last_contact.get(agent).copied();
         let mut decision = scheduler.decide(&proc.state, &last_contact, now, &mut new_id);
         let ended = without_outstanding(offers, &scheduler);

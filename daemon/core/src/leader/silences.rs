@@ -1,0 +1,95 @@
+//! Finds lost nodes before `agent_timeout`, which has to be long enough for agents to find a new leader.
+//!
+//! An agent that was connected to this leader needs no such time. Its session reports a [`Silence`], and the agent is lost if it
+//! then sends nothing:
+//!
+//! ```text
+//! last heartbeat            it is late              lost
+//!       ├───────── 4.5 s ─────────┼───── CONFIRMATION ─┤
+//!       ├─────────────────── timeout ──────────────────┤
+//! ```
+//! A leader that is paused or overloaded does not read what agents send, so the confirmation starts again whenever the scheduler is
+//! late. In every case that is not decided here, `agent_timeout` still applies.
+
+use crate::ability::Ability;
+use crate::ids::AgentId;
+use crate::state::ClusterState;
+use crate::time::Millis;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long the leader must have run without a delay, and without a message of the silent agent.
+const CONFIRMATION: Duration = Duration::from_millis(2500);
+
+/// Longest time between two decisions while an agent is silent. After twice this time the scheduler is late.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// With more silent agents than this, or than half of all, the leader is probably overloaded or its own network has failed. To replace
+/// their tasks would only add load.
+const SILENT_MAX: usize = 64;
+
+/// The first sign that an agent may be lost. The times are those of the monotonic clock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Silence {
+    /// Its heartbeat was late at this time.
+    Late(Duration),
+    /// Its connection was closed at this time. If its process has crashed, it has the whole timeout to start again.
+    Closed(Duration),
+}
+
+/// The agents that may be lost.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Silences {
+    /// `None`: only `agent_timeout` applies.
+    pub(super) timeout: Option<Millis>,
+    /// Since when each agent is silent, and when it is lost at the earliest.
+    agents: BTreeMap<AgentId, (Duration, Duration)>,
+    checked_at: Duration,
+    /// No agent is lost before this time.
+    suspended_until: Duration,
+}
+
+impl Silences {
+    pub(super) fn add(&mut self, agent: AgentId, silence: Silence) {
+        let Some(timeout) = self.timeout else { return };
+        let (since, wait) = match silence {
+            Silence::Late(at) => (at, CONFIRMATION),
+            Silence::Closed(at) => (at, timeout.to_duration()),
+        };
+        if self.agents.is_empty() {
+            self.checked_at = since;
+        }
+        self.agents.insert(agent, (since, since + wait));
+    }
+
+    /// Removes and returns the agents that are lost. `reachable`: the number of agents whose tasks count as running.
+    pub(super) fn take_lost(
+        &mut self,
+        state: &ClusterState,
+        last_contact: &dyn Fn(&AgentId) -> Duration,
+        reachable: usize,
+        agent_timeout: Millis,
+        now: Duration,
+    ) -> Vec<AgentId> {
+        let Some(timeout) = self.timeout else { return Vec::new() };
+        let is_late = now > std::mem::replace(&mut self.checked_at, now) + CHECK_INTERVAL * 2;
+        let earliest = self.suspended_until.max(if is_late { now + CONFIRMATION } else { Duration::ZERO });
+        self.agents.retain(|id, (since, lost_at)| {
+            let contact = last_contact(id);
+            *lost_at = earliest.max(*lost_at).max(contact + timeout.to_duration());
+            contact <= *since
+                && state.agents.get(id).is_some_and(|agent| agent.is_up() && agent.info.can(Ability::SteadyHeartbeats))
+        });
+        if self.agents.len() > SILENT_MAX.min(reachable / 2) {
+            self.suspended_until = now + agent_timeout.to_duration();
+            self.agents.clear();
+        }
+        self.agents.extract_if(.., |_, (_, lost_at)| *lost_at <= now).map(|(id, _)| id).collect()
+    }
+
+    /// When to call [`Silences::take_lost`] again.
+    pub(super) fn next_check(&self) -> Option<Duration> {
+        let lost_at = self.agents.values().map(|(_, lost_at)| *lost_at).min()?;
+        Some(lost_at.min(self.checked_at + CHECK_INTERVAL))
+    }
+}
