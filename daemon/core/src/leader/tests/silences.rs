@@ -91,7 +91,9 @@ fn many_silent_agents_get_the_long_timeout_although_they_are_a_minority() {
     let marked = |silent: usize| {
         let mut scheduler = Scheduler::new(AGENT_TIMEOUT, RESTART_PAUSE, Now::default());
         scheduler.set_silence_timeout(Some(Millis::from_secs(7)));
-        hosts[..silent].iter().for_each(|host| scheduler.record_silence(AgentId::new(host), Silence::Closed(Duration::ZERO)));
+        hosts[..silent]
+            .iter()
+            .for_each(|host| scheduler.record_silence(AgentId::new(host.as_str()), Silence::Closed(Duration::ZERO)));
         let decide = |second: u64| {
             let now = Now { time: Timestamp(0) + Millis::from_secs(second), monotonic: Duration::from_secs(second) };
             scheduler.decide(&state, &|_| None, now, &mut || unreachable!("nothing is launched")).commands.len()
