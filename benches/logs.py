@@ -19,7 +19,7 @@ from report import Ratio, Report, Table, number, spread
 
 LINES = 1_000_000
 ROUNDS = 3
-# Agents send a message at least every five seconds, and become unreachable after three times that.
+# Agents send a message every three seconds, and become unreachable after seven.
 CONTACT_TARGET = 6
 GROWTH_TARGET = 64
 # The journal must store all lines, without a rate limit.
