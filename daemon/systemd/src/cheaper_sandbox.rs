@@ -32,6 +32,10 @@ const MODULES: &[&str] = &["/lib/modules", "/usr/lib/modules"];
 
 const HOMES: &[&str] = &["/home", "/root", "/run/user"];
 
+/// Properties for which systemd mounts directories near hidden ones, and where.
+const DIRECTORIES: &[(&str, &str)] =
+    &[("ConfigurationDirectory", "/etc"), ("RuntimeDirectory", "/run"), ("StateDirectory", "/var/lib")];
+
 /// The directory that systemd itself mounts for `InaccessiblePaths=`.
 const INACCESSIBLE: &str = "/run/systemd/inaccessible/dir";
 
@@ -138,6 +142,9 @@ impl Unit {
             V::Texts(paths) if name.ends_with("Paths") => paths
                 .iter()
                 .any(|other| is_below(other) && (name != "InaccessiblePaths" || other.strip_prefix('-') != Some(path))),
+            V::Texts(names) => DIRECTORIES
+                .iter()
+                .any(|(property, base)| name == property && names.iter().any(|name| overlaps(&format!("{base}/{name}")))),
             V::Binds(binds) => binds.iter().any(|(_, target, _)| overlaps(target)),
             _ => false,
         })
@@ -251,7 +258,9 @@ mod tests {
     fn a_path_with_other_mounts_stays_inaccessible() {
         let mut planned = planned(None, &[("ReadWritePaths", "-/run//dbus/socket")]);
         planned.push(("BindPaths".to_owned(), V::Binds(vec![("/srv/etc".to_owned(), "/etc".to_owned(), false)])));
+        planned.push(("RuntimeDirectory".to_owned(), V::Texts(vec!["drover/contents/web.1/files".to_owned()])));
         let unit = started(&planned);
+        assert!(paths(&unit, "InaccessiblePaths").contains(&"-/run/drover".to_owned()));
         assert_eq!(covered(&unit), ["/run/user", "/usr/lib/modules", "/home", "/root"]);
         assert_eq!(paths(&unit, "InaccessiblePaths")[..2], ["-/etc/drover", "-/run/dbus"]);
     }
