@@ -8,18 +8,12 @@
 //! In openraft 0.9, a follower that has just heard from its leader grants no vote, but the leader and a candidate do. So the leader asks as
 //! many followers as make a majority with it. It asks them in the order of their ids: within a term, the highest id wins.
 
-use std::time::Duration;
-
 use drover_core::ordered::Collect;
 use tokio::time::timeout;
 
 use crate::handle::Consensus;
 use crate::tasks;
-use crate::types::{Fatal, Raft};
 use crate::wire::Transfer;
-
-/// How long a follower waits for the last entries of the leader, before it leaves the election to another one.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(50);
 
 impl Consensus {
     /// If this master leads, makes another one the leader. Returns once that is known, or after an election timeout. If no other master
@@ -55,7 +49,7 @@ impl Consensus {
         leadership.wait_for(|now| !now.is_me).await.ok()?;
         // With a longer log than the candidate's, this master would not vote for it.
         let paused = self.inner.proposer.pause().await;
-        let transfer = position(&self.inner.raft).await.ok()?;
+        let transfer = Transfer::current(&self.inner.raft).await.ok()?;
         let voters = self.inner.raft.server_metrics().borrow().membership_config.voter_ids().collect_set();
         let mut missing = voters.len() / 2;
         let is_available = |id: &u64| *id != self.inner.local.id && self.is_reachable(*id) && !self.is_unreachable(*id);
@@ -66,7 +60,7 @@ impl Consensus {
             }
         }
         // An election may have started although its response was late.
-        if missing > 0 && position(&self.inner.raft).await.ok()?.vote == transfer.vote {
+        if missing > 0 && Transfer::current(&self.inner.raft).await.ok()?.vote == transfer.vote {
             return None;
         }
         leadership.wait_for(|now| now.leader.is_some()).await.ok()?;
@@ -89,22 +83,4 @@ impl Drop for HandingOver<'_> {
     fn drop(&mut self) {
         self.0.inner.is_handing_over.send_replace(false);
     }
-}
-
-/// The follower's part: starts an election, if it still follows that leader and has its whole log. Returns whether it is a candidate.
-pub(crate) async fn take_over(raft: &Raft, wanted: Transfer) -> Result<bool, Fatal> {
-    let mut metrics = raft.data_metrics();
-    // Whatever the outcome, the position decides.
-    let _ = timeout(CATCH_UP_TIMEOUT, metrics.wait_for(|known| known.last_log >= wanted.last_log_id)).await;
-    if position(raft).await? != wanted {
-        return Ok(false);
-    }
-    raft.trigger().elect().await?;
-    Ok(position(raft).await?.vote > wanted.vote)
-}
-
-/// The vote of this master after all earlier calls of `raft`, and the end of its log.
-async fn position(raft: &Raft) -> Result<Transfer, Fatal> {
-    let vote = raft.with_raft_state(|state| *state.vote_ref()).await?;
-    Ok(Transfer { vote, last_log_id: raft.data_metrics().borrow().last_log })
 }

@@ -1,6 +1,7 @@
 //! The receiving side of Raft between masters; see [`wire`] for what is on the wire.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use drover_core::state::TooNew;
@@ -18,15 +19,18 @@ use tokio::sync::watch;
 
 use crate::computing::computing;
 use crate::snapshot::SnapshotDir;
-use crate::types::{self, Raft, Types, Vote};
+use crate::tasks;
+use crate::types::{self, Fatal, Raft, Types, Vote};
 use crate::wire::{self, SnapshotHeader, SupportedVersion, Transfer};
-use crate::{handover, tasks};
 
 /// Size limit of a message with entries. A leader sends at most 1 MiB, or a single larger entry.
 const MESSAGE_LIMIT: usize = 64 << 20;
 
 /// Size limit of the line before a snapshot file. It contains little more than the membership.
 const HEADER_LIMIT: usize = 1 << 20;
+
+/// How long a follower waits for the last entries of the leader, before it leaves the election to another one.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// The error response to a message.
 struct RpcError(StatusCode, String);
@@ -111,7 +115,19 @@ async fn vote(raft: &Raft, sender: &PeerIdentity, body: Incoming) -> Result<Byte
 async fn transfer(raft: &Raft, sender: &PeerIdentity, body: Incoming) -> Result<Bytes, RpcError> {
     let request: Transfer = read(body).await?;
     check_sender(sender, &request.vote)?;
-    Ok(encode(&handover::take_over(raft, request).await))
+    Ok(encode(&take_over(raft, request).await))
+}
+
+/// Starts an election, if this master still follows that leader and has its whole log. Returns whether it is a candidate.
+async fn take_over(raft: &Raft, wanted: Transfer) -> Result<bool, Fatal> {
+    let mut metrics = raft.data_metrics();
+    let catches_up = metrics.wait_for(|known| known.last_log >= wanted.last_log_id);
+    let is_in_time = tokio::time::timeout(CATCH_UP_TIMEOUT, catches_up).await.is_ok();
+    if !is_in_time || Transfer::current(raft).await? != wanted {
+        return Ok(false);
+    }
+    raft.trigger().elect().await?;
+    Ok(Transfer::current(raft).await?.vote > wanted.vote)
 }
 
 async fn snapshot(raft: &Raft, snapshots: &SnapshotDir, sender: &PeerIdentity, mut body: Incoming) -> Result<Bytes, RpcError> {

@@ -23,7 +23,7 @@ use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncReadExt;
 
-use crate::types::{LogId, SnapshotMeta, Vote};
+use crate::types::{Fatal, LogId, Raft, SnapshotMeta, Vote};
 
 /// Prefix of the paths of Raft messages. Only masters may use them.
 pub const PREFIX: &str = "/raft/v1/";
@@ -40,6 +40,14 @@ const SNAPSHOT_CHUNK: usize = 256 << 10;
 pub(crate) struct Transfer {
     pub(crate) vote: Vote,
     pub(crate) last_log_id: Option<LogId>,
+}
+
+impl Transfer {
+    /// The vote of this master after all earlier calls of `raft`, and the end of its log.
+    pub(crate) async fn current(raft: &Raft) -> Result<Self, Fatal> {
+        let vote = raft.with_raft_state(|state| *state.vote_ref()).await?;
+        Ok(Self { vote, last_log_id: raft.data_metrics().borrow().last_log })
+    }
 }
 
 /// The line before a snapshot file.
