@@ -1,8 +1,7 @@
 """Time from the power failure of a node until its instances run on others, with three nodes and default settings.
 
-The lower bound is the leader's timeout for a connected node (7 s). If the lab only kills a node, this machine's kernel closes its connections, and
-the timeout starts then. So every second time the node's cable is pulled first, as in a real power failure. Then the timeout starts at its last
-message, which is up to a heartbeat interval (3 s) older. The app has no additional delay.
+The lower bound is the leader's timeout for a connected node (7 s). It starts at the node's last message, which is up to a heartbeat
+interval (3 s) older than the power failure. The app has no additional delay.
 """
 
 import statistics
@@ -34,7 +33,7 @@ def measure(enclosure) -> Report:
         for _ in range(times):
             node = nodes.agents[count % len(nodes.agents)]
             count += 1
-            lost, first, last = lose(nodes, node, instances, is_silent=count % 2 == 0)
+            lost, first, last = lose(nodes, node, instances)
             lost_at_once.add(lost)
             firsts.append(first)
             alls.append(last)
@@ -52,12 +51,12 @@ def scale(nodes, instances: int) -> None:
     nodes.wait("no deployment is in progress", lambda: not nodes.ask("GET", "/v2/deployments"))
 
 
-def lose(nodes, node, instances: int, is_silent: bool) -> tuple[int, float, float]:
+def lose(nodes, node, instances: int) -> tuple[int, float, float]:
     """Cuts the power of a node. Returns its number of instances, and the seconds until the first and the last of them run on other nodes."""
     before = nodes.running("/lost")
     remaining = {task["id"] for task in before if task["node"] != node.name}
-    if is_silent:
-        node.block()
+    # Otherwise this machine's kernel would close the node's connections.
+    node.block()
     started_at = time.monotonic()
     nodes.story.cut_power(node)
     first = None

@@ -150,6 +150,8 @@ class Comparison:
                     raise host.LabError(f"{side.name} has not started exactly one task on {node.address}: {self._packets[app]}")
             time.sleep(QUIET_SECONDS)
             lost_at = time.monotonic()
+            # Otherwise this machine's kernel would close the node's connections.
+            node.block()
             self.nodes.story.cut_power(node)
             for side, app in apps.items():
                 self._record("nodeloss", side, self._arrival(side, app, len(agents) + 1) - lost_at)

@@ -49,7 +49,6 @@ use timers::Timers;
 
 pub use launch::{LaunchKey, recent_failures, role_of_app, role_of_jobs};
 pub use queue::{LaunchQueue, QueuedLaunch};
-pub use silences::Silence;
 
 mod borrowers;
 pub mod burst;
@@ -273,15 +272,15 @@ impl Scheduler {
         }
     }
 
-    /// Sets the time without a message after which an agent is unreachable if its session has reported a [`Silence`]. Without it,
+    /// Sets the time without a message after which an agent is unreachable if its session has reported a late heartbeat. Without it,
     /// only `agent_timeout` applies.
     pub fn set_silence_timeout(&mut self, timeout: Option<Millis>) {
         self.silences.timeout = timeout;
     }
 
-    /// Records what the session of an agent has noticed, if the agent had [sent a heartbeat](session::Session::has_heartbeats) there.
-    pub fn record_silence(&mut self, agent: AgentId, silence: Silence) {
-        self.silences.add(agent, silence);
+    /// Records that the [next heartbeat](session::Session::has_heartbeats) of an agent was late at this time of the monotonic clock.
+    pub fn record_silence(&mut self, agent: AgentId, at: Duration) {
+        self.silences.add(agent, at);
     }
 
     /// Returns the commands to propose now. `last_contact` returns when an agent last sent something, by the monotonic clock.

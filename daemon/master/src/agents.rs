@@ -26,7 +26,6 @@ use bytes::Bytes;
 use drover_api::agent::{EncodedServices, MasterMessage};
 use drover_consensus::Consensus;
 use drover_core::ids::AgentId;
-use drover_core::leader::Silence;
 use drover_core::leader::edges::Edges;
 use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
@@ -102,8 +101,8 @@ pub(crate) struct Agents {
     first_contacts: Mutex<(Rush, Option<Duration>)>,
     /// Changes when an agent has connected, so that the scheduler runs immediately.
     agent_connected: watch::Sender<u64>,
-    /// The silences since the scheduler's last decision.
-    silences: Mutex<BTreeMap<AgentId, Silence>>,
+    /// When heartbeats were late, since the scheduler's last decision.
+    silences: Mutex<BTreeMap<AgentId, Duration>>,
     /// Notified of each of them.
     pub(crate) silence_recorded: Notify,
     /// Number of the next session.
@@ -235,13 +234,13 @@ impl Agents {
         std::mem::take(&mut self.pulls.lock().expect("nothing panics while it holds the lock"))
     }
 
-    fn record_silence(&self, agent: &AgentId, silence: Silence) {
-        self.silences.lock().expect("nothing panics while it holds the lock").insert(agent.clone(), silence);
+    fn record_silence(&self, agent: &AgentId, at: Duration) {
+        self.silences.lock().expect("nothing panics while it holds the lock").insert(agent.clone(), at);
         self.silence_recorded.notify_one();
     }
 
     /// The silences that were recorded since the last call.
-    pub(crate) fn take_silences(&self) -> BTreeMap<AgentId, Silence> {
+    pub(crate) fn take_silences(&self) -> BTreeMap<AgentId, Duration> {
         std::mem::take(&mut self.silences.lock().expect("nothing panics while it holds the lock"))
     }
 

@@ -82,10 +82,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The same for agents, with the same sum. The timer of this interval wakes the connection although heartbeats arrive. With the shorter
+/// The interval for agents. Its timer wakes the connection although heartbeats arrive. With the shorter
 /// one, it would do so once for each heartbeat.
 const AGENT_PING_INTERVAL: Duration = Duration::from_secs(10);
-const AGENT_PING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long connections may take to close at shutdown. Sessions do not end by themselves.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -205,13 +204,13 @@ impl ClusterListener {
             async move { Ok::<_, Infallible>(shared.handle(peer, request).await) }
         });
         let mut http = http2::Builder::new(TokioExecutor::new());
-        http.timer(TokioTimer::new()).max_concurrent_streams(streams_max);
+        http.timer(TokioTimer::new()).max_concurrent_streams(streams_max).keep_alive_timeout(PING_TIMEOUT);
         if is_agent {
-            http.keep_alive_interval(AGENT_PING_INTERVAL).keep_alive_timeout(AGENT_PING_TIMEOUT);
+            http.keep_alive_interval(AGENT_PING_INTERVAL);
             http.initial_stream_window_size(STREAM_WINDOW).initial_connection_window_size(AGENT_WINDOW);
             http.max_frame_size(LARGE_FRAME_BYTES);
         } else {
-            http.keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_TIMEOUT);
+            http.keep_alive_interval(PING_INTERVAL);
             // This sets the window of the connection to that of a single stream. That is fine where everything is read immediately.
             http.adaptive_window(true);
             if unauthenticated.is_none() {

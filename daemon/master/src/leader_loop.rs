@@ -132,7 +132,7 @@ impl LeaderLoop {
         let (state, last_entry_with_events) = self.consensus.read(|state| (state.clone(), events.last_index()));
         scheduler.set_edges(edges, last_entry_with_events);
         self.agents.take_pulls().into_iter().for_each(|(reference, agent)| scheduler.record_pull(reference, &agent));
-        self.agents.take_silences().into_iter().for_each(|(agent, silence)| scheduler.record_silence(agent, silence));
+        self.agents.take_silences().into_iter().for_each(|(agent, at)| scheduler.record_silence(agent, at));
         let last_contact = |agent: &AgentId| self.agents.timeout_start(agent);
         let decision = scheduler.decide(&state, &last_contact, clock::time_and_monotonic(), &mut clock::new_id);
         metrics::DECISION.observe_duration([], started.elapsed());

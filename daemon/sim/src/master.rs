@@ -16,7 +16,7 @@ use drover_core::framework::Launch;
 use drover_core::ids::{AgentId, FrameworkId};
 use drover_core::leader::frameworks::FrameworkCall;
 use drover_core::leader::session::{Session, SessionInput};
-use drover_core::leader::{Decision, LaunchQueue, Scheduler, Silence};
+use drover_core::leader::{Decision, LaunchQueue, Scheduler};
 use drover_core::outbox::Batch;
 use drover_core::state::{ClusterState, Rejection, STATE_VERSION};
 use drover_core::time::Millis;
@@ -71,8 +71,8 @@ pub(crate) struct Proc {
     sessions: BTreeMap<u64, OpenSession>,
     /// Time of the last message from each agent.
     last_contact: BTreeMap<AgentId, Duration>,
-    /// What sessions have noticed since the last decision.
-    silences: Vec<(AgentId, Silence)>,
+    /// When heartbeats were late, since the last decision.
+    silences: Vec<(AgentId, Duration)>,
     /// Number of agents that have registered.
     registrations: u64,
     /// Whether a majority has confirmed that this master is the leader.

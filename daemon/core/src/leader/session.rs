@@ -159,8 +159,8 @@ impl Session {
         &self.agent
     }
 
-    /// Whether the agent has sent a heartbeat. Then a ping of [`Session::poll`] and a closed connection are a
-    /// [`Silence`](super::Silence). Before that, the agent may have stopped waiting for a busy leader, and try again much later.
+    /// Whether the agent has sent a heartbeat. Then a ping of [`Session::poll`] means that the next one is late. Before
+    /// that, the agent may have stopped waiting for a busy leader, and try again much later.
     pub fn has_heartbeats(&self) -> bool {
         self.has_heartbeats
     }

@@ -1,6 +1,6 @@
 //! Finds lost nodes before `agent_timeout`, which has to be long enough for agents to find a new leader.
 //!
-//! An agent that was connected to this leader needs no such time. Its session reports a [`Silence`], and the agent is lost if it
+//! An agent that was connected to this leader needs no such time. Its session reports a late heartbeat, and the agent is lost if it
 //! then sends nothing:
 //!
 //! ```text
@@ -9,7 +9,8 @@
 //!       ├─────────────────── timeout ──────────────────┤
 //! ```
 //! A leader that is paused or overloaded does not read what agents send, so the confirmation starts again whenever the scheduler is
-//! late. In every case that is not decided here, `agent_timeout` still applies.
+//! late. In every case that is not decided here, `agent_timeout` still applies. So it does after a closed connection: only a running
+//! kernel closes one, so the tasks probably run too.
 
 use crate::ability::Ability;
 use crate::ids::AgentId;
@@ -28,15 +29,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// their tasks would only add load.
 const SILENT_MAX: usize = 64;
 
-/// The first sign that an agent may be lost. The times are those of the monotonic clock.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Silence {
-    /// Its heartbeat was late at this time.
-    Late(Duration),
-    /// Its connection was closed at this time. If its process has crashed, it has the whole timeout to start again.
-    Closed(Duration),
-}
-
 /// The agents that may be lost.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Silences {
@@ -50,16 +42,14 @@ pub(super) struct Silences {
 }
 
 impl Silences {
-    pub(super) fn add(&mut self, agent: AgentId, silence: Silence) {
-        let Some(timeout) = self.timeout else { return };
-        let (since, wait) = match silence {
-            Silence::Late(at) => (at, CONFIRMATION),
-            Silence::Closed(at) => (at, timeout.to_duration()),
-        };
+    pub(super) fn add(&mut self, agent: AgentId, since: Duration) {
+        if self.timeout.is_none() {
+            return;
+        }
         if self.agents.is_empty() {
             self.checked_at = since;
         }
-        self.agents.insert(agent, (since, since + wait));
+        self.agents.insert(agent, (since, since + CONFIRMATION));
     }
 
     /// Removes and returns the agents that are lost. `reachable`: the number of agents whose tasks count as running.

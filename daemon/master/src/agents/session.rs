@@ -9,7 +9,6 @@ use drover_api::agent::{AgentMessage, EncodedChanges, EncodedServices, MasterMes
 use drover_api::drover as api;
 use drover_consensus::{Consensus, tasks};
 use drover_core::ids::{AgentId, TaskId};
-use drover_core::leader::Silence;
 use drover_core::leader::edges::next_revision;
 use drover_core::leader::session::{self, SessionEffect, SessionInput, SessionOutput};
 use drover_core::network::Subnet;
@@ -221,9 +220,6 @@ impl Session {
                 edges.disconnected(self.logic.agent(), self.number, clock::time_and_monotonic().monotonic)
             });
         }
-        if let CloseReason::Closed = reason {
-            self.record_silence(Silence::Closed);
-        }
         metrics::SESSIONS_ENDED.inc([reason.label()]);
         match reason {
             CloseReason::Closed | CloseReason::Logic(session::SessionError::NotLeader) => debug!("session closed"),
@@ -270,7 +266,9 @@ impl Session {
                 () = &mut timer => {
                     match self.logic.poll(clock::time_and_monotonic()) {
                         Ok(Some(ping)) => {
-                            self.record_silence(Silence::Late);
+                            if self.logic.has_heartbeats() {
+                                self.agents.record_silence(self.logic.agent(), clock::time_and_monotonic().monotonic);
+                            }
                             self.send_message(ping).and_then(|()| self.assign())
                         }
                         Ok(None) => self.assign(),
@@ -298,12 +296,6 @@ impl Session {
             if let Err(reason) = result {
                 return reason;
             }
-        }
-    }
-
-    fn record_silence(&self, silence: fn(Duration) -> Silence) {
-        if self.logic.has_heartbeats() {
-            self.agents.record_silence(self.logic.agent(), silence(clock::time_and_monotonic().monotonic));
         }
     }
 

@@ -83,7 +83,7 @@ impl World {
         self.coverage.decisions += 1;
         let subscribed = proc.subscriptions.pass_to(&mut scheduler);
         let offers: Vec<Arc<Offer>> = scheduler.offers().cloned().collect();
-        proc.silences.drain(..).for_each(|(agent, silence)| scheduler.record_silence(agent, silence));
+        proc.silences.drain(..).for_each(|(agent, at)| scheduler.record_silence(agent, at));
         let last_contact = |agent: &AgentId| proc.last_contact.get(agent).copied();
         let mut decision = scheduler.decide(&proc.state, &last_contact, now, &mut new_id);
         let ended = without_outstanding(offers, &scheduler);

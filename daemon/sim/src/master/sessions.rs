@@ -5,10 +5,8 @@ use crate::Mutant;
 use crate::agent::ToAgent;
 use crate::plan::Place;
 use crate::world::{DialReply, Direction, Item, World};
-use drover_core::leader::Silence;
 use drover_core::leader::session::{Session, SessionEffect, SessionInput, SessionOutput};
 use std::collections::VecDeque;
-use std::time::Duration;
 
 impl World {
     pub(crate) fn receive_dial(&mut self, id: u64) {
@@ -46,16 +44,15 @@ impl World {
 
     pub(crate) fn agent_closed(&mut self, id: u64) {
         let Some(number) = self.conns.get(&id).map(|conn| conn.master) else { return };
-        self.record_silence(number, id, Silence::Closed);
         self.close_session(number, id, false);
     }
 
-    fn record_silence(&mut self, number: usize, id: u64, silence: fn(Duration) -> Silence) {
+    fn record_silence(&mut self, number: usize, id: u64) {
         let Some(started_at) = self.masters[number].proc.as_ref().map(|proc| proc.started_at) else { return };
         let now = self.clock(Place::Master(number), started_at);
         let Some(proc) = &mut self.masters[number].proc else { return };
         let open = proc.sessions.get(&id).filter(|open| open.session.has_heartbeats());
-        proc.silences.extend(open.map(|open| (open.session.agent().clone(), silence(now.monotonic))));
+        proc.silences.extend(open.map(|open| (open.session.agent().clone(), now.monotonic)));
     }
 
     /// `notify`: whether the agent is informed.
@@ -131,7 +128,7 @@ impl World {
         }
         match due {
             Ok(Some(ping)) => {
-                self.record_silence(number, id, Silence::Late);
+                self.record_silence(number, id);
                 self.send_to_agent(id, ping);
             }
             Ok(None) => {}

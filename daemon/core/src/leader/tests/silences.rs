@@ -1,13 +1,11 @@
 //! Lost nodes with the default timeouts.
 
 use super::*;
-use crate::leader::Silence;
 
 /// What happens to the leader, in milliseconds after the last heartbeat of all silent agents.
 #[derive(Clone, Copy)]
 enum Step {
     Late(&'static str),
-    Closed(&'static str),
     Message(&'static str),
     /// It does not run until then.
     PausedUntil(u64),
@@ -22,14 +20,13 @@ fn check(timeout: Option<Millis>, steps: &[(u64, Step)]) -> Vec<(String, u64)> {
     let clock = |at: u64| Now { time: start + Millis(at), monotonic: Duration::from_millis(at) };
     let mut scheduler = Scheduler::new(AGENT_TIMEOUT, RESTART_PAUSE, clock(0));
     scheduler.set_silence_timeout(timeout);
-    let silent = |(_, step): &(u64, Step)| if let Step::Late(id) | Step::Closed(id) = step { Some(*id) } else { None };
+    let silent = |(_, step): &(u64, Step)| if let Step::Late(id) = step { Some(*id) } else { None };
     let mut silent: BTreeSet<&str> = steps.iter().filter_map(silent).collect();
     let (mut marked, mut decide_at, mut paused_until) = (Vec::new(), 0, 0);
     for at in (0..30_000).step_by(100) {
         for (_, step) in steps.iter().filter(|(due, _)| *due == at) {
             match *step {
-                Step::Late(id) => scheduler.record_silence(AgentId::new(id), Silence::Late(clock(at).monotonic)),
-                Step::Closed(id) => scheduler.record_silence(AgentId::new(id), Silence::Closed(clock(at).monotonic)),
+                Step::Late(id) => scheduler.record_silence(AgentId::new(id), clock(at).monotonic),
                 Step::Message(id) => _ = silent.remove(id),
                 Step::PausedUntil(until) => paused_until = until,
             }
@@ -55,15 +52,13 @@ fn check(timeout: Option<Millis>, steps: &[(u64, Step)]) -> Vec<(String, u64)> {
 
 #[test]
 fn a_connected_agent_is_lost_after_the_short_timeout_unless_the_leader_may_be_at_fault() {
-    use Step::{Closed, Late, Message, PausedUntil};
+    use Step::{Late, Message, PausedUntil};
     type Case = (&'static str, &'static [(u64, Step)], &'static [(&'static str, u64)]);
     let cases: &[Case] = &[
         ("a power failure", &[(4500, Late("a"))], &[("a", 7000)]),
         ("two of four", &[(4500, Late("a")), (4500, Late("b"))], &[("a", 7000), ("b", 7000)]),
         ("a pause of 3 s just before a heartbeat", &[(4500, Late("a")), (6000, Message("a"))], &[]),
         ("a report that is too early", &[(1000, Late("a"))], &[("a", 7000)]),
-        ("a crash", &[(2000, Closed("a"))], &[("a", 9000)]),
-        ("a crash and a restart", &[(2000, Closed("a")), (8900, Message("a"))], &[]),
         ("an agent of an earlier release", &[(4500, Late("old"))], &[("old", 15_000)]),
         ("the leader notices it after its own pause", &[(0, PausedUntil(9000)), (9000, Late("a")), (9100, Message("a"))], &[]),
         ("the leader is paused meanwhile", &[(4500, Late("a")), (5000, PausedUntil(9000)), (9100, Message("a"))], &[]),
@@ -91,9 +86,7 @@ fn many_silent_agents_get_the_long_timeout_although_they_are_a_minority() {
     let marked = |silent: usize| {
         let mut scheduler = Scheduler::new(AGENT_TIMEOUT, RESTART_PAUSE, Now::default());
         scheduler.set_silence_timeout(Some(Millis::from_secs(7)));
-        hosts[..silent]
-            .iter()
-            .for_each(|host| scheduler.record_silence(AgentId::new(host.as_str()), Silence::Closed(Duration::ZERO)));
+        hosts[..silent].iter().for_each(|host| scheduler.record_silence(AgentId::new(host.as_str()), Duration::ZERO));
         let decide = |second: u64| {
             let now = Now { time: Timestamp(0) + Millis::from_secs(second), monotonic: Duration::from_secs(second) };
             scheduler.decide(&state, &|_| None, now, &mut || unreachable!("nothing is launched")).commands.len()
@@ -105,6 +98,6 @@ fn many_silent_agents_get_the_long_timeout_although_they_are_a_minority() {
 
 #[test]
 fn a_configured_timeout_is_the_only_one() {
-    let marked = check(None, &[(2000, Step::Closed("a")), (4500, Step::Late("b"))]);
+    let marked = check(None, &[(2000, Step::Late("a")), (4500, Step::Late("b"))]);
     assert_eq!(marked, [("a".to_owned(), 15_000), ("b".to_owned(), 15_000)]);
 }
