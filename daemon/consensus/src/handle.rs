@@ -61,6 +61,8 @@ pub(crate) struct Inner {
     pub(crate) read_index: ReadIndex,
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) is_handing_over: watch::Sender<bool>,
+    /// See [`Consensus::write_in_progress`]. It is closed, so that its `wait` returns whenever it is empty.
+    pub(crate) writes: TaskTracker,
     pub(crate) fatal: watch::Receiver<Option<String>>,
     /// Held while the membership or the cluster's version is changed.
     pub(crate) membership_lock: tokio::sync::Mutex<()>,

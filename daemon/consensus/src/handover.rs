@@ -5,11 +5,15 @@
 //! follower                                                       starts an election ─► leads
 //! ```
 //!
-//! In openraft 0.9, a follower that has just heard from its leader grants no vote, but the leader and a candidate do. So the leader asks as
-//! many followers as make a majority with it. It asks them in the order of their ids: within a term, the highest id wins.
+//! In openraft 0.9, a follower that has just heard from its leader grants no vote, but a candidate does, and so does the leader once
+//! its own election is that long ago. So it asks as many followers as make a majority with it, in the order of their ids: within a term,
+//! the highest id wins.
+
+use std::time::Duration;
 
 use drover_core::ordered::Collect;
-use tokio::time::timeout;
+use tokio::time::{sleep_until, timeout};
+use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use crate::handle::Consensus;
 use crate::tasks;
@@ -21,6 +25,10 @@ impl Consensus {
     pub async fn hand_over(&self) {
         if !self.has_successor() {
             return;
+        }
+        let elected_at = self.inner.raft.with_raft_state(|state| state.vote_last_modified()).await;
+        if let Ok(Some(at)) = elected_at {
+            sleep_until(at + Duration::from_millis(self.inner.raft.config().election_timeout_max)).await;
         }
         let handover = async {
             let _lock = self.inner.membership_lock.lock().await;
@@ -35,8 +43,15 @@ impl Consensus {
     /// Starts [`Consensus::hand_over`]. Returns false, and does nothing, if this master does not lead or no other one has a vote.
     pub fn abdicate(&self) -> bool {
         let (consensus, has_successor) = (self.clone(), self.has_successor());
-        tasks::spawn_in(&self.inner.tracker, async move { consensus.hand_over().await });
+        if has_successor {
+            tasks::spawn_in(&self.inner.tracker, async move { consensus.hand_over().await });
+        }
         has_successor
+    }
+
+    /// For a request that this leader has accepted, and that may still propose something. A handover waits a moment until it is dropped.
+    pub fn write_in_progress(&self) -> TaskTrackerToken {
+        self.inner.writes.token()
     }
 
     fn has_successor(&self) -> bool {
@@ -47,6 +62,8 @@ impl Consensus {
     async fn transfer(&self) -> Option<()> {
         let mut leadership = self.leadership();
         leadership.wait_for(|now| !now.is_me).await.ok()?;
+        // A write that takes longer fails with `NotLeader`.
+        timeout(self.inner.heartbeat, self.inner.writes.wait()).await.ok();
         // With a longer log than the candidate's, this master would not vote for it.
         let paused = self.inner.proposer.pause().await;
         let transfer = Transfer::current(&self.inner.raft).await.ok()?;

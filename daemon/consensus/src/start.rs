@@ -110,6 +110,8 @@ impl Consensus {
         let is_handing_over = watch::Sender::new(false);
         let leadership =
             leadership::watch(&raft, &network, &settings, resumed, is_handing_over.subscribe(), &tracker, stop.clone());
+        let writes = TaskTracker::new();
+        writes.close();
         let unsupported_entry = watch::Sender::new(None);
         let fatal = fatal::watch(&raft, unsupported_entry.subscribe(), &tracker, stop.clone());
         removal::retire(raft.clone(), network.removed(), &tracker, stop.clone());
@@ -125,6 +127,7 @@ impl Consensus {
             read_index,
             leadership,
             is_handing_over,
+            writes,
             fatal,
             membership_lock: tokio::sync::Mutex::new(()),
             no_vote_reason: Mutex::default(),

@@ -170,12 +170,14 @@ impl Api {
                 return error.into_response(dialect, self.config.limits);
             }
         };
+        let mut _write = None;
         if !is_local {
             if let Some(response) =
                 self.forwarder.forward(caller, route, &head, &body, dialect, *origin == Origin::Master).await
             {
                 return response;
             }
+            _write = (!is_read(&head.method)).then(|| self.consensus.write_in_progress());
             // Handlers of drover's own writes read the state first, too. Those of Marathon and Chronos confirm the leadership only for writes that
             // propose nothing (see `decide_and_propose`).
             if (is_read(&head.method) || dialect == Dialect::Drover) && self.consensus.read_index().await.is_err() {

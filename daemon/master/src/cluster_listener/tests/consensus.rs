@@ -99,25 +99,32 @@ async fn a_leader_that_restarts_within_its_term_has_what_it_acknowledged() {
 
 /// With five masters, the votes of the old leader and of one follower are no majority.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_hands_over_in_one_election_and_commits_what_is_queued() {
+async fn a_leader_hands_over_in_one_election_and_commits_the_writes_in_progress() {
     // Long enough that no master starts an election by itself.
     let settings =
-        Settings { heartbeat_interval: Duration::from_millis(500), election_timeout: Duration::from_secs(6), ..SETTINGS };
+        Settings { heartbeat_interval: Duration::from_millis(500), election_timeout: Duration::from_secs(3), ..SETTINGS };
     let mut machines = three(settings).await;
-    let (started_at, token) = (tokio::time::Instant::now(), machines[0].token(NodeRole::Master, Timestamp(i64::MAX), 2).await);
+    let token = machines[0].token(NodeRole::Master, Timestamp(i64::MAX), 2).await;
     for name in ["n4", "n5"] {
         machines.push(Machine::join(&machines[0], &token, name).await);
     }
-    // A leader grants no vote right after its own election.
-    tokio::time::sleep_until(started_at + settings.election_timeout * 2 / 3).await;
-    let old = machines[0].consensus();
-    let term = old.metrics().term;
-    let queued: Vec<_> = (0..1000).map(|at| old.submit(vec![weight(at)])).collect();
-    old.hand_over().await;
-    let known = old.leadership().borrow().clone();
-    assert!(!known.is_me && known.leader.is_some() && known.term == term + 1, "after term {term}: {known:?}");
-    for proposal in queued {
-        proposal.results().await.remove(0).unwrap();
+    // The second leader has just been elected.
+    for _ in 0..2 {
+        let old = machines[leader(&machines).await].consensus();
+        let (term, mut leadership, write) = (old.metrics().term, old.leadership(), old.write_in_progress());
+        let late = async {
+            leadership.wait_for(|now| !now.is_me).await.map(drop).unwrap();
+            old.read_index().await.unwrap();
+            let queued: Vec<_> = (0..1000).map(|at| old.submit(vec![weight(at)])).collect();
+            drop(write);
+            queued
+        };
+        let ((), queued) = tokio::join!(old.hand_over(), late);
+        let known = old.leadership().borrow().clone();
+        assert!(!known.is_me && known.leader.is_some() && known.term == term + 1, "after term {term}: {known:?}");
+        for proposal in queued {
+            proposal.results().await.remove(0).unwrap();
+        }
     }
     let index = machines[leader(&machines).await].consensus().propose(weight(1)).await.unwrap();
     agree(&machines, index).await;
