@@ -45,7 +45,14 @@ pub(crate) fn rewrite(properties: &[(String, V)], root: &Path) -> Vec<(String, V
     if !unit.is_on("DynamicUser") || unit.get("AmbientCapabilities").is_some_and(|mask| *mask != V::U64(0)) {
         return unit.0;
     }
-    let look = |path: &str| look(&root.join(path.trim_start_matches('/')));
+    // `InaccessiblePaths=` also unmounts what is below. After a bind mount, the unit would still find its name in `mountinfo`.
+    let Ok(mounts) = std::fs::read(root.join("proc/1/mountinfo")) else { return unit.0 };
+    let mounts = String::from_utf8_lossy(&mounts);
+    let mounts: Vec<&str> = mounts.lines().filter_map(|line| line.split(' ').nth(4)).collect();
+    let look = |path: &str| match look(&root.join(path.trim_start_matches('/'))) {
+        Found::Directory if mounts.iter().any(|mount| Path::new(mount).starts_with(path)) => Found::Other,
+        found => found,
+    };
     let optional = |paths: &[&str]| -> Vec<String> {
         paths.iter().filter(|path| look(path) != Found::Nothing).map(|path| format!("-{path}")).collect()
     };
@@ -136,7 +143,10 @@ impl Unit {
     /// Whether the unit has another mount at `path` or below it, or replaces a directory above it. Only an inaccessible path overrides
     /// all of those.
     fn mounts_at(&self, path: &str) -> bool {
-        let is_below = |other: &String| Path::new(other.trim_start_matches(['-', '+'])).starts_with(path);
+        let is_below = |other: &String| {
+            let other = other.trim_start_matches(['-', '+']);
+            Path::new(other.strip_prefix("/var").filter(|rest| rest.starts_with("/run/")).unwrap_or(other)).starts_with(path)
+        };
         let overlaps = |other: &String| is_below(other) || Path::new(path).starts_with(other);
         self.0.iter().any(|(name, value)| match value {
             V::Texts(paths) if name.ends_with("Paths") => paths
@@ -156,7 +166,7 @@ impl Unit {
 enum Found {
     Nothing,
     Directory,
-    /// Another kind of file, or this process cannot find out.
+    /// Another kind of file, a directory with mounts, or this process cannot find out.
     Other,
 }
 
@@ -191,14 +201,26 @@ mod tests {
     fn started(planned: &[(String, V)]) -> Unit {
         let node = tempfile::tempdir().unwrap();
         let at = |path: &str| node.path().join(path);
-        for directory in
-            ["etc/drover", "home", "root", "proc/sys", "run/dbus", "run/udev", "run/user", "sys", "usr/lib/modules", "var/lib"]
-        {
+        for directory in [
+            "etc/drover",
+            "home",
+            "root",
+            "proc/1",
+            "proc/sys",
+            "run/containerd",
+            "run/dbus",
+            "run/udev",
+            "run/user",
+            "sys",
+            "usr/lib/modules",
+            "var/lib",
+        ] {
             create_dir_all(at(directory)).unwrap();
         }
         for file in ["proc/kallsyms", "run/docker.sock"] {
             write(at(file), "").unwrap();
         }
+        write(at("proc/1/mountinfo"), "41 25 0:35 / /run/containerd/secret-name/rootfs rw - overlay overlay rw\n").unwrap();
         symlink("hidden/from/the/agent", at("var/lib/incus")).unwrap();
         set_permissions(at("run/udev"), Permissions::from_mode(0o000)).unwrap();
         let unit = Unit(rewrite(planned, node.path()));
@@ -256,7 +278,7 @@ mod tests {
 
     #[test]
     fn a_path_with_other_mounts_stays_inaccessible() {
-        let mut planned = planned(None, &[("ReadWritePaths", "-/run//dbus/socket")]);
+        let mut planned = planned(None, &[("ReadWritePaths", "/var/run//dbus/socket")]);
         planned.push(("BindPaths".to_owned(), V::Binds(vec![("/srv/etc".to_owned(), "/etc".to_owned(), false)])));
         planned.push(("RuntimeDirectory".to_owned(), V::Texts(vec!["drover/contents/web.1/files".to_owned()])));
         let unit = started(&planned);
