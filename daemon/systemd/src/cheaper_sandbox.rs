@@ -247,7 +247,14 @@ mod tests {
         let unit = started(&planned(None, &[("InaccessiblePaths", "-/dev/own")]));
         assert_eq!(covered(&unit), ["/run/dbus", "/run/user", "/etc/drover", "/usr/lib/modules", "/home", "/root"]);
         assert_eq!(paths(&unit, "BindReadOnlyPaths"), ["/run/systemd"]);
-        let hidden = ["-/dev/own", "-/run/docker.sock", "-/run/udev/control", "-/var/lib/incus/unix.socket", "-/proc/kallsyms"];
+        let hidden = [
+            "-/dev/own",
+            "-/run/containerd",
+            "-/run/docker.sock",
+            "-/run/udev/control",
+            "-/var/lib/incus/unix.socket",
+            "-/proc/kallsyms",
+        ];
         assert_eq!(paths(&unit, "InaccessiblePaths"), hidden);
         assert_eq!(paths(&unit, "ReadOnlyPaths"), ["/run", "-/proc/sys", "-/sys"]);
         assert!(matches!(unit.get("SystemCallFilter"), Some(V::Filter(false, calls)) if calls.contains(&"syslog".to_owned())));
@@ -284,6 +291,6 @@ mod tests {
         let unit = started(&planned);
         assert!(paths(&unit, "InaccessiblePaths").contains(&"-/run/drover".to_owned()));
         assert_eq!(covered(&unit), ["/run/user", "/usr/lib/modules", "/home", "/root"]);
-        assert_eq!(paths(&unit, "InaccessiblePaths")[..2], ["-/etc/drover", "-/run/dbus"]);
+        assert_eq!(paths(&unit, "InaccessiblePaths")[..3], ["-/etc/drover", "-/run/containerd", "-/run/dbus"]);
     }
 }
