@@ -18,7 +18,7 @@ SIZES: dict[str, dict[str, Any]] = {
     "exec": {"FIRST_BYTE_ROUNDS": 2, "THROUGHPUT_ROUNDS": 1, "SIZE": {"megabytes": 4}},
     "jobs": {"AGENTS": 5, "QUERIES": 5, "SIZE": {"slots": 10, "seconds": 3, "runs": 3000}},
     "idle": {"CASES": [(0, 1), (5, 1)]},
-    "failover": {"KILLS": 1, "CUTS": 1, "JOBS": 20},
+    "failover": {"KILLS": 1, "CUTS": 1, "STOPS": 1, "JOBS": 20},
     "nodeloss": {"CASES": [(3, 1), (6, 1)]},
     "idletraffic": {"CASES": [(1, 3), (2, 3)], "AGENTS": 2},
     "logs": {"LINES": 2000, "ROUNDS": 1},
