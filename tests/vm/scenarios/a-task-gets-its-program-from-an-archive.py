@@ -2,6 +2,8 @@
 """Apps, jobs and tasks of frameworks run a program that their node has downloaded, with and without an image and with every kind of
 user. A download has the rights of its task and survives a restart of the agent. One that fails says why, and leaves nothing."""
 
+import re
+
 master, node = masters[0], agents[0]
 HOST = f"{master.name}:8000"
 CACHE = "/var/lib/drover/downloads"
@@ -202,7 +204,7 @@ with subtest(
         deploy(app(name, {"uri": address(f"slow{name}/tool.tar")}))
         eventually(
             "why has the progress",
-            lambda name=name: require(f"downloading from {HOST} (0.", why(name)),
+            lambda name=name: re.search(rf"downloading from {HOST} \([01]\.\d of [\d.]+ MiB\)", why(name)),
         )
     running_now = node.succeed(
         "ps -eo user:32,args; systemctl show 'droverd-fetch-*'; cat /run/systemd/transient/*"
