@@ -3,6 +3,7 @@
 use std::io;
 
 use drover_pki::client::Body;
+use openraft::async_runtime::WatchReceiver;
 
 use crate::handle::Consensus;
 use crate::wire;
@@ -20,7 +21,7 @@ impl Consensus {
             self.inner.raft.trigger().snapshot().await.map_err(io::Error::other)?;
             metrics.changed().await.map_err(io::Error::other)?;
         }
-        let (_, snapshot) = self.inner.snapshots.newest()?.ok_or_else(|| io::Error::other("there is no snapshot"))?;
-        Ok(wire::file_body(None, tokio::fs::File::from_std(snapshot.file)))
+        let newest = self.inner.snapshots.newest()?.ok_or_else(|| io::Error::other("there is no snapshot"))?;
+        Ok(wire::file_body(None, tokio::fs::File::from_std(newest.snapshot.file)))
     }
 }

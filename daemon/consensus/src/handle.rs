@@ -4,11 +4,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use drover_core::state::{ClusterState, Command, TooNew};
-use drover_pki::client::Body;
-use drover_pki::{Credentials, PeerIdentity};
+use drover_pki::Credentials;
 use futures_util::future::BoxFuture;
-use hyper::body::Incoming;
-use hyper::{Request, Response};
+use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -18,11 +16,12 @@ use crate::events::EventLog;
 use crate::leadership::{Leader, Leadership};
 use crate::network::Network;
 use crate::propose::{Proposal, ProposeError, Proposer};
-use crate::read_index::{ReadIndex, ReadIndexError};
-use crate::serve;
+use crate::read_index::{ReadIndexError, read_index};
+use crate::settings::Settings;
 use crate::snapshot::SnapshotDir;
-use crate::state_machine;
-use crate::types::{Master, Raft};
+use crate::state_machine::{self, Raft};
+use crate::types::{LogId, Master};
+use crate::view::View;
 
 /// How long [`Consensus::shutdown`] waits for the log to be closed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -58,7 +57,7 @@ pub(crate) struct Inner {
     pub(crate) shared: Arc<state_machine::SharedState>,
     pub(crate) snapshots: SnapshotDir,
     pub(crate) proposer: Proposer,
-    pub(crate) read_index: ReadIndex,
+    pub(crate) view: watch::Receiver<View>,
     pub(crate) leadership: watch::Receiver<Leadership>,
     pub(crate) is_handing_over: watch::Sender<bool>,
     /// See [`Consensus::write_in_progress`]. It is closed, so that its `wait` returns whenever it is empty.
@@ -68,8 +67,7 @@ pub(crate) struct Inner {
     pub(crate) membership_lock: tokio::sync::Mutex<()>,
     /// Why this master has no vote yet, as the other masters reported it. `None` if it has one, or has not asked yet.
     pub(crate) no_vote_reason: Mutex<Option<String>>,
-    pub(crate) heartbeat: Duration,
-    pub(crate) election_timeout: Duration,
+    pub(crate) settings: Settings,
     pub(crate) stop: CancellationToken,
     pub(crate) tracker: TaskTracker,
     /// Set when another master sends an entry of a version that this build cannot read.
@@ -129,14 +127,9 @@ impl Consensus {
         self.inner.leadership.clone()
     }
 
-    /// Waits for a leader until `deadline`. A request is forwarded at most once: two masters that each believe the other leads would
-    /// otherwise forward it for ever. So a request that `is_forwarded` already waits until this master leads.
-    pub async fn find_leader(&self, is_forwarded: bool, deadline: Instant) -> Option<Leader> {
-        let find = |now: &Leadership| match &now.leader {
-            _ if now.is_me => Some(Leader::Me),
-            Some(leader) if !is_forwarded => Some(Leader::Other(leader.clone())),
-            _ => None,
-        };
+    /// Waits for a leader until `deadline`.
+    pub async fn find_leader(&self, deadline: Instant) -> Option<Leader> {
+        let find = |now: &Leadership| if now.is_me { Some(Leader::Me) } else { now.leader.clone().map(Leader::Other) };
         let mut leadership = self.leadership();
         let known = leadership.wait_for(|now| find(now).is_some());
         let known = tokio::time::timeout_at(deadline, known).await.ok()?.ok()?;
@@ -145,8 +138,8 @@ impl Consensus {
 
     /// Makes the next [`Consensus::read`] linearizable: checks with a majority that this master still leads, and waits until everything
     /// acknowledged before is applied. Returns the index up to which that is. Concurrent callers share one round trip.
-    pub async fn read_index(&self) -> Result<u64, ReadIndexError> {
-        self.inner.read_index.get().await
+    pub fn read_index(&self) -> BoxFuture<'_, Result<u64, ReadIndexError>> {
+        Box::pin(read_index(&self.inner.raft, self.inner.settings.peer_timeout()))
     }
 
     /// The reason for a fatal error, once there is one. The process should then exit with it.
@@ -166,7 +159,7 @@ impl Consensus {
     /// Term and indexes, for metrics.
     pub fn metrics(&self) -> RaftMetrics {
         let metrics = self.inner.raft.metrics();
-        let known = metrics.borrow();
+        let known = metrics.borrow_watched();
         RaftMetrics {
             term: known.current_term,
             last_log_index: known.last_log_index,
@@ -180,15 +173,12 @@ impl Consensus {
     /// Term, leader and index of the last entry in the log. Of two logs, the one with the greater triple is newer. The longer one need not
     /// be: its last entries may never have been committed.
     pub fn log_end(&self) -> Option<(u64, u64, u64)> {
-        let last = self.inner.raft.data_metrics().borrow().last_log?;
+        let last = self.last_log_id()?;
         Some((last.leader_id.term, last.leader_id.node_id, last.index))
     }
 
-    /// Handles a request below [`RAFT_PREFIX`](crate::RAFT_PREFIX). `sender` is the peer's identity from its certificate.
-    pub fn serve<'a>(&'a self, sender: &'a PeerIdentity, request: Request<Incoming>) -> BoxFuture<'a, Response<Body>> {
-        let is_revoked = self.read(|state| state.is_revoked(&sender.id));
-        let Inner { raft, snapshots, unsupported_entry, .. } = &*self.inner;
-        Box::pin(serve::serve(raft, snapshots, unsupported_entry, sender, is_revoked, request))
+    pub(crate) fn last_log_id(&self) -> Option<LogId> {
+        self.inner.raft.data_metrics().borrow_watched().last_log
     }
 
     /// Stops all tasks, and returns when the log is closed.

@@ -9,6 +9,7 @@ use drover_core::state::supported_version;
 use drover_pki::client::{self, ClientError, ClusterClient};
 use drover_pki::tls::Expect;
 use hyper::{Request, StatusCode};
+use openraft::async_runtime::WatchReceiver;
 use serde::{Deserialize, Serialize};
 
 use crate::handle::Consensus;
@@ -80,7 +81,7 @@ impl Consensus {
     pub async fn request_membership(&self) {
         while let MembershipStatus::Outdated = self.membership_status() {
             let Master { id, name, address } = &self.inner.local;
-            if self.inner.raft.metrics().borrow().current_leader == Some(*id) {
+            if self.inner.view.borrow().leader == Some(*id) {
                 if let Err(error) = self.add_master(*id, name, address, supported_version()).await {
                     tracing::debug!(%error, "the leader cannot change its own address yet");
                 }
@@ -137,7 +138,7 @@ impl Consensus {
 
     fn membership_status(&self) -> MembershipStatus {
         let metrics = self.inner.raft.metrics();
-        let known = metrics.borrow();
+        let known = metrics.borrow_watched();
         let local = &self.inner.local;
         let node = known.membership_config.membership().get_node(&local.id);
         let is_voter = known.membership_config.voter_ids().any(|voter| voter == local.id);

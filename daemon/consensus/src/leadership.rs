@@ -1,23 +1,24 @@
 //! Watches which master is the leader.
 
-use std::collections::BTreeSet;
+use std::time::Duration;
 
+use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::network::Network;
-use crate::read_index::{ResumedTerm, ensure_linearizable};
+use crate::read_index::read_index;
 use crate::settings::Settings;
+use crate::state_machine::Raft;
 use crate::tasks;
-use crate::types::{Master, MasterNode, Raft};
-
-type ServerMetrics = openraft::metrics::RaftServerMetrics<u64, MasterNode>;
+use crate::types::Master;
+use crate::view::{self, View};
 
 /// The current leader, as far as this master knows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Leadership {
-    /// The current term. A leader that restarts may keep leading in the same term.
+    /// The current term.
     pub term: u64,
     /// The leader. This master appears here only after it has applied everything that earlier leaders acknowledged.
     pub leader: Option<Master>,
@@ -30,7 +31,8 @@ pub struct Leadership {
 pub enum Leader {
     /// This master.
     Me,
-    /// Another master, to which the request has to be forwarded.
+    /// Another master, to which the request has to be forwarded. Only once: two masters that each believe the other leads would
+    /// otherwise forward it for ever.
     Other(Master),
 }
 
@@ -39,16 +41,16 @@ pub(crate) fn watch(
     raft: &Raft,
     network: &Network,
     settings: &Settings,
-    resumed: Option<ResumedTerm>,
+    view: watch::Receiver<View>,
     is_handing_over: watch::Receiver<bool>,
     tracker: &TaskTracker,
     stop: CancellationToken,
 ) -> watch::Receiver<Leadership> {
     let (sender, receiver) = watch::channel(Leadership::default());
-    let watcher = Watcher { raft: raft.clone(), network: network.clone(), settings: *settings, resumed, sender };
+    let watcher = Watcher { raft: raft.clone(), network: network.clone(), settings: *settings, sender };
     tasks::spawn_in(tracker, async move {
         tokio::select! {
-            () = watcher.run(is_handing_over) => {}
+            () = watcher.run(view, is_handing_over) => {}
             () = stop.cancelled() => {}
         }
         // Consensus stops, so this master does not lead any more.
@@ -62,41 +64,35 @@ pub(crate) fn watch(
 ///                                       ▲                                               │
 ///                                       └─────────── no response from a majority ◄──────┘
 /// ```
-/// In openraft 0.9, a leader that has lost its majority still reports itself as the leader. It could commit nothing, but agents would stay
+/// In openraft, a leader that has lost its majority still reports itself as the leader. It could commit nothing, but agents would stay
 /// connected to it, and the new leader would mark them unreachable. So this task checks the majority itself.
 struct Watcher {
     raft: Raft,
     network: Network,
     settings: Settings,
-    resumed: Option<ResumedTerm>,
     sender: watch::Sender<Leadership>,
 }
 
 impl Watcher {
-    async fn run(&self, mut is_handing_over: watch::Receiver<bool>) {
-        let mut metrics = self.raft.server_metrics();
+    async fn run(&self, mut view: watch::Receiver<View>, mut is_handing_over: watch::Receiver<bool>) {
         loop {
-            let known = metrics.borrow_and_update().clone();
-            let term = known.vote.leader_id().term;
-            let leader = known.current_leader.and_then(|id| {
-                let node = known.membership_config.membership().get_node(&id)?.clone();
-                Some(Master { id, name: node.name, address: node.address })
-            });
-            let is_me = leader.as_ref().is_some_and(|leader| leader.id == known.id);
+            let known = view.borrow_and_update().clone();
+            let (term, leader) = (known.term, known.leading_master());
+            let is_me = leader.as_ref().is_some_and(|leader| leader.id == *self.raft.node_id());
             // Removed masters that are started again may be a majority of their old membership, and elect one of them.
             if is_me && (*is_handing_over.borrow_and_update() || *self.network.removed().borrow()) {
                 publish(&self.sender, Leadership { term, leader: None, is_me: false });
                 tokio::select! {
-                    changed = metrics.changed() => if changed.is_err() { return },
+                    changed = view.changed() => if changed.is_err() { return },
                     Ok(()) = is_handing_over.changed() => {}
                 }
                 continue;
             }
-            if is_me && !self.is_confirmed(&known) {
+            if is_me && !self.is_confirmed(term) {
                 publish(&self.sender, Leadership { term, leader: None, is_me: false });
                 tokio::select! {
                     confirmed = self.confirm() => if !confirmed { continue },
-                    changed = metrics.changed() => match changed {
+                    changed = view.changed() => match changed {
                         Ok(()) => continue,
                         Err(_) => return,
                     },
@@ -104,30 +100,22 @@ impl Watcher {
             }
             publish(&self.sender, Leadership { term, leader, is_me });
             tokio::select! {
-                changed = metrics.changed() => if changed.is_err() { return },
+                changed = view.changed() => if changed.is_err() { return },
                 Ok(()) = is_handing_over.changed() => {}
                 () = tokio::time::sleep(self.settings.heartbeat_interval), if is_me => {}
             }
         }
     }
 
-    fn is_confirmed(&self, known: &ServerMetrics) -> bool {
+    fn is_confirmed(&self, term: u64) -> bool {
         let was = self.sender.borrow().clone();
-        was.is_me && was.term == known.vote.leader_id().term && self.majority_responds(known)
-    }
-
-    fn majority_responds(&self, known: &ServerMetrics) -> bool {
-        let timeout = self.settings.election_timeout * 2;
-        let responds =
-            |id: &u64| *id == known.id || self.network.last_response_at(*id).is_some_and(|at| at.elapsed() < timeout);
-        let is_majority = |voters: &BTreeSet<u64>| voters.iter().filter(|id| responds(id)).count() * 2 > voters.len();
-        known.membership_config.membership().get_joint_config().iter().all(is_majority)
+        was.is_me && was.term == term && view::has_majority(&self.raft.metrics().borrow_watched(), self.settings.peer_timeout())
     }
 
     /// Checks with a majority that this master leads, and waits until everything acknowledged is applied. After a failure it waits for a
     /// heartbeat interval, and returns false.
     async fn confirm(&self) -> bool {
-        if ensure_linearizable(&self.raft, self.resumed).await.is_ok() {
+        if read_index(&self.raft, Duration::MAX).await.is_ok() {
             return true;
         }
         tokio::time::sleep(self.settings.heartbeat_interval).await;
@@ -139,7 +127,7 @@ fn publish(sender: &watch::Sender<Leadership>, now: Leadership) {
     let mut must_log = false;
     sender.send_if_modified(|known| {
         let changed = *known != now;
-        // A candidate that wins no election tries again and again, each time in a new term. That is not logged.
+        // A candidate that wins no election tries again in a new term. That is not logged.
         must_log = changed && (known.leader.is_some() || now.leader.is_some());
         if changed {
             known.clone_from(&now);

@@ -1,4 +1,4 @@
-//! Consensus among the masters. The only crate that uses openraft (0.9).
+//! Consensus among the masters. The only crate that uses openraft.
 //!
 //! ```text
 //! callers ─► propose ─► openraft core ─► log (drover-wal thread, disk)
@@ -8,9 +8,8 @@
 //!        other masters ─► serve
 //! ```
 //!
-//! [`Consensus`] is a handle; its clones share everything. It runs openraft's own tasks, a task that batches proposals, one that
-//! answers read-index requests, and tasks that watch the leader, the membership and fatal errors. [`Consensus::shutdown`] ends them
-//! all. The queue of proposals is bounded: when it is full, callers get [`ProposeError::TooBusy`].
+//! [`Consensus`] is a handle; its clones share everything. It runs openraft's own tasks, a task that batches proposals, and
+//! tasks that watch the leader, the membership and fatal errors. [`Consensus::shutdown`] ends them all. The queue of proposals is bounded: when it is full, callers get [`ProposeError::TooBusy`].
 //!
 //! Guarantees: a proposal that returned an index is on the disks of a majority and applied to this master's state; all masters apply
 //! the same commands in the same order; an idle cluster writes nothing.
@@ -29,13 +28,14 @@ mod events;
 mod progress;
 mod state_machine;
 
+mod messages;
 mod network;
 mod peer;
-mod serve;
-mod upload;
+mod replicate;
 mod wire;
 
 mod propose;
+mod view;
 
 mod fatal;
 mod handover;
@@ -43,6 +43,7 @@ mod leadership;
 mod read_index;
 
 mod handle;
+mod serve;
 mod settings;
 mod start;
 

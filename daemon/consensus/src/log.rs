@@ -1,10 +1,12 @@
 //! openraft's log store. Entries are stored as JSON in the [`wal`](crate::wal), and the latest are cached in memory.
 //!
 //! ```text
-//! Raft core ──write──► writer thread ──fdatasync──► memory (locations, cache) ──► Raft core, replication streams
+//! Raft core ──append──► cache ──► replication, state machine
+//!               └─────► writer thread ──fdatasync──► locations; tells the Raft core
 //! ```
 //!
 //! One thread, `drover-wal`, executes all writes in order: append, truncate, purge and vote. It ends when the last [`LogStore`] is dropped.
+//! The core does not wait for an append, so the leader sends an entry while it syncs it, and appends that queue up share one sync.
 //! After a write has failed, the content of the disk is unknown. So every further write fails too, until the log is opened again.
 
 use std::collections::VecDeque;
@@ -13,20 +15,17 @@ use std::fs::File;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, RwLock, mpsc};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use openraft::storage::{LogFlushed, LogState, RaftLogStorage};
-use openraft::{EntryPayload, OptionalSend, RaftLogReader, StorageIOError};
+use openraft::RaftLogReader;
+use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use tokio::sync::oneshot;
-use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 
 use crate::files::{self, LogIdentity, StoreError};
 use crate::metrics;
 use crate::tasks;
-use crate::types::{self, Entry, LogId, Raft, StorageError, Types, Vote};
+use crate::types::{self, Entry, LogId, Types, Vote};
 
 use crate::wal::{self, EntryLocation, Opened, Wal};
 
@@ -40,8 +39,8 @@ const CACHE_ENTRIES_MIN: usize = 2;
 /// Size limit of the entries in one message to a follower. A single entry may be larger.
 const REPLICATION_BYTES: u64 = 1 << 20;
 
-/// Shortest time between two checks whether the size of the log calls for a snapshot.
-const SIZE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The Raft core waits for the disk when more bytes than this are not written yet. Otherwise a leader with a slow disk would fill its memory.
+const UNWRITTEN_BYTES_MAX: usize = 4 << 20;
 
 // Names of the small files next to the log. Each also has a kind, such as "raft log". It is stored in the file's header, and
 // checked when the file is read.
@@ -70,24 +69,28 @@ struct InMemoryLog {
     /// Index of the first entry in `locations`.
     first: u64,
     locations: VecDeque<EntryLocation>,
-    /// The latest entries, each with its length. The last one belongs to the last location.
+    /// Number of entries after those in `locations`. They are only in the cache.
+    unwritten: usize,
+    /// The latest entries, each with its approximate length.
     cache: VecDeque<(Entry, usize)>,
     cached_bytes: usize,
-    /// Total size of the entries that were in the log at the start, and of those appended since.
     appended_bytes: u64,
 }
 
 /// A queued write.
 struct Write {
     operation: Operation,
-    reply: oneshot::Sender<Result<(), StoreError>>,
+    reply: Box<dyn FnOnce(io::Result<()>) + Send>,
 }
 
 enum Operation {
     Append(Vec<Entry>),
-    Truncate(LogId),
+    /// Removes the entries after this one.
+    Truncate(Option<LogId>),
     Purge(LogId),
     Vote(Vote),
+    /// Only waits for the writes before it.
+    Flush,
 }
 
 /// Whether the directory contains a log. Fails if that is another master's.
@@ -116,7 +119,8 @@ pub(crate) fn open(
     let Opened { wal, first, locations } = Wal::open(dir, identity, first_kept, segment_bytes)?;
     let appended_bytes = locations.iter().map(|location| u64::from(location.length())).sum();
     let (cache, cached_bytes) = (VecDeque::new(), 0);
-    let mut in_memory = InMemoryLog { vote, purged, last: purged, first, locations, cache, cached_bytes, appended_bytes };
+    let mut in_memory =
+        InMemoryLog { vote, purged, last: purged, first, locations, unwritten: 0, cache, cached_bytes, appended_bytes };
     if let Some(location) = in_memory.locations.back() {
         let bytes = wal::read(std::slice::from_ref(location))?;
         in_memory.last = Some(decode(dir, &bytes[0])?.log_id);
@@ -194,39 +198,38 @@ struct Writer {
 
 impl Writer {
     fn run(mut self, queue: &mpsc::Receiver<Write>) {
-        while let Ok(Write { operation, reply }) = queue.recv() {
-            let result = match &self.failure {
-                Some(failure) => Err(StoreError::Io {
-                    doing: "write to",
-                    path: self.dir.clone(),
-                    source: io::Error::other(format!("an earlier write failed: {failure}")),
-                }),
-                None => self.execute(operation),
-            };
-            if let Err(error) = &result {
-                self.failure.get_or_insert_with(|| error.with_source());
+        let mut deferred = None;
+        while let Some(Write { mut operation, reply }) = deferred.take().or_else(|| queue.recv().ok()) {
+            let mut replies = vec![reply];
+            while let (Operation::Append(entries), None) = (&mut operation, &deferred) {
+                match queue.try_recv() {
+                    Ok(Write { operation: Operation::Append(more), reply }) => {
+                        entries.extend(more);
+                        replies.push(reply);
+                    }
+                    Ok(other) => deferred = Some(other),
+                    Err(_) => break,
+                }
             }
-            // The caller may have been cancelled.
-            reply.send(result).ok();
+            let result = match &self.failure {
+                Some(failure) => Err(format!("an earlier write failed: {failure}")),
+                None => self.execute(operation).map_err(|error| self.failure.insert(error.with_source()).clone()),
+            };
+            for reply in replies {
+                reply(result.clone().map_err(io::Error::other));
+            }
         }
     }
 
     fn execute(&mut self, operation: Operation) -> Result<(), StoreError> {
         match operation {
-            Operation::Append(entries) => self.append(entries),
-            Operation::Truncate(since) => {
-                self.wal.truncate(since.index)?;
-                let last = self.log_id_before(since.index)?;
-                self.in_memory_mut().truncate(since.index, last);
-                Ok(())
-            }
+            Operation::Append(entries) => self.append(&entries),
+            Operation::Truncate(last) => self.truncate(last.map_or(0, |last| last.index + 1)),
             Operation::Purge(upto) => {
                 // openraft purges the entries that an installed snapshot replaces. If the local entry at `upto` differs from
                 // the snapshot's, it and all later ones were never committed.
                 if self.log_id_before(upto.index + 1)?.is_some_and(|entry| entry.index == upto.index && entry != upto) {
-                    self.wal.truncate(upto.index)?;
-                    let last = self.log_id_before(upto.index)?;
-                    self.in_memory_mut().truncate(upto.index, last);
+                    self.truncate(upto.index)?;
                 }
                 write_value(&self.dir, self.identity, PURGED, "purge mark", &upto)?;
                 let purged = self.in_memory_mut().purge(upto);
@@ -236,35 +239,46 @@ impl Writer {
                 Ok(())
             }
             Operation::Vote(vote) => {
-                write_value(&self.dir, self.identity, VOTE, "vote", &vote)?;
+                let before = self.in_memory_mut().vote.map(|before| self.stored(before));
+                if before != Some(self.stored(vote)) {
+                    write_value(&self.dir, self.identity, VOTE, "vote", &self.stored(vote))?;
+                }
                 self.in_memory_mut().vote = Some(vote);
                 Ok(())
             }
+            Operation::Flush => Ok(()),
         }
     }
 
-    fn append(&mut self, entries: Vec<Entry>) -> Result<(), StoreError> {
-        let Some(first) = entries.first().map(|entry| entry.log_id.index) else { return Ok(()) };
+    /// The disk never says that this master has won its election. After a crash, followers may have entries of its term that it has lost.
+    /// An earlier release would continue to lead in that term, and write other entries with the same ids.
+    fn stored(&self, vote: Vote) -> Vote {
+        Vote { committed: vote.committed && vote.leader_id.node_id != self.identity.node, ..vote }
+    }
+
+    fn append(&mut self, entries: &[Entry]) -> Result<(), StoreError> {
         let bytes: Vec<Vec<u8>> =
             entries.iter().map(|entry| serde_json::to_vec(entry).expect("an entry is plain data")).collect();
-        let next_index = self.in_memory.read().ok().filter(|log| !log.locations.is_empty()).map(|log| log.next_index());
-        if let Some(next_index) = next_index.filter(|next_index| *next_index != first) {
-            let source = io::Error::other(format!("entry {first} cannot follow entry {}", next_index - 1));
-            return Err(StoreError::Io { doing: "append to the log in", path: self.dir.clone(), source });
-        }
         let started = Instant::now();
-        let locations = self.wal.append(first, &bytes)?;
+        let locations = self.wal.append(entries[0].log_id.index, &bytes)?;
         metrics::APPEND.observe_duration([], started.elapsed());
         let mut log = self.in_memory_mut();
-        if log.locations.is_empty() {
-            log.first = first;
-        }
+        log.appended_bytes += bytes.iter().map(|bytes| bytes.len() as u64).sum::<u64>();
+        log.unwritten -= locations.len();
         log.locations.extend(locations);
-        for (entry, bytes) in entries.into_iter().zip(bytes) {
-            log.last = Some(entry.log_id);
-            log.appended_bytes += bytes.len() as u64;
-            log.cache_entry(entry, bytes.len());
+        let evicted = log.evict();
+        drop(log);
+        drop(evicted);
+        Ok(())
+    }
+
+    fn truncate(&mut self, since: u64) -> Result<(), StoreError> {
+        if since >= self.in_memory_mut().next_index() {
+            return Ok(());
         }
+        self.wal.truncate(since)?;
+        let last = self.log_id_before(since)?;
+        self.in_memory_mut().truncate(since, last);
         Ok(())
     }
 
@@ -294,9 +308,9 @@ enum LocatedEntry {
 }
 
 impl InMemoryLog {
-    /// Index of the entry that has to be appended next. If there are no locations, `append` accepts any index.
+    /// Index of the entry that has to be appended next. An empty log accepts any index.
     fn next_index(&self) -> u64 {
-        self.first + self.locations.len() as u64
+        self.first + (self.locations.len() + self.unwritten) as u64
     }
 
     fn look_up(&self, range: std::ops::Range<u64>) -> Vec<LocatedEntry> {
@@ -310,12 +324,39 @@ impl InMemoryLog {
             .collect()
     }
 
-    fn cache_entry(&mut self, entry: Entry, bytes: usize) {
-        self.cached_bytes += bytes;
-        self.cache.push_back((entry, bytes));
-        while self.cached_bytes > CACHE_BYTES && self.cache.len() > CACHE_ENTRIES_MIN {
-            self.evict_oldest();
+    /// Approximate length of an entry that the log has.
+    fn length(&self, index: u64) -> u64 {
+        match self.locations.get((index - self.first) as usize) {
+            Some(location) => location.length().into(),
+            None => self.cache[self.cache.len() - (self.next_index() - index) as usize].1 as u64,
         }
+    }
+
+    /// Adds entries that are not written yet. Returns the size of all such entries.
+    fn push(&mut self, entries: &[Entry]) -> io::Result<usize> {
+        for entry in entries {
+            let index = entry.log_id.index;
+            if self.next_index() == self.first {
+                self.first = index;
+            } else if self.next_index() != index {
+                return Err(io::Error::other(format!("entry {index} cannot follow entry {}", self.next_index() - 1)));
+            }
+            let bytes = types::entry_bytes(entry);
+            self.cache.push_back((entry.clone(), bytes));
+            self.cached_bytes += bytes;
+            self.unwritten += 1;
+            self.last = Some(entry.log_id);
+        }
+        Ok(self.cache.iter().rev().take(self.unwritten).map(|(_, bytes)| bytes).sum())
+    }
+
+    /// Shrinks the cache to its limit. Returns what it has removed.
+    fn evict(&mut self) -> Vec<Entry> {
+        let mut evicted = Vec::new();
+        while self.cached_bytes > CACHE_BYTES && self.cache.len() > CACHE_ENTRIES_MIN.max(self.unwritten) {
+            evicted.extend(self.evict_oldest());
+        }
+        evicted
     }
 
     fn evict_oldest(&mut self) -> Option<Entry> {
@@ -324,6 +365,7 @@ impl InMemoryLog {
         Some(entry)
     }
 
+    /// The core waits for this and for `purge`, so all entries are written.
     fn truncate(&mut self, since: u64, last: Option<LogId>) {
         while self.next_index() > since && self.locations.pop_back().is_some() {
             if let Some((_, bytes)) = self.cache.pop_back() {
@@ -349,45 +391,35 @@ impl InMemoryLog {
 }
 
 impl LogStore {
-    /// Queues a write, and waits until it is on disk.
-    async fn write(&self, operation: Operation) -> Result<(), StoreError> {
-        let (reply, result) = oneshot::channel();
-        let stopped = |_| StoreError::Io {
-            doing: "write",
-            path: PathBuf::from("the log"),
-            source: io::Error::other("the writer thread has ended"),
-        };
-        self.writes.send(Write { operation, reply }).map_err(|_| stopped(()))?;
-        result.await.map_err(|_| stopped(()))?
+    fn queue(&self, operation: Operation, reply: impl FnOnce(io::Result<()>) + Send + 'static) -> io::Result<()> {
+        self.writes.send(Write { operation, reply: Box::new(reply) }).map_err(writer_has_ended)
     }
 
-    /// Triggers a snapshot whenever `bytes_max` bytes were appended. openraft only counts entries, and each may have megabytes.
-    pub(crate) async fn snapshot_by_size(self, raft: Raft, bytes_max: u64, stop: CancellationToken) {
-        let (mut metrics, mut at_last_snapshot) = (raft.metrics(), 0);
-        loop {
-            let appended = self.in_memory().appended_bytes;
-            if appended - at_last_snapshot > bytes_max {
-                at_last_snapshot = appended;
-                if raft.trigger().snapshot().await.is_err() {
-                    return;
-                }
-            }
-            let changed = async {
-                sleep(SIZE_CHECK_INTERVAL).await;
-                metrics.changed().await
-            };
-            tokio::select! {
-                changed = changed => if changed.is_err() { return },
-                () = stop.cancelled() => return,
-            }
-        }
+    /// Queues a write, and waits until it is on disk.
+    async fn write(&self, operation: Operation) -> io::Result<()> {
+        let (reply, result) = oneshot::channel();
+        // The caller may have been cancelled.
+        self.queue(operation, |result| drop(reply.send(result)))?;
+        result.await.map_err(writer_has_ended)?
+    }
+
+    /// Removes the entries that a snapshot replaces, if the log does not have its last entry. That is so after a crash during its installation.
+    pub(crate) async fn continue_after(&self, snapshot_end: LogId) -> io::Result<()> {
+        let found = self.read(snapshot_end.index..snapshot_end.index.saturating_add(1)).await?.pop().map(|entry| entry.log_id);
+        let is_continued = found.or(self.in_memory().purged) == Some(snapshot_end);
+        if is_continued { Ok(()) } else { self.write(Operation::Purge(snapshot_end)).await }
+    }
+
+    /// Total size of the entries that were in the log at the start, and of those written since.
+    pub(crate) fn appended_bytes(&self) -> u64 {
+        self.in_memory().appended_bytes
     }
 
     fn in_memory(&self) -> std::sync::RwLockReadGuard<'_, InMemoryLog> {
         self.in_memory.read().expect("nothing panics while it holds the lock")
     }
 
-    async fn read(&self, range: std::ops::Range<u64>) -> Result<Vec<Entry>, StorageError> {
+    async fn read(&self, range: std::ops::Range<u64>) -> io::Result<Vec<Entry>> {
         let found = self.in_memory().look_up(range);
         let first_cached = found.iter().position(|found| matches!(found, LocatedEntry::Cached(_))).unwrap_or(found.len());
         let mut found = found.into_iter();
@@ -403,8 +435,8 @@ impl LogStore {
         if !locations.is_empty() {
             let dir = self.dir.clone();
             let read = move || wal::read(&locations)?.iter().map(|bytes| decode(&dir, bytes)).collect();
-            let read: Result<_, StoreError> = tasks::blocking(read).await.map_err(|error| StorageIOError::read_logs(&error))?;
-            entries = read.map_err(|error| StorageIOError::read_logs(&io::Error::from(error)))?;
+            let read: Result<_, StoreError> = tasks::blocking(read).await?;
+            entries = read?;
         }
         entries.extend(found.filter_map(|found| match found {
             LocatedEntry::Cached(entry) => Some(entry),
@@ -414,11 +446,16 @@ impl LogStore {
     }
 }
 
+fn writer_has_ended<E>(_: E) -> io::Error {
+    io::Error::other("the writer thread of the log has ended")
+}
+
 impl RaftLogReader<Types> for LogStore {
-    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
-        &mut self,
-        range: RB,
-    ) -> Result<Vec<Entry>, StorageError> {
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(self.in_memory().vote)
+    }
+
+    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + Send>(&mut self, range: RB) -> io::Result<Vec<Entry>> {
         let start = match range.start_bound() {
             Bound::Included(start) => *start,
             Bound::Excluded(before) => before.saturating_add(1),
@@ -432,13 +469,12 @@ impl RaftLogReader<Types> for LogStore {
         self.read(start..end).await
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let end = {
             let log = self.in_memory();
             let mut bytes = 0;
-            let lengths = log.locations.iter().skip(start.saturating_sub(log.first) as usize).map(EntryLocation::length);
-            let fitting = lengths.take_while(|length| {
-                bytes += u64::from(*length);
+            let fitting = (start.max(log.first)..end.min(log.next_index())).take_while(|index| {
+                bytes += log.length(*index);
                 bytes <= REPLICATION_BYTES
             });
             end.min(start + (fitting.count() as u64).max(1))
@@ -450,7 +486,7 @@ impl RaftLogReader<Types> for LogStore {
 impl RaftLogStorage<Types> for LogStore {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, StorageError> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         let log = self.in_memory();
         Ok(LogState { last_purged_log_id: log.purged, last_log_id: log.last })
     }
@@ -459,128 +495,31 @@ impl RaftLogStorage<Types> for LogStore {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
-        let saved = self.write(Operation::Vote(*vote)).await;
-        saved.map_err(|error| StorageIOError::write_vote(&io::Error::from(error)).into())
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.write(Operation::Vote(*vote)).await
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        Ok(self.in_memory().vote)
-    }
-
-    async fn append<I>(&mut self, entries: I, callback: LogFlushed<Types>) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<Types>) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        I: IntoIterator<Item = Entry> + Send,
+        I::IntoIter: Send,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        for entry in &entries {
-            if let EntryPayload::Normal(payload) = &entry.payload {
-                // From here on the proposer must not report `NotLeader`: another master may commit the entry.
-                payload.may_be_committed.store(true, Ordering::Relaxed);
-            }
-        }
-        // openraft 0.9 waits for the callback before it does anything else, so nothing is lost by waiting here.
-        let appended = self.write(Operation::Append(entries)).await;
-        callback.log_io_completed(appended.map_err(io::Error::from));
-        Ok(())
+        let unwritten_bytes = self.in_memory.write().expect("nothing panics while it holds the lock").push(&entries)?;
+        let operation = if entries.is_empty() { Operation::Flush } else { Operation::Append(entries) };
+        self.queue(operation, |result| callback.io_completed(result))?;
+        if unwritten_bytes > UNWRITTEN_BYTES_MAX { self.write(Operation::Flush).await } else { Ok(()) }
     }
 
-    async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        let truncated = self.write(Operation::Truncate(log_id)).await;
-        truncated.map_err(|error| StorageIOError::write_logs(&io::Error::from(error)).into())
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        self.write(Operation::Truncate(last)).await
     }
 
-    async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        let purged = self.write(Operation::Purge(log_id)).await;
-        purged.map_err(|error| StorageIOError::write_logs(&io::Error::from(error)).into())
+    async fn purge(&mut self, upto: LogId) -> io::Result<()> {
+        self.write(Operation::Purge(upto)).await
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use drover_core::state::TooNew;
-    use openraft::Membership;
-    use uuid::Uuid;
-
-    use super::*;
-
-    /// Entries on disk in format 1 (`files::FORMAT`, not the cluster version). Add new ones, but never edit these: that would
-    /// change the format.
-    const ENTRIES: [&str; 3] = [
-        r#"{"log_id":{"leader_id":{"term":0,"node_id":0},"index":0},"payload":{"Membership":{"configs":[[7]],"nodes":{"7":{"name":"n1","address":"n1:7071"}}}}}"#,
-        r#"{"log_id":{"leader_id":{"term":1,"node_id":7},"index":1},"payload":"Blank"}"#,
-        r#"{"log_id":{"leader_id":{"term":1,"node_id":7},"index":2},"payload":{"Normal":{"version":1,"commands":[{"SetRoleWeight":{"role":"apps","weight_milli":2000,"at":5}}]}}}"#,
-    ];
-    const VOTE_VALUE: &str = r#"{"leader_id":{"term":3,"node_id":7},"committed":true}"#;
-
-    #[test]
-    fn a_log_of_format_1_is_read() {
-        let entries: Vec<Entry> = ENTRIES.iter().map(|text| decode(Path::new("log"), text.as_bytes()).unwrap()).collect();
-        let EntryPayload::Membership(membership) = &entries[0].payload else { panic!("{:?}", entries[0]) };
-        let expected: Membership<u64, crate::types::MasterNode> = membership.clone();
-        assert_eq!(expected.get_node(&7).unwrap().address, "n1:7071");
-        let EntryPayload::Normal(payload) = &entries[2].payload else { panic!("{:?}", entries[2]) };
-        assert_eq!(payload.batch.commands().len(), 1);
-        for (entry, text) in entries.iter().zip(ENTRIES) {
-            assert_eq!(serde_json::to_string(entry).unwrap(), text);
-        }
-        let vote: Vote = serde_json::from_str(VOTE_VALUE).unwrap();
-        assert_eq!(serde_json::to_string(&vote).unwrap(), VOTE_VALUE);
-    }
-
-    #[test]
-    fn an_entry_of_a_later_version_is_rejected_even_if_it_can_be_decoded() {
-        for commands in [r#"{"SetRoleWeight":{"role":"apps","weight_milli":2000,"at":5}}"#, r#"{"Unheard":{"of":5}}"#] {
-            let text = ENTRIES[2].replace(r#""version":1"#, r#""version":999"#);
-            let (from, to) = (text.find("{\"SetRole").unwrap(), text.rfind(']').unwrap());
-            let text = format!("{}{commands}{}", &text[..from], &text[to..]);
-            let error = decode(Path::new("log"), text.as_bytes()).unwrap_err();
-            assert!(matches!(&error, StoreError::TooNew { too_new: TooNew(999), .. }), "{error}");
-            let message = format!(r#"{{"vote":{VOTE_VALUE},"entries":[{text}]}}"#);
-            assert_eq!(types::too_new(message.as_bytes()), Some(TooNew(999)));
-        }
-        let unknown = ENTRIES[2].replace("SetRoleWeight", "Unheard");
-        assert!(matches!(decode(Path::new("log"), unknown.as_bytes()), Err(StoreError::Corrupt { .. })));
-    }
-
-    #[tokio::test]
-    async fn everything_written_is_there_after_a_restart() {
-        let dir = tempfile::tempdir().unwrap();
-        let identity = LogIdentity { cluster: Uuid::from_u128(1), node: 7 };
-        create(dir.path(), identity).unwrap();
-        let entries: Vec<Entry> = ENTRIES.iter().map(|text| decode(dir.path(), text.as_bytes()).unwrap()).collect();
-        let open = || open(dir.path(), identity, wal::lock(dir.path()).unwrap(), 1).unwrap();
-
-        let (mut log, ended) = open();
-        log.write(Operation::Append(entries)).await.unwrap();
-        let vote: Vote = serde_json::from_str(VOTE_VALUE).unwrap();
-        log.save_vote(&vote).await.unwrap();
-        let first = log.try_get_log_entries(0..1).await.unwrap().remove(0).log_id;
-        log.purge(first).await.unwrap();
-        drop(log);
-        ended.await.unwrap_err();
-
-        let (mut log, ended) = open();
-        assert_eq!(log.read_vote().await.unwrap(), Some(vote));
-        let state = log.get_log_state().await.unwrap();
-        assert_eq!((state.last_purged_log_id, state.last_log_id.map(|last| last.index)), (Some(first), Some(2)));
-        let indexes = async |log: &mut LogStore| -> Vec<u64> {
-            log.try_get_log_entries(..).await.unwrap().iter().map(|entry| entry.log_id.index).collect()
-        };
-        // From the disk, and after an append partly from memory.
-        assert_eq!(indexes(&mut log).await, [1, 2]);
-        let second = log.try_get_log_entries(2..=2).await.unwrap().remove(0);
-        log.truncate(second.log_id).await.unwrap();
-        assert_eq!(log.get_log_state().await.unwrap().last_log_id.map(|last| last.index), Some(1));
-        log.write(Operation::Append(vec![second.clone()])).await.unwrap();
-        assert_eq!(indexes(&mut log).await, [1, 2]);
-        let gap = Entry { log_id: LogId::new(second.log_id.leader_id, 9), ..second };
-        assert!(log.write(Operation::Append(vec![gap])).await.is_err());
-        let later = log.save_vote(&vote).await.unwrap_err().to_string();
-        assert!(later.contains("an earlier write failed"), "{later}");
-        drop(log);
-        ended.await.unwrap_err();
-        assert_eq!(indexes(&mut open().0).await, [1, 2]);
-    }
-}
+#[path = "log_tests.rs"]
+mod tests;

@@ -2,7 +2,8 @@
 
 use drover_core::ordered::{Collect, Order};
 use std::collections::BTreeSet;
-use std::time::Duration;
+
+use openraft::async_runtime::WatchReceiver;
 
 use crate::handle::Consensus;
 use crate::types::{Master, MasterNode};
@@ -51,17 +52,17 @@ impl Member {
 impl Consensus {
     /// The index of the log entry that has set the current members. Cheaper to compare than the members.
     pub fn membership_index(&self) -> Option<u64> {
-        self.inner.raft.server_metrics().borrow().membership_config.log_id().map(|id| id.index)
+        self.inner.view.borrow().membership.log_id().map(|id| id.index)
     }
 
     /// All masters, sorted by name. A master that is not a member yet adds itself to its own list, with the reason.
     pub fn members(&self) -> Vec<Member> {
-        let metrics = self.inner.raft.metrics();
-        let known = metrics.borrow();
+        let (metrics, leader) = (self.inner.raft.metrics(), self.inner.view.borrow().leader);
+        let known = metrics.borrow_watched();
         let local = &self.inner.local;
         let voters: BTreeSet<u64> = known.membership_config.voter_ids().collect_set();
         let describe = |(id, node): (&u64, &MasterNode)| {
-            let role = match (known.current_leader == Some(*id), voters.contains(id)) {
+            let role = match (leader == Some(*id), voters.contains(id)) {
                 (true, _) => MemberRole::Leader,
                 (false, true) => MemberRole::Follower,
                 (false, false) => MemberRole::Learner,
@@ -99,23 +100,14 @@ impl Consensus {
         members
     }
 
-    /// Waits until `wanted` returns true for the id of the leader, as openraft reports it. Returns that leader.
+    /// Waits until `wanted` returns true for the id of the elected leader, which need not have a majority. Returns that leader.
     pub(crate) async fn wait_for_leader(&self, wanted: impl Fn(Option<u64>) -> bool) -> Option<Master> {
-        let mut metrics = self.inner.raft.metrics();
-        let known = metrics.wait_for(|known| wanted(known.current_leader)).await.ok()?;
-        let id = known.current_leader?;
-        let node = known.membership_config.membership().get_node(&id)?;
-        Some(Master { id, name: node.name.clone(), address: node.address.clone() })
+        self.inner.view.clone().wait_for(|known| wanted(known.leader)).await.ok()?.leading_master()
     }
 
     /// Whether a master has responded to this leader recently.
     pub(crate) fn is_reachable(&self, id: u64) -> bool {
         id == self.inner.local.id
-            || self.inner.network.last_response_at(id).is_some_and(|at| at.elapsed() < self.peer_timeout())
-    }
-
-    /// A master that has not responded for this long counts as unreachable.
-    pub(crate) fn peer_timeout(&self) -> Duration {
-        self.inner.election_timeout * 2
+            || self.inner.network.last_response_at(id).is_some_and(|at| at.elapsed() < self.inner.settings.peer_timeout())
     }
 }

@@ -12,7 +12,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use openraft::ChangeMembers;
-use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, ForwardReason, RaftError};
 
 use drover_core::state::Command;
 use drover_pki::client;
@@ -21,10 +22,10 @@ use crate::clock;
 use crate::handle::Consensus;
 use crate::members::{Member, MemberRole};
 use crate::propose::{ProposeError, leader_of};
-use crate::types::{Master, MasterNode};
+use crate::types::{Master, MasterNode, Types};
 
-/// Time limit for one change of the membership. Adding a learner takes one entry. Removing a voter takes three: the revocation
-/// of its certificate, the joint membership and the final one. A majority has to acknowledge each.
+/// Time limit for one change of the membership. It takes up to three entries: the revocation of a certificate, a joint membership
+/// and the final one. A majority has to acknowledge each.
 pub(crate) const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Why the membership was not changed.
@@ -164,6 +165,8 @@ impl Consensus {
                     let unreachable =
                         |error| MembershipError::Unreachable { name: node.name.clone(), reason: client::error_chain(&error) };
                     checked.map_err(unreachable)?;
+                    // The change needs a majority first, and this voter may be missing for it. Then it asks again.
+                    self.inner.network.set_node(id, &node);
                 }
                 tracing::info!(master = %node.name, address = %node.address, "a master has a new address");
                 self.change_members(ChangeMembers::SetNodes(BTreeMap::from([(id, node)]))).await
@@ -195,7 +198,7 @@ impl Consensus {
         let raft = &self.inner.raft;
         let (id, voters) = {
             let metrics = raft.metrics();
-            let membership = metrics.borrow().membership_config.clone();
+            let membership = metrics.borrow_watched().membership_config.clone();
             let id = membership.nodes().find(|(_, node)| node.name == name).map(|(id, _)| *id);
             let id = id.ok_or_else(|| MembershipError::Unknown(name.to_owned()))?;
             (id, membership.voter_ids().collect_set())
@@ -204,7 +207,7 @@ impl Consensus {
         if is_voter && voters.len() == 1 {
             return Err(MembershipError::Last);
         }
-        if is_voter && raft.metrics().borrow().current_leader == Some(self.inner.local.id) {
+        if is_voter && self.inner.view.borrow().leader == Some(self.inner.local.id) {
             self.check_majority(&voters.into_iter().filter(|voter| *voter != id).collect())?;
         }
         // Before the membership changes: otherwise the master would ask to be added again, and a leader that removes itself could not
@@ -236,18 +239,21 @@ impl Consensus {
     }
 }
 
-pub(crate) fn membership_error(error: RaftError<u64, ClientWriteError<u64, MasterNode>>) -> MembershipError {
+pub(crate) fn membership_error(error: RaftError<Types, ClientWriteError<Types>>) -> MembershipError {
+    let unavailable = |reason: &str| MembershipError::Unavailable(reason.to_owned());
     match error {
-        RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
+        RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) if forward.reason == ForwardReason::LeaseExpired => {
+            unavailable("no majority of the masters responds")
+        }
+        RaftError::APIError(ClientWriteError::ForwardToLeader(forward) | ClientWriteError::LogEntryDiscarded(forward)) => {
             MembershipError::NotLeader { leader: leader_of(forward) }
         }
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => match error {
-            ChangeMembershipError::InProgress(_) => MembershipError::Busy,
+            ChangeMembershipError::InProgress(_) | ChangeMembershipError::UncommittedLeaderLog(_) => MembershipError::Busy,
             ChangeMembershipError::EmptyMembership(_) => MembershipError::Last,
-            ChangeMembershipError::LearnerNotFound(_) => {
-                MembershipError::Unavailable("the master was removed in the meantime".to_owned())
-            }
+            ChangeMembershipError::LearnerNotFound(_) => unavailable("the master was removed in the meantime"),
+            error => unavailable(&error.to_string()),
         },
-        RaftError::Fatal(fatal) => MembershipError::Unavailable(fatal.to_string()),
+        error => unavailable(&error.to_string()),
     }
 }

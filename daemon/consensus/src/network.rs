@@ -1,31 +1,32 @@
 //! openraft's network interface: sends messages to the other masters. [`wire`](crate::wire) describes the protocol.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use drover_pki::Credentials;
 use drover_pki::client::{self, ClientError, ClusterClient};
 use drover_pki::tls::Expect;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{BoxStream, Stream, StreamExt};
 use hyper::Request;
-use openraft::error::{NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{Backoff, RPCOption, RPCTypes, RaftNetwork, RaftNetworkFactory};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
-use openraft::{OptionalSend, Snapshot};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
+use openraft::raft::{
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
+};
 use tokio::sync::watch;
 
-use crate::peer::{CallError, LastResponse, Peer, RESPONSE_BYTES_MAX, status_error};
-use crate::types::{Fatal, MasterNode, Types, Vote};
-use crate::upload;
-use crate::wire::{self, SnapshotHeader, SupportedVersion, Transfer};
+use crate::messages::{self, Installed, SnapshotHeader, Transfer};
+use crate::peer::{CallError, LastResponse, Peer, RESPONSE_BYTES_MAX};
+use crate::replicate;
+use crate::snapshot::{Snapshot, SnapshotFile};
+use crate::types::{MasterNode, Types, Vote};
+use crate::wire::{self, SupportedVersion};
 
 /// Timeout of the first request to a new address.
 const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Pauses between attempts to reach an unreachable peer.
-const BACKOFF_FIRST: Duration = Duration::from_millis(100);
-const BACKOFF_MAX: Duration = Duration::from_secs(1);
 
 /// The connections to the other masters. Clones share them.
 #[derive(Clone)]
@@ -34,18 +35,18 @@ pub(crate) struct Network {
 }
 
 struct Shared {
-    local_id: u64,
     credentials: Credentials,
-    heartbeat: Duration,
+    /// Time limit for the response to a short message.
+    timeout: Duration,
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
     /// Whether this master was removed from the cluster.
     removed: watch::Sender<bool>,
 }
 
 impl Network {
-    pub(crate) fn new(local_id: u64, credentials: Credentials, heartbeat: Duration) -> Self {
+    pub(crate) fn new(credentials: Credentials, timeout: Duration) -> Self {
         let removed = watch::Sender::new(false);
-        Self { shared: Arc::new(Shared { local_id, credentials, heartbeat, peers: Mutex::default(), removed }) }
+        Self { shared: Arc::new(Shared { credentials, timeout, peers: Mutex::default(), removed }) }
     }
 
     /// Time of the last response of a master.
@@ -55,7 +56,7 @@ impl Network {
 
     /// Why a master is unreachable. `None` if it is reachable, or no request was sent yet.
     pub(crate) fn unreachable_reason(&self, id: u64) -> Option<String> {
-        self.known_peer(id).and_then(|peer| peer.health().unreachable_reason.clone())
+        self.known_peer(id).and_then(|peer| peer.unreachable_reason().clone())
     }
 
     /// Checks that a master responds at an address.
@@ -83,10 +84,9 @@ impl Network {
         response.clone()
     }
 
-    /// Asks a follower to start an election. Returns whether it has.
-    pub(crate) async fn transfer(&self, id: u64, request: &Transfer) -> bool {
-        let Some(peer) = self.known_peer(id) else { return false };
-        peer.rpc(RPCTypes::Vote, &peer.client, wire::TRANSFER, request, peer.heartbeat).await.unwrap_or(false)
+    /// Whether a master has responded, with a release that can take part in a handover.
+    pub(crate) fn can_take_over(&self, id: u64) -> bool {
+        self.known_peer(id).is_some_and(|peer| peer.has_revision_2())
     }
 
     fn known_peer(&self, id: u64) -> Option<Arc<Peer>> {
@@ -103,27 +103,21 @@ impl Network {
         self.shared.removed.send_if_modified(|removed| !std::mem::replace(removed, true));
     }
 
-    fn peer(&self, id: u64, node: &MasterNode) -> Arc<Peer> {
+    /// Sends all further messages for a master to this address.
+    pub(crate) fn set_node(&self, id: u64, node: &MasterNode) {
         let mut peers = self.shared.peers.lock().expect("nothing panics while it holds the peers");
-        match peers.get(&id) {
-            Some(peer) if peer.node == *node => peer.clone(),
-            _ => {
-                let client = ClusterClient::new(&self.shared.credentials, node.address.clone(), Expect::Master(id));
-                let peer = Arc::new(Peer {
-                    local_id: self.shared.local_id,
-                    id,
-                    node: node.clone(),
-                    heartbeat: self.shared.heartbeat,
-                    bulk: client.apart(),
-                    client,
-                    upload: tokio::sync::Mutex::default(),
-                    health: Mutex::default(),
-                    last_response: watch::Sender::new(None),
-                    removed: self.shared.removed.clone(),
-                });
-                peers.insert(id, peer.clone());
-                peer
-            }
+        if peers.get(&id).is_none_or(|peer| peer.node != *node) {
+            let client = ClusterClient::new(&self.shared.credentials, node.address.clone(), Expect::Master(id));
+            let peer = Peer {
+                node: node.clone(),
+                timeout: self.shared.timeout,
+                entries_client: client.apart(),
+                client,
+                unreachable_reason: Mutex::default(),
+                last_response: watch::Sender::new(None),
+                removed: self.shared.removed.clone(),
+            };
+            peers.insert(id, Arc::new(peer));
         }
     }
 }
@@ -132,62 +126,97 @@ impl RaftNetworkFactory<Types> for Network {
     type Network = Connection;
 
     async fn new_client(&mut self, target: u64, node: &MasterNode) -> Connection {
-        Connection { peer: self.peer(target, node) }
+        self.set_node(target, node);
+        Connection { network: self.clone(), target, is_for_heartbeats: false }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &MasterNode) -> Connection {
+        Connection { is_for_heartbeats: true, ..self.new_client(target, node).await }
     }
 }
 
-/// A replication stream's connection to a peer.
+/// What a task of openraft uses to reach a peer.
 pub(crate) struct Connection {
-    peer: Arc<Peer>,
+    network: Network,
+    target: u64,
+    is_for_heartbeats: bool,
 }
 
-impl RaftNetwork<Types> for Connection {
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<Types>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, RPCError<u64, MasterNode, RaftError<u64>>> {
-        upload::append(&self.peer, rpc, &option).await
+impl Connection {
+    fn peer(&self) -> Arc<Peer> {
+        self.network.known_peer(self.target).expect("peers are never removed")
     }
 
-    async fn vote(
-        &mut self,
-        rpc: VoteRequest<u64>,
+    async fn request_vote(&self, path: &str, request: VoteRequest<Types>) -> Result<VoteResponse<Types>, CallError> {
+        let (peer, request) = (self.peer(), messages::VoteRequest::from(request));
+        peer.rpc::<messages::VoteResponse>(&peer.client, path, &request).await.map(Into::into)
+    }
+}
+
+type Sent<T> = Result<T, RPCError<Types>>;
+
+impl RaftNetworkV2<Types> for Connection {
+    type SnapshotData = SnapshotFile;
+
+    /// Only heartbeats are sent this way.
+    async fn append_entries(&mut self, request: AppendEntriesRequest<Types>, _: RPCOption) -> Sent<AppendResult<Types>> {
+        let peer = self.peer();
+        Ok(replicate::append(&peer, &peer.client, request).await?)
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
         option: RPCOption,
-    ) -> Result<VoteResponse<u64>, RPCError<u64, MasterNode, RaftError<u64>>> {
-        self.peer.rpc(RPCTypes::Vote, &self.peer.client, wire::VOTE, &rpc, option.soft_ttl()).await
+    ) -> BoxFuture<'s, Sent<BoxStream<'s, Sent<AppendResult<Types>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
+    {
+        if self.is_for_heartbeats {
+            return stream_append_sequential(self, requests, option);
+        }
+        Box::pin(async move { Ok(replicate::stream(self.peer(), requests.boxed()).await?) })
+    }
+
+    async fn vote(&mut self, request: VoteRequest<Types>, _: RPCOption) -> Sent<VoteResponse<Types>> {
+        Ok(self.request_vote(wire::VOTE, request).await?)
+    }
+
+    async fn pre_vote(&mut self, request: VoteRequest<Types>, _: RPCOption) -> Sent<VoteResponse<Types>> {
+        let vote = request.vote;
+        match self.request_vote(wire::PRE_VOTE, request).await {
+            // Otherwise a cluster with masters of earlier releases might elect nobody.
+            Err(CallError::Unsupported) => Ok(VoteResponse::new(vote, None, true)),
+            response => Ok(response?),
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<Types>,
+        _: RPCOption,
+    ) -> Sent<TransferLeaderResponse<Types>> {
+        let peer = self.peer();
+        Ok(Ok(peer.rpc(&peer.client, wire::TRANSFER, &Transfer::from(request)).await?))
     }
 
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<Types>,
-        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
-    ) -> Result<SnapshotResponse<u64>, StreamingError<Types, Fatal>> {
-        tracing::info!(master = %self.peer.node.name, snapshot = %snapshot.meta.snapshot_id, "sending a snapshot");
-        let header = SnapshotHeader { vote, meta: snapshot.meta };
-        let mut line = serde_json::to_vec(&header).expect("a header is plain data");
-        line.push(b'\n');
-        let body = wire::file_body(Some(line), tokio::fs::File::from_std(snapshot.snapshot.file));
-        let sending = self.peer.call(&self.peer.bulk, wire::SNAPSHOT, body, option.hard_ttl());
-        let response: Result<SnapshotResponse<u64>, CallError> = tokio::select! {
-            response = sending => response,
-            closed = cancel => return Err(closed.into()),
-            // The peer would reject the snapshot, so the transfer is cancelled.
-            higher = self.peer.send_heartbeats(vote) => return Ok(SnapshotResponse::new(higher)),
-        };
-        match response {
-            Ok(response) => Ok(response),
-            Err(CallError::Remote(error)) => Err(Unreachable::new(&error).into()),
-            Err(CallError::Timeout(timeout)) => Err(self.peer.timeout(RPCTypes::InstallSnapshot, timeout).into()),
-            Err(CallError::Client(error)) => Err(Unreachable::new(&error).into()),
-            Err(CallError::Status(status)) => Err(Unreachable::new(&status_error(status)).into()),
-            Err(CallError::Invalid(error)) => Err(NetworkError::new(&error).into()),
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let (peer, header) = (self.peer(), SnapshotHeader { vote, meta: snapshot.meta.into() });
+        tracing::info!(master = %peer.node.name, snapshot = %header.meta.snapshot_id, "sending a snapshot");
+        let body = wire::file_body(Some(wire::line(&header)), tokio::fs::File::from_std(snapshot.snapshot.file));
+        let client = peer.client.apart();
+        tokio::select! {
+            response = peer.call(&client, wire::SNAPSHOT, body, option.soft_ttl()) => {
+                let Installed { vote } = response.map_err(RPCError::from)?;
+                Ok(SnapshotResponse::new(vote))
+            }
+            closed = cancel => Err(closed.into()),
         }
-    }
-
-    fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::successors(Some(BACKOFF_FIRST), |pause| Some((*pause * 2).min(BACKOFF_MAX))))
     }
 }

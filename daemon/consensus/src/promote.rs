@@ -11,13 +11,12 @@
 use std::collections::BTreeSet;
 
 use drover_core::ordered::Collect;
-use openraft::{ChangeMembers, RaftMetrics};
+use openraft::ChangeMembers;
+use openraft::async_runtime::WatchReceiver;
 
 use crate::handle::Consensus;
 use crate::membership::{MembershipError, membership_error};
-use crate::types::MasterNode;
-
-type Metrics = RaftMetrics<u64, MasterNode>;
+use crate::types::Metrics;
 
 /// Runs until consensus stops.
 pub(crate) async fn run(consensus: Consensus) {
@@ -31,8 +30,9 @@ async fn watch(consensus: &Consensus) {
     let metrics = consensus.inner.raft.metrics();
     loop {
         // To wait for a change of the metrics would wake this task several times for each entry.
-        let due = Some(metrics.borrow()).filter(|known| consensus.is_change_due(known)).map(|known| known.last_log_index);
-        tokio::time::sleep(consensus.inner.heartbeat).await;
+        let due =
+            Some(metrics.borrow_watched()).filter(|known| consensus.is_change_due(known)).map(|known| known.last_log_index);
+        tokio::time::sleep(consensus.inner.settings.heartbeat_interval).await;
         let Some(log_end) = due else { continue };
         if let Err(error) = consensus.change_exclusively(consensus.complete_membership(log_end)).await {
             tracing::debug!(%error, "the membership cannot be changed yet");
@@ -43,9 +43,9 @@ async fn watch(consensus: &Consensus) {
 impl Consensus {
     fn is_change_due(&self, known: &Metrics) -> bool {
         let membership = known.membership_config.membership();
-        let leads = known.current_leader == Some(known.id);
+        let leads = known.state.is_leader();
         let is_joint = || membership.get_joint_config().len() > 1;
-        leads && (is_joint() || membership.learner_ids().next().is_some() || self.partly_removed(known).is_some())
+        leads && (is_joint() || membership.non_write_voter_ids().next().is_some() || self.partly_removed(known).is_some())
     }
 
     /// A member that the replicated state lists as removed: its removal was not completed.
@@ -60,7 +60,7 @@ impl Consensus {
     /// the log one heartbeat interval ago, so a new voter is fast enough not to delay commits.
     async fn complete_membership(&self, log_end: Option<u64>) -> Result<(), MembershipError> {
         let raft = &self.inner.raft;
-        let known = raft.metrics().borrow().clone();
+        let known = raft.metrics().borrow_watched().clone();
         if !self.is_change_due(&known) {
             return Ok(());
         }
@@ -78,7 +78,7 @@ impl Consensus {
         let matched = |id: &u64| known.replication.as_ref().and_then(|all| all.get(id).copied().flatten());
         let has_caught_up = |id: &u64| matched(id).is_some_and(|matched| Some(matched.index) >= log_end);
         let ready: BTreeSet<u64> =
-            membership.learner_ids().filter(|id| self.is_reachable(*id) && has_caught_up(id)).collect_set();
+            membership.non_write_voter_ids().filter(|id| self.is_reachable(*id) && has_caught_up(id)).collect_set();
         if ready.is_empty() {
             return Ok(());
         }

@@ -1,27 +1,29 @@
 //! Batches the proposals of many callers into few log entries.
 //!
-//! openraft 0.9 syncs the log after each entry, and waits for it. Meanwhile one task collects the next proposals into one entry, and
-//! keeps two entries in flight. Throughput then depends on the number of commands in an entry, and not on how many syncs the disk
-//! manages in a second. Commands keep the order in which they were proposed. Those proposed together are in the same entry.
+//! Each entry costs a sync, messages and a wake-up of whatever watches the state. So one task keeps two entries in flight, and meanwhile
+//! collects the next proposals into one entry. Commands keep the order in which they were proposed. Those proposed together are in the same entry.
 
 use drover_core::feature::Feature;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use drover_core::access::Forbidden;
 use drover_core::state::{ClusterState, ClusterVersion, Command, Rejection};
-use openraft::error::{ClientWriteError, ForwardToLeader};
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{ClientWriteError, ForwardToLeader};
+use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
-use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::batch::Batch;
 use crate::metrics;
-use crate::state_machine::SharedState;
+use crate::settings::Settings;
+use crate::state_machine::{Raft, SharedState};
 use crate::tasks;
-use crate::types::{EntryCommands, EntryResults, Master, MasterNode, Raft, Types};
+use crate::types::{EntryCommands, EntryResults, Master, Metrics, Types};
+use crate::view;
 
 /// Most commands in one entry, unless one caller's group is larger.
 const COMMANDS_MAX: usize = 256;
@@ -30,7 +32,7 @@ const COMMANDS_MAX: usize = 256;
 const ENTRY_BYTES: usize = 1 << 20;
 
 /// Number of entries in flight.
-const IN_FLIGHT: u32 = 2;
+const IN_FLIGHT: usize = 2;
 
 /// Length of the queue. When it is full, callers get [`ProposeError::TooBusy`].
 const QUEUE_MAX: usize = 4096;
@@ -120,7 +122,6 @@ pub(crate) struct Proposer {
     shared: Arc<SharedState>,
     /// Size limit of one caller's group in bytes.
     group_bytes: usize,
-    in_flight: Arc<Semaphore>,
 }
 
 /// The commands that one caller proposes together.
@@ -138,13 +139,14 @@ impl Proposer {
     pub(crate) fn start(
         raft: Raft,
         shared: Arc<SharedState>,
-        group_bytes: usize,
+        settings: &Settings,
         tracker: &TaskTracker,
         stop: CancellationToken,
     ) -> Self {
         let (sender, queue) = mpsc::channel(QUEUE_MAX);
-        let in_flight = Arc::new(Semaphore::new(IN_FLIGHT as usize));
-        let batcher = ProposalBatcher { raft, shared: shared.clone(), queue, deferred: None, in_flight: in_flight.clone() };
+        let in_flight = Arc::new(Semaphore::new(IN_FLIGHT));
+        let batcher =
+            ProposalBatcher { raft, shared: shared.clone(), queue, deferred: None, in_flight, lease: settings.write_lease() };
         let replies = tracker.clone();
         tasks::spawn_in(tracker, async move {
             tokio::select! {
@@ -152,15 +154,14 @@ impl Proposer {
                 () = stop.cancelled() => {}
             }
         });
-        Self { queue: sender, shared, group_bytes, in_flight }
+        Self { queue: sender, shared, group_bytes: settings.proposal_bytes }
     }
 
-    /// Waits until the queued proposals have their results. Later ones stay in the queue until the permit is dropped.
-    pub(crate) async fn pause(&self) -> SemaphorePermit<'_> {
+    /// Waits until the queued proposals have their results.
+    pub(crate) async fn flush(&self) {
         if let Ok(last) = self.submit_group(Vec::new()) {
             last.await.ok();
         }
-        self.in_flight.acquire_many(IN_FLIGHT).await.expect("the semaphore is never closed")
     }
 
     /// Puts commands into the queue.
@@ -235,6 +236,7 @@ struct ProposalBatcher {
     /// The first group of the next entry.
     deferred: Option<Group>,
     in_flight: Arc<Semaphore>,
+    lease: Duration,
 }
 
 impl ProposalBatcher {
@@ -246,6 +248,7 @@ impl ProposalBatcher {
             }
             // Whatever is proposed until a permit is free goes into the same entry.
             let permit = self.in_flight.clone().acquire_owned().await.expect("the semaphore is never closed");
+            self.wait_for_lease().await;
             let groups = self.next_groups();
             if groups.is_empty() {
                 continue;
@@ -260,17 +263,25 @@ impl ProposalBatcher {
             metrics::BATCH.observe([], batch.commands().len() as f64);
             // The cluster version only rises, so it still supports every command that was checked earlier.
             let payload = EntryCommands::new(self.shared.read().version, batch);
-            let may_be_committed = payload.may_be_committed.clone();
-            // openraft appends entries in the order of these calls.
-            let written = self.raft.client_write_ff(payload).await;
+            let (responder, result) = ProgressResponder::complete_only();
+            // openraft appends entries in the order of these calls. If it has stopped, it drops the responder.
+            self.raft.client_write_ff(payload, Some(responder)).await.ok();
             tasks::spawn_in(&replies, async move {
-                let result = match written {
-                    Ok(receiver) => receiver.await.map_err(|_| ProposeError::Unavailable),
-                    Err(_fatal) => Err(ProposeError::Unavailable),
-                };
+                let result = result.await.ok();
                 drop(permit);
-                reply(callers, result, may_be_committed.load(Ordering::Relaxed));
+                reply(callers, result);
             });
+        }
+    }
+
+    /// A leader from which no majority has heard recently takes no entries. The proposals wait until that changes, or another master leads.
+    async fn wait_for_lease(&self) {
+        let must_wait = |known: &Metrics| known.state.is_leader() && !view::has_majority(known, self.lease);
+        let mut metrics = self.raft.metrics();
+        while must_wait(&metrics.borrow_and_update()) {
+            if metrics.changed().await.is_err() {
+                return;
+            }
         }
     }
 
@@ -295,20 +306,13 @@ impl ProposalBatcher {
     }
 }
 
-/// Sends each caller the results of its own commands.
-fn reply(
-    callers: Vec<(usize, oneshot::Sender<GroupResult>)>,
-    result: Result<ClientWriteResult<Types>, ProposeError>,
-    may_be_committed: bool,
-) {
+/// Sends each caller the results of its own commands. There is no result if consensus has stopped.
+fn reply(callers: Vec<(usize, oneshot::Sender<GroupResult>)>, result: Option<ClientWriteResult<Types>>) {
     let outcome = match result {
-        Ok(Ok(response)) => Ok((response.log_id.index, response.data)),
-        // openraft returns this in two cases. Either it did not append the entry, or a new leader's log has overwritten it here.
-        // In the second case another master may still have the entry and lead next, so the outcome is open.
-        Ok(Err(ClientWriteError::ForwardToLeader(_))) if may_be_committed => Err(ProposeError::Unavailable),
-        Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(not_leader(forward)),
-        Ok(Err(ClientWriteError::ChangeMembershipError(_))) => Err(ProposeError::Unavailable),
-        Err(error) => Err(error),
+        Some(Ok(response)) => Ok((response.log_id.index, response.data)),
+        Some(Err(ClientWriteError::ForwardToLeader(forward))) => Err(ProposeError::NotLeader { leader: leader_of(forward) }),
+        // For example, a new leader's log has overwritten the entry here. Another master may still have it and lead next.
+        Some(Err(_)) | None => Err(ProposeError::Unavailable),
     };
     match outcome {
         Ok((index, EntryResults { results })) => {
@@ -327,11 +331,7 @@ fn reply(
     }
 }
 
-fn not_leader(forward: ForwardToLeader<u64, MasterNode>) -> ProposeError {
-    ProposeError::NotLeader { leader: leader_of(forward) }
-}
-
-pub(crate) fn leader_of(forward: ForwardToLeader<u64, MasterNode>) -> Option<Master> {
+pub(crate) fn leader_of(forward: ForwardToLeader<Types>) -> Option<Master> {
     let (id, node) = forward.leader_id.zip(forward.leader_node)?;
     Some(Master { id, name: node.name, address: node.address })
 }
@@ -342,13 +342,16 @@ mod tests {
 
     #[test]
     fn only_an_entry_that_was_not_appended_is_known_not_to_be_applied() {
-        let deposed = || Ok(Err(ClientWriteError::ForwardToLeader(ForwardToLeader { leader_id: None, leader_node: None })));
-        let error = |may_be_committed| {
+        let error = |error| {
             let (sender, mut result) = oneshot::channel();
-            reply(vec![(1, sender)], deposed(), may_be_committed);
+            reply(vec![(1, sender)], Some(Err(error)));
             result.try_recv().expect("a reply was sent").expect_err("another master leads")
         };
-        assert_eq!(error(false), ProposeError::NotLeader { leader: None });
-        assert_eq!(error(true), ProposeError::Unavailable, "another master may have the entry, and lead next");
+        assert_eq!(
+            error(ClientWriteError::ForwardToLeader(ForwardToLeader::empty())),
+            ProposeError::NotLeader { leader: None }
+        );
+        let overwritten = ClientWriteError::LogEntryDiscarded(ForwardToLeader::empty());
+        assert_eq!(error(overwritten), ProposeError::Unavailable, "another master may have the entry, and lead next");
     }
 }

@@ -96,7 +96,7 @@ impl Consensus {
                 return (member.name, Ok(SupportedVersion::current()));
             }
             let response = self.inner.network.response_after(member.id, start);
-            let response = tokio::time::timeout(self.peer_timeout(), response).await.ok().flatten();
+            let response = tokio::time::timeout(self.inner.settings.peer_timeout(), response).await.ok().flatten();
             (member.name, version_in(response))
         });
         join_all(responses).await
@@ -139,7 +139,7 @@ mod tests {
     #[test]
     fn a_master_that_sends_no_version_is_not_unresponsive() {
         let now = Instant::now();
-        let response = LastResponse { sent_at: now, received_at: now, supported: None };
+        let response = LastResponse { sent_at: now, received_at: now, supported: None, has_revision_2: false };
         let listed = without_support(2, vec![("n1".to_owned(), version_in(Some(response)))]);
         assert_eq!(listed, [("n1".to_owned(), NO_VERSION.to_owned())]);
     }

@@ -142,9 +142,9 @@ pub(crate) fn become_only_member(dir: &Path, identity: LogIdentity, local: &Mast
     // This master may itself have been removed earlier.
     state.removed.remove(&local.id.to_string());
     let node = MasterNode { name: local.name.clone(), address: local.address.clone() };
-    let alone = Membership::new(vec![[local.id].into()], BTreeMap::from([(local.id, node)]));
+    let alone = Membership::new(vec![[local.id].into()], BTreeMap::from([(local.id, node)])).expect("the voter has a node");
     let last_membership = StoredMembership::new(last, alone);
-    snapshots.write(&SnapshotMeta { last_log_id: last, last_membership, snapshot_id: format!("recovered at {at}") }, &state)?;
+    snapshots.write(&SnapshotMeta { last_log_id: last, last_membership }, &state)?;
     // These changes of the state are in no log entry, so new masters have to start from the snapshot.
     if let Some(last) = last {
         log::restart_after(dir, identity, last)?;

@@ -2,21 +2,23 @@
 
 use std::path::{Path, PathBuf};
 
-use openraft::RaftMetrics;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::files::{self, LogIdentity, StoreError};
 use crate::network::Network;
+use crate::state_machine::Raft;
 use crate::tasks;
-use crate::types::{MasterNode, Raft, StoredMembership};
+use crate::view::View;
 
 /// Notices that this master was removed: it was a voter once, and is not in the membership any more. Having been a voter is persisted in
 /// `marker`, because a new master also sees memberships without itself while it catches up.
-pub(crate) async fn watch(raft: Raft, network: Network, marker: VoterMarker, stop: CancellationToken) {
+pub(crate) async fn watch(mut view: watch::Receiver<View>, network: Network, marker: VoterMarker, stop: CancellationToken) {
+    let local = marker.identity.node;
     if !marker.is_set() {
-        let is_voter = async { raft.metrics().wait_for(is_committed_voter).await.is_ok() };
+        let is_voter =
+            async { view.wait_for(|known| known.committed_membership.voter_ids().any(|id| id == local)).await.is_ok() };
         if stop.run_until_cancelled(is_voter).await != Some(true) {
             return;
         }
@@ -29,25 +31,15 @@ pub(crate) async fn watch(raft: Raft, network: Network, marker: VoterMarker, sto
             Err(error) => tracing::warn!(%error, "cannot persist that this master is a voter, ignoring"),
         }
     }
-    // Unlike the other metrics, these do not change with each entry.
-    let mut metrics = raft.server_metrics();
-    let is_removed = async { metrics.wait_for(|known| !may_be_member(known.id, &known.membership_config)).await.is_ok() };
+    // A master that does not learn that its removal was committed asks for votes, and is told then.
+    let is_removed = async { view.wait_for(|known| is_removed(local, known)).await.is_ok() };
     if stop.run_until_cancelled(is_removed).await == Some(true) {
         network.set_removed();
     }
 }
 
-fn is_committed_voter(known: &RaftMetrics<u64, MasterNode>) -> bool {
-    let membership = &known.membership_config;
-    *membership.log_id() <= known.last_applied && membership.voter_ids().any(|id| id == known.id)
-}
-
-/// Whether this master is in the membership, or none was read yet: openraft reports an empty one until it has read the log.
-///
-/// The membership may be uncommitted. A removed master gets no more messages, so it would never learn that its removal was committed. The
-/// first step of the change was committed before.
-fn may_be_member(local: u64, membership: &StoredMembership) -> bool {
-    membership.log_id().is_none() || membership.nodes().any(|(id, _)| *id == local)
+fn is_removed(local: u64, known: &View) -> bool {
+    known.membership.log_id().is_some() && !known.may_have(local)
 }
 
 /// The file that records that this master was a voter.
@@ -90,19 +82,21 @@ pub(crate) fn retire(raft: Raft, mut removed: watch::Receiver<bool>, tracker: &T
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::LogId;
-    use openraft::{LeaderId, Membership};
-    use std::collections::BTreeMap;
+    use crate::types::{LogId, StoredMembership};
+    use openraft::Membership;
+    use openraft::impls::leader_id_adv::LeaderId;
+    use std::sync::Arc;
 
     #[test]
-    fn an_empty_membership_does_not_mean_that_a_master_was_removed() {
-        assert!(may_be_member(7, &StoredMembership::default()), "at the start no membership was read yet");
+    fn a_master_is_removed_when_a_membership_without_it_is_committed() {
+        assert!(!is_removed(7, &View::default()), "at the start no membership was read yet");
         let membership = |ids: &[u64]| {
-            let nodes = ids.iter().map(|id| (*id, MasterNode::default())).collect::<BTreeMap<_, _>>();
-            let membership = Membership::new(vec![ids.iter().copied().collect()], nodes);
-            StoredMembership::new(Some(LogId::new(LeaderId::new(1, 1), 5)), membership)
+            let membership = Membership::new_with_defaults(vec![ids.iter().copied().collect()], []);
+            Arc::new(StoredMembership::new(Some(LogId::new(LeaderId { term: 1, node_id: 1 }, 5)), membership))
         };
-        assert!(may_be_member(7, &membership(&[1, 7])));
-        assert!(!may_be_member(7, &membership(&[1])));
+        for (newest, committed, expected) in [(&[1, 7][..], &[1][..], false), (&[1], &[1, 7], false), (&[1], &[1], true)] {
+            let view = View { membership: membership(newest), committed_membership: membership(committed), ..View::default() };
+            assert_eq!(is_removed(7, &view), expected, "{newest:?} after {committed:?}");
+        }
     }
 }

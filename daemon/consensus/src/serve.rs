@@ -1,42 +1,41 @@
 //! The receiving side of Raft between masters; see [`wire`] for what is on the wire.
 
-use std::path::PathBuf;
-use std::time::Duration;
+use std::fmt::Display;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::Bytes;
 use drover_core::state::TooNew;
 use drover_pki::PeerIdentity;
-use drover_pki::client::{self, Body, BodyError};
+use drover_pki::batch::Lines;
+use drover_pki::client::{self, Body};
+use futures_util::future::BoxFuture;
+use futures_util::{StreamExt, stream};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::{Method, Request, Response, StatusCode};
-use openraft::Snapshot;
-use openraft::raft::{AppendEntriesRequest, VoteRequest};
+use openraft::raft::AppendEntriesRequest;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::AsyncWriteExt;
-use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 use crate::computing::computing;
-use crate::snapshot::SnapshotDir;
+use crate::handle::Consensus;
+use crate::messages::{Append, Appended, Installed, SnapshotHeader, Transfer, VoteRequest, VoteResponse};
 use crate::tasks;
-use crate::types::{self, Fatal, Raft, Types, Vote};
-use crate::wire::{self, SnapshotHeader, SupportedVersion, Transfer};
+use crate::types::{self, Types, Vote};
+use crate::wire;
 
 /// Size limit of a message with entries. A leader sends at most 1 MiB, or a single larger entry.
 const MESSAGE_LIMIT: usize = 64 << 20;
 
-/// Size limit of the line before a snapshot file. It contains little more than the membership.
-const HEADER_LIMIT: usize = 1 << 20;
-
-/// How long a follower waits for the last entries of the leader, before it leaves the election to another one.
-const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(50);
+/// Size limit of other messages, and of the line before a snapshot file. That contains little more than the membership.
+const SHORT_LIMIT: usize = 1 << 20;
 
 /// The error response to a message.
 struct RpcError(StatusCode, String);
 
 impl RpcError {
-    fn malformed(reason: impl std::fmt::Display) -> Self {
+    fn malformed(reason: impl Display) -> Self {
         Self(StatusCode::BAD_REQUEST, format!("this version of drover does not support the message: {reason}"))
     }
 
@@ -44,162 +43,152 @@ impl RpcError {
         Self(StatusCode::GONE, format!("{sender} is not a member of this cluster any more"))
     }
 
-    fn failed(reason: impl std::fmt::Display) -> Self {
+    fn failed(reason: impl Display) -> Self {
         Self(StatusCode::INTERNAL_SERVER_ERROR, reason.to_string())
     }
 }
 
-/// Handles a request below [`wire::PREFIX`]. `is_revoked`: the sender was removed, and its certificate revoked.
-/// `unsupported_entry` is set when the sender sends an entry of a version that this build cannot read.
-pub(crate) async fn serve(
-    raft: &Raft,
-    snapshots: &SnapshotDir,
-    unsupported_entry: &watch::Sender<Option<TooNew>>,
-    sender: &PeerIdentity,
-    is_revoked: bool,
-    request: Request<Incoming>,
-) -> Response<Body> {
-    let result = match (request.method(), request.uri().path()) {
-        // The certificate of a leader that removes itself is revoked while it is still a member. It has to complete the change.
-        _ if is_revoked && !is_member(raft, sender) => Err(RpcError::gone(sender)),
-        (&Method::POST, wire::APPEND) => append(raft, unsupported_entry, sender, request.into_body()).await,
-        (&Method::POST, wire::VOTE) => vote(raft, sender, request.into_body()).await,
-        (&Method::POST, wire::TRANSFER) => transfer(raft, sender, request.into_body()).await,
-        (&Method::POST, wire::SNAPSHOT) => snapshot(raft, snapshots, sender, request.into_body()).await,
-        _ => Err(RpcError(StatusCode::NOT_FOUND, "unknown message".to_owned())),
-    };
-    let (status, body) = match result {
-        Ok(body) => (StatusCode::OK, client::full(body)),
-        Err(RpcError(status, reason)) => (status, client::full(reason)),
-    };
-    let mut response = Response::new(body);
-    *response.status_mut() = status;
-    SupportedVersion::current().write(response.headers_mut());
-    response
-}
-
-fn is_member(raft: &Raft, sender: &PeerIdentity) -> bool {
-    raft.server_metrics().borrow().membership_config.nodes().any(|(id, _)| Some(*id) == sender.master_id())
-}
-
-async fn append(
-    raft: &Raft,
-    unsupported_entry: &watch::Sender<Option<TooNew>>,
-    sender: &PeerIdentity,
-    body: Incoming,
-) -> Result<Bytes, RpcError> {
-    let bytes = wire::collect(body, MESSAGE_LIMIT).await.map_err(RpcError::malformed)?;
-    let reject = |too_new: TooNew| {
-        unsupported_entry.send_replace(Some(too_new));
-        RpcError::malformed(too_new)
-    };
-    let request: AppendEntriesRequest<Types> = computing(bytes.len(), || serde_json::from_slice(&bytes))
-        .map_err(|error| types::too_new(&bytes).map_or_else(|| RpcError::malformed(error), reject))?;
-    check_sender(sender, &request.vote)?;
-    request.entries.iter().try_for_each(types::check_entry_version).map_err(reject)?;
-    Ok(encode(&raft.append_entries(request).await))
-}
-
-async fn vote(raft: &Raft, sender: &PeerIdentity, body: Incoming) -> Result<Bytes, RpcError> {
-    let request: VoteRequest<u64> = read(body).await?;
-    check_sender(sender, &request.vote)?;
-    let own_last = raft.data_metrics().borrow().last_log;
-    // If there is no leader, or the sender's log is newer, this master's copy of the membership may be outdated.
-    let may_be_member = raft.metrics().borrow().current_leader.is_none() || request.last_log_id > own_last;
-    if !may_be_member && !is_member(raft, sender) {
-        return Err(RpcError::gone(sender));
+impl Consensus {
+    /// Handles a request below [`RAFT_PREFIX`](crate::RAFT_PREFIX). `sender` is the peer's identity from its certificate. `closing` ends
+    /// a stream of entries, which does not end by itself.
+    pub fn serve<'a>(
+        &'a self,
+        sender: &'a PeerIdentity,
+        request: Request<Incoming>,
+        closing: &'a CancellationToken,
+    ) -> BoxFuture<'a, Response<Body>> {
+        Box::pin(async move {
+            let (status, body) = match self.route(sender, request, closing).await {
+                Ok(body) => (StatusCode::OK, body),
+                Err(RpcError(status, reason)) => (status, client::full(reason)),
+            };
+            let mut response = Response::new(body);
+            *response.status_mut() = status;
+            wire::write_headers(response.headers_mut());
+            response
+        })
     }
-    Ok(encode(&raft.vote(request).await))
-}
 
-async fn transfer(raft: &Raft, sender: &PeerIdentity, body: Incoming) -> Result<Bytes, RpcError> {
-    let request: Transfer = read(body).await?;
-    check_sender(sender, &request.vote)?;
-    Ok(encode(&take_over(raft, request).await))
-}
-
-/// Starts an election, if this master still follows that leader and has its whole log. Returns whether it is a candidate.
-async fn take_over(raft: &Raft, wanted: Transfer) -> Result<bool, Fatal> {
-    let mut metrics = raft.data_metrics();
-    let catches_up = metrics.wait_for(|known| known.last_log >= wanted.last_log_id);
-    let is_in_time = tokio::time::timeout(CATCH_UP_TIMEOUT, catches_up).await.is_ok();
-    if !is_in_time || Transfer::current(raft).await? != wanted {
-        return Ok(false);
-    }
-    raft.trigger().elect().await?;
-    Ok(Transfer::current(raft).await?.vote > wanted.vote)
-}
-
-async fn snapshot(raft: &Raft, snapshots: &SnapshotDir, sender: &PeerIdentity, mut body: Incoming) -> Result<Bytes, RpcError> {
-    let mut received = BytesMut::new();
-    let line = loop {
-        if let Some(end) = received.iter().position(|byte| *byte == b'\n') {
-            break received.split_to(end + 1);
+    async fn route(
+        &self,
+        sender: &PeerIdentity,
+        request: Request<Incoming>,
+        closing: &CancellationToken,
+    ) -> Result<Body, RpcError> {
+        let (head, body) = request.into_parts();
+        // A leader that has removed itself still hands over. openraft ignores this message from any other master.
+        if head.uri.path() != wire::TRANSFER {
+            self.check_not_removed(sender)?;
         }
-        let chunk = next_chunk(&mut body).await.map_err(RpcError::malformed)?;
-        let chunk = chunk.ok_or_else(|| RpcError::malformed("the snapshot's header is incomplete"))?;
-        received.extend_from_slice(&chunk);
-        if received.len() > HEADER_LIMIT + chunk.len() {
-            return Err(RpcError::malformed("the snapshot's header is too long"));
-        }
-    };
-    let header: SnapshotHeader = serde_json::from_slice(&line).map_err(RpcError::malformed)?;
-    check_sender(sender, &header.vote)?;
-    tracing::info!(from = %sender.name, snapshot = %header.meta.snapshot_id, "receiving a snapshot");
-    let incoming = snapshots.incoming().map_err(RpcError::failed)?;
-    let unfinished = Unfinished(Some(incoming.path.clone()));
-    let mut file = tokio::fs::File::from_std(incoming.file.try_clone().map_err(RpcError::failed)?);
-    file.write_all(&received).await.map_err(RpcError::failed)?;
-    while let Some(mut chunk) = next_chunk(&mut body).await.map_err(RpcError::malformed)? {
-        file.write_all_buf(&mut chunk).await.map_err(RpcError::failed)?;
-        debug_assert!(!chunk.has_remaining());
+        let line = match (head.method, head.uri.path()) {
+            (Method::POST, wire::STREAM) => return Ok(self.append_stream(sender.clone(), body, closing.clone())),
+            (Method::POST, wire::APPEND) => {
+                let message = wire::collect(body, MESSAGE_LIMIT).await.map_err(RpcError::malformed)?;
+                encode(self.inner.raft.append_entries(self.decode_append(sender, &message)?).await.map(Appended::from))
+            }
+            (Method::POST, wire::VOTE) => {
+                encode(self.inner.raft.vote(self.read_vote_request(sender, body).await?.into()).await.map(VoteResponse::from))
+            }
+            (Method::POST, wire::PRE_VOTE) => encode(
+                self.inner.raft.pre_vote(self.read_vote_request(sender, body).await?.into()).await.map(VoteResponse::from),
+            ),
+            (Method::POST, wire::TRANSFER) => self.receive_transfer(sender, body).await?,
+            (Method::POST, wire::SNAPSHOT) => self.receive_snapshot(sender, body).await?,
+            _ => return Err(RpcError(StatusCode::NOT_FOUND, "unknown message".to_owned())),
+        };
+        Ok(client::full(line))
     }
-    file.flush().await.map_err(RpcError::failed)?;
-    drop(file);
-    let snapshots = snapshots.clone();
-    let received = tasks::blocking(move || snapshots.receive(incoming)).await.map_err(RpcError::failed)?;
-    let (meta, snapshot) = received.map_err(|error| RpcError::failed(client::error_chain(&error)))?;
-    // `receive` has renamed it, or removed it because there is a newer one.
-    unfinished.keep();
-    let installed = raft.install_full_snapshot(header.vote, Snapshot { meta, snapshot: Box::new(snapshot) }).await;
-    Ok(encode(&installed))
+
+    /// The certificate of a leader that removes itself is revoked while it is still a member. It has to complete the change.
+    fn check_not_removed(&self, sender: &PeerIdentity) -> Result<(), RpcError> {
+        let is_removed = self.read(|state| state.is_revoked(&sender.id)) && !self.may_be_member(sender);
+        if is_removed { Err(RpcError::gone(sender)) } else { Ok(()) }
+    }
+
+    fn may_be_member(&self, sender: &PeerIdentity) -> bool {
+        sender.master_id().is_some_and(|id| self.inner.view.borrow().may_have(id))
+    }
+
+    fn decode_append(&self, sender: &PeerIdentity, message: &[u8]) -> Result<AppendEntriesRequest<Types>, RpcError> {
+        let reject = |too_new: TooNew| {
+            self.inner.unsupported_entry.send_replace(Some(too_new));
+            RpcError::malformed(too_new)
+        };
+        let request: Append = computing(message.len(), || serde_json::from_slice(message))
+            .map_err(|error| types::too_new(message).map_or_else(|| RpcError::malformed(error), reject))?;
+        check_sender(sender, &request.vote)?;
+        request.entries.iter().try_for_each(types::check_entry_version).map_err(reject)?;
+        Ok(request.into())
+    }
+
+    /// The response ends at the first message that is not accepted.
+    fn append_stream(&self, sender: PeerIdentity, body: Incoming, closing: CancellationToken) -> Body {
+        let start = (self.clone(), sender, Lines::new(body, MESSAGE_LIMIT));
+        let requests = stream::unfold(start, async |(consensus, sender, mut lines)| {
+            let line = wire::next_line(&mut lines).await?;
+            consensus.check_not_removed(&sender).ok()?;
+            let log = |RpcError(_, reason): &RpcError| tracing::warn!(from = %sender.name, "rejected a Raft message: {reason}");
+            let request = consensus.decode_append(&sender, &line).inspect_err(log).ok()?;
+            Some((request, (consensus, sender, lines)))
+        });
+        let results = self.inner.raft.stream_append(requests.take_until(closing.cancelled_owned()));
+        wire::stream_body(results.map(|result| encode(result.map(Appended::from))))
+    }
+
+    async fn read_vote_request(&self, sender: &PeerIdentity, body: Incoming) -> Result<VoteRequest, RpcError> {
+        let request: VoteRequest = read(body).await?;
+        check_sender(sender, &request.vote)?;
+        // If there is no leader, or the sender's log is newer, this master's copy of the membership may be outdated.
+        let may_be_outdated = self.inner.view.borrow().leader.is_none() || request.last_log_id > self.last_log_id();
+        if may_be_outdated || self.may_be_member(sender) { Ok(request) } else { Err(RpcError::gone(sender)) }
+    }
+
+    async fn receive_transfer(&self, sender: &PeerIdentity, body: Incoming) -> Result<Bytes, RpcError> {
+        let request: Transfer = read(body).await?;
+        check_sender(sender, &request.vote)?;
+        Ok(encode(self.inner.raft.handle_transfer_leader(request.into()).await.map_err(RpcError::failed)?))
+    }
+
+    async fn receive_snapshot(&self, sender: &PeerIdentity, mut body: Incoming) -> Result<Bytes, RpcError> {
+        let mut start = Vec::new();
+        let header_bytes = loop {
+            if let Some(end) = start.iter().position(|byte| *byte == b'\n') {
+                break end + 1;
+            }
+            let chunk = next_chunk(&mut body).await?.filter(|_| start.len() <= SHORT_LIMIT);
+            start.extend(chunk.ok_or_else(|| RpcError::malformed("the snapshot's header is incomplete or too long"))?);
+        };
+        let header: SnapshotHeader = serde_json::from_slice(&start[..header_bytes]).map_err(RpcError::malformed)?;
+        check_sender(sender, &header.vote)?;
+        tracing::info!(from = %sender.name, snapshot = %header.meta.snapshot_id, "receiving a snapshot");
+        let snapshots = self.inner.snapshots.clone();
+        let (file, unfinished) = snapshots.incoming().map_err(RpcError::failed)?;
+        let mut file = tokio::fs::File::from_std(file);
+        file.write_all(&start[header_bytes..]).await.map_err(RpcError::failed)?;
+        while let Some(chunk) = next_chunk(&mut body).await? {
+            file.write_all(&chunk).await.map_err(RpcError::failed)?;
+        }
+        file.flush().await.map_err(RpcError::failed)?;
+        let file = file.into_std().await;
+        let received = tasks::blocking(move || snapshots.receive(file, unfinished)).await.map_err(RpcError::failed)?;
+        let snapshot = received.map_err(|error| RpcError::failed(client::error_chain(&error)))?;
+        let installed = self.inner.raft.install_full_snapshot(header.vote, snapshot).await;
+        Ok(encode(installed.map(|response| Installed { vote: response.vote })))
+    }
 }
 
-/// Removes a file when it is dropped, unless `keep` was called.
-struct Unfinished(Option<PathBuf>);
-
-impl Unfinished {
-    fn keep(mut self) {
-        self.0 = None;
-    }
-}
-
-impl Drop for Unfinished {
-    fn drop(&mut self) {
-        if let Some(path) = self.0.take()
-            && let Err(error) = std::fs::remove_file(&path)
-        {
-            tracing::warn!(path = %path.display(), %error, "cannot remove an incomplete snapshot, ignoring");
-        }
-    }
-}
-
-async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, BodyError> {
-    while let Some(frame) = body.frame().await {
-        if let Ok(data) = frame?.into_data() {
-            return Ok(Some(data));
-        }
-    }
-    Ok(None)
+async fn next_chunk(body: &mut Incoming) -> Result<Option<Bytes>, RpcError> {
+    let frame = body.frame().await.transpose().map_err(RpcError::malformed)?;
+    Ok(frame.map(|frame| frame.into_data().unwrap_or_default()))
 }
 
 async fn read<T: DeserializeOwned>(body: Incoming) -> Result<T, RpcError> {
-    let bytes = wire::collect(body, MESSAGE_LIMIT).await.map_err(RpcError::malformed)?;
+    let bytes = wire::collect(body, SHORT_LIMIT).await.map_err(RpcError::malformed)?;
     serde_json::from_slice(&bytes).map_err(RpcError::malformed)
 }
 
-fn encode<T: Serialize>(response: &T) -> Bytes {
-    serde_json::to_vec(response).expect("Raft's responses are plain data").into()
+fn encode(result: Result<impl Serialize, impl Display>) -> Bytes {
+    wire::line(&result.map_err(|error| error.to_string()))
 }
 
 /// Checks that a master sends messages only in its own name.

@@ -11,7 +11,7 @@
 //! its header, so the receiver can check the transfer.
 
 use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{ErrorKind, Read, Seek, SeekFrom};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,12 +19,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use drover_core::state::{ClusterState, check_supported};
+use openraft::type_config::alias::SnapshotOf;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::files::{self, LogIdentity, StoreError};
 use crate::metrics;
-use crate::types::{SnapshotFile, SnapshotMeta};
+use crate::types::{LogId, SnapshotMeta, StoredMembership, Types};
 
 pub(crate) const NAME: &str = "snapshot";
 const UNFINISHED: &str = "snapshot-unfinished-";
@@ -40,7 +41,50 @@ pub(crate) struct Content {
 pub(super) struct Metadata {
     /// The cluster version when the snapshot was written.
     state_version: u32,
-    meta: SnapshotMeta,
+    meta: StoredMeta,
+}
+
+/// The end of a snapshot, in its file and on the wire.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StoredMeta {
+    last_log_id: Option<LogId>,
+    last_membership: StoredMembership,
+    /// Only for logs. Earlier releases require it.
+    pub(crate) snapshot_id: String,
+}
+
+impl From<SnapshotMeta> for StoredMeta {
+    fn from(SnapshotMeta { last_log_id, last_membership }: SnapshotMeta) -> Self {
+        Self {
+            last_log_id,
+            last_membership,
+            snapshot_id: last_log_id.map_or_else(|| "empty".to_owned(), |last| last.to_string()),
+        }
+    }
+}
+
+pub(crate) type Snapshot = SnapshotOf<Types, SnapshotFile>;
+
+/// An open snapshot file. Its content stays readable after a newer snapshot has replaced it.
+#[derive(Debug)]
+pub(crate) struct SnapshotFile {
+    pub(crate) file: File,
+    /// If it was received from another master: its state, and where it is until it is installed.
+    received: Option<(Box<ClusterState>, Unfinished)>,
+}
+
+/// The path of a snapshot that is being written or received. Dropping it removes the file, unless that was renamed.
+#[derive(Debug)]
+pub(crate) struct Unfinished(PathBuf);
+
+impl Drop for Unfinished {
+    fn drop(&mut self) {
+        if let Err(error) = std::fs::remove_file(&self.0)
+            && error.kind() != ErrorKind::NotFound
+        {
+            tracing::warn!(path = %self.0.display(), %error, "cannot remove an unused snapshot, ignoring");
+        }
+    }
 }
 
 /// The snapshot files of a master. Clones share the metadata of the newest one.
@@ -73,63 +117,64 @@ impl SnapshotDir {
     /// Writes a snapshot. It becomes the newest one, unless a newer one was installed in the meantime.
     pub(crate) fn write(&self, meta: &SnapshotMeta, state: &ClusterState) -> Result<(), StoreError> {
         let started = Instant::now();
-        let metadata = Metadata { state_version: state.version.0, meta: meta.clone() };
+        let metadata = Metadata { state_version: state.version.0, meta: meta.clone().into() };
         let mut content = serde_json::to_vec(&metadata).expect("metadata are plain data");
         content.push(b'\n');
         serde_json::to_writer(&mut content, state).expect("the state is plain data");
-        let path = self.unfinished();
-        files::write_with_checksum(&path, KIND, self.identity, &content)?;
+        let unfinished = self.unfinished();
+        files::write_with_checksum(&unfinished.0, KIND, self.identity, &content)?;
         metrics::SNAPSHOT.observe_duration([], started.elapsed());
-        self.replace(&path, meta)
+        self.replace(&unfinished, meta)
     }
 
     /// Opens the newest snapshot, if there is one.
-    pub(crate) fn newest(&self) -> Result<Option<(SnapshotMeta, SnapshotFile)>, StoreError> {
+    pub(crate) fn newest(&self) -> Result<Option<Snapshot>, StoreError> {
         let newest = self.newest.lock().expect("nothing panics while it holds this");
         let Some(meta) = newest.clone() else { return Ok(None) };
         let path = self.dir.join(NAME);
         let file = File::open(&path).map_err(StoreError::io("open", &path))?;
-        Ok(Some((meta, SnapshotFile { path, file, decoded_state: None })))
+        Ok(Some(Snapshot { meta, snapshot: SnapshotFile { file, received: None } }))
     }
 
     /// Creates an empty file for a snapshot that is received.
-    pub(crate) fn incoming(&self) -> Result<SnapshotFile, StoreError> {
-        let path = self.unfinished();
-        let mut options = File::options();
-        let file = options.read(true).write(true).create(true).truncate(true).mode(0o600).open(&path);
-        let file = file.map_err(StoreError::io("make", &path))?;
-        Ok(SnapshotFile { path, file, decoded_state: None })
+    pub(crate) fn incoming(&self) -> Result<(File, Unfinished), StoreError> {
+        let unfinished = self.unfinished();
+        let file = File::options().read(true).write(true).create(true).truncate(true).mode(0o600).open(&unfinished.0);
+        Ok((file.map_err(StoreError::io("make", &unfinished.0))?, unfinished))
     }
 
-    /// Checks and decodes a received snapshot, and makes it the newest one, unless there is a newer one.
-    ///
-    /// This has to happen before openraft gets the snapshot: 0.9 purges the log up to it without waiting for the installation. Replacing the
-    /// snapshot early is safe even if openraft then rejects it, because a snapshot contains only committed entries.
-    pub(crate) fn receive(&self, received: SnapshotFile) -> Result<(SnapshotMeta, SnapshotFile), StoreError> {
-        let SnapshotFile { path, mut file, .. } = received;
+    /// Syncs, checks and decodes a received snapshot.
+    pub(crate) fn receive(&self, file: File, unfinished: Unfinished) -> Result<Snapshot, StoreError> {
+        file.sync_all().map_err(StoreError::io("sync", &unfinished.0))?;
+        let Content { meta, state } = self.read(&file, &unfinished.0)?;
+        Ok(Snapshot { meta, snapshot: SnapshotFile { file, received: Some((Box::new(state), unfinished)) } })
+    }
+
+    /// Makes another master's snapshot the newest one. Returns its state.
+    pub(crate) fn install(&self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> Result<ClusterState, StoreError> {
+        let Some((state, unfinished)) = snapshot.received else {
+            // Only openraft's test suite passes a file from another master's directory.
+            let Content { state, .. } = self.read(&snapshot.file, Path::new(NAME))?;
+            return self.write(meta, &state).map(|()| state);
+        };
+        self.replace(&unfinished, meta).map(|()| *state)
+    }
+
+    fn read(&self, mut file: &File, path: &Path) -> Result<Content, StoreError> {
         let mut bytes = Vec::new();
-        let read = file.seek(SeekFrom::Start(0)).and_then(|_| file.read_to_end(&mut bytes));
-        read.and_then(|_| file.sync_all()).map_err(StoreError::io("read", &path))?;
-        let content = files::parse_with_checksum(&path, bytes, KIND, Some(self.identity))?;
-        let Content { meta, state } = decode(&path, &content)?;
-        if path.parent() == Some(&self.dir) {
-            self.replace(&path, &meta)?;
-        } else {
-            // Only in openraft's test suite: it passes the file of another master's directory, which has to stay there.
-            self.write(&meta, &state)?;
-        }
-        Ok((meta, SnapshotFile { path, file, decoded_state: Some(Box::new(state)) }))
+        file.seek(SeekFrom::Start(0)).and_then(|_| file.read_to_end(&mut bytes)).map_err(StoreError::io("read", path))?;
+        decode(path, &files::parse_with_checksum(path, bytes, KIND, Some(self.identity))?)
     }
 
-    fn unfinished(&self) -> PathBuf {
+    fn unfinished(&self) -> Unfinished {
         static NEXT: AtomicU64 = AtomicU64::new(0);
-        self.dir.join(format!("{UNFINISHED}{}", NEXT.fetch_add(1, Ordering::Relaxed)))
+        Unfinished(self.dir.join(format!("{UNFINISHED}{}", NEXT.fetch_add(1, Ordering::Relaxed))))
     }
 
-    fn replace(&self, path: &Path, meta: &SnapshotMeta) -> Result<(), StoreError> {
+    fn replace(&self, Unfinished(path): &Unfinished, meta: &SnapshotMeta) -> Result<(), StoreError> {
         let mut newest = self.newest.lock().expect("nothing panics while it holds this");
         if newest.as_ref().is_some_and(|newest| newest.last_log_id > meta.last_log_id) {
-            return std::fs::remove_file(path).map_err(StoreError::io("remove", path));
+            return Ok(());
         }
         let target = self.dir.join(NAME);
         let moved = std::fs::rename(path, &target).and_then(|()| files::sync_parent(&target));
@@ -155,5 +200,6 @@ fn decode(path: &Path, content: &[u8]) -> Result<Content, StoreError> {
     let text = str::from_utf8(&content[line + 1..]).map_err(|error| StoreError::corrupt(path, 0, error.to_string()))?;
     let mut state: ClusterState = serde_json::from_str(text).map_err(unreadable)?;
     state.rebuild_indexes();
-    Ok(Content { meta: metadata.meta, state })
+    let StoredMeta { last_log_id, last_membership, .. } = metadata.meta;
+    Ok(Content { meta: SnapshotMeta { last_log_id, last_membership }, state })
 }

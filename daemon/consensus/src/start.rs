@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use drover_pki::{Credentials, PeerIdentity};
 use futures_util::future::BoxFuture;
-use openraft::error::{InitializeError, RaftError};
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{InitializeError, RaftError};
 use openraft::storage::RaftLogStorage;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -14,17 +16,20 @@ use tokio_util::task::TaskTracker;
 
 use crate::files::{self, LogIdentity, StoreError};
 use crate::handle::{Consensus, Inner};
+use crate::log::LogStore;
 use crate::network::Network;
 use crate::progress::Observer;
 use crate::propose::Proposer;
-use crate::read_index::{ReadIndex, ResumedTerm};
 use crate::removal::{self, VoterMarker};
-use crate::settings::{Settings, raft_config};
+use crate::settings::Settings;
 use crate::snapshot::SnapshotDir;
-use crate::state_machine::StateMachine;
+use crate::state_machine::{Raft, StateMachine};
 use crate::tasks;
-use crate::types::{Master, MasterNode, Raft};
-use crate::{fatal, leadership, log, promote, recover, wal};
+use crate::types::{Master, MasterNode};
+use crate::{fatal, leadership, log, promote, recover, view, wal};
+
+/// Shortest time between two checks whether the size of the log calls for a snapshot.
+const SIZE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Why consensus did not start.
 #[derive(Debug, thiserror::Error)]
@@ -71,7 +76,7 @@ impl Consensus {
         dir: &Path,
         observer: Observer,
     ) -> Result<Self, StartError> {
-        let config = raft_config(&settings, credentials)?;
+        let config = settings.raft_config()?;
         let identity = &credentials.identity;
         let (Some(id), Some(address)) = (identity.master_id(), identity.advertise.clone()) else {
             return Err(StartError::NotAMaster(identity.peer()));
@@ -91,10 +96,11 @@ impl Consensus {
         if log_state.last_purged_log_id > snapshot_end {
             return Err(StoreError::Gap { dir: dir.to_owned() }.into());
         }
+        if let Some(end) = snapshot_end {
+            log.continue_after(end).await.map_err(core_error)?;
+        }
         let (state_machine, shared) = StateMachine::new(snapshots.clone(), newest, settings.events_buffered, observer);
-        let vote = log.read_vote().await.map_err(core_error)?;
-        let resumed = ResumedTerm::from_log(vote, log_state.last_log_id, id);
-        let network = Network::new(id, credentials.clone(), settings.heartbeat_interval);
+        let network = Network::new(credentials.clone(), settings.election_timeout);
         let raft = Raft::new(id, Arc::new(config), network.clone(), log.clone(), state_machine).await.map_err(core_error)?;
         if credentials.identity.bootstrap {
             bootstrap(&raft, &local).await?;
@@ -102,18 +108,18 @@ impl Consensus {
 
         let stop = CancellationToken::new();
         let tracker = TaskTracker::new();
-        tasks::spawn_in(&tracker, log.snapshot_by_size(raft.clone(), settings.snapshot_every_bytes, stop.clone()));
-        let proposer = Proposer::start(raft.clone(), shared.clone(), settings.proposal_bytes, &tracker, stop.clone());
-        let read_index = ReadIndex::start(raft.clone(), resumed, settings.election_timeout * 2, &tracker, stop.clone());
+        tasks::spawn_in(&tracker, snapshot_by_size(log, raft.clone(), settings.snapshot_every_bytes, stop.clone()));
+        let proposer = Proposer::start(raft.clone(), shared.clone(), &settings, &tracker, stop.clone());
+        let view = view::watch(&raft, settings.leader_timeout(), &tracker);
         let marker = VoterMarker::new(dir, log_identity);
-        tasks::spawn_in(&tracker, removal::watch(raft.clone(), network.clone(), marker, stop.clone()));
+        tasks::spawn_in(&tracker, removal::watch(view.clone(), network.clone(), marker, stop.clone()));
         let is_handing_over = watch::Sender::new(false);
         let leadership =
-            leadership::watch(&raft, &network, &settings, resumed, is_handing_over.subscribe(), &tracker, stop.clone());
+            leadership::watch(&raft, &network, &settings, view.clone(), is_handing_over.subscribe(), &tracker, stop.clone());
         let writes = TaskTracker::new();
         writes.close();
         let unsupported_entry = watch::Sender::new(None);
-        let fatal = fatal::watch(&raft, unsupported_entry.subscribe(), &tracker, stop.clone());
+        let fatal = fatal::watch(&raft, view.clone(), unsupported_entry.subscribe(), &tracker, stop.clone());
         removal::retire(raft.clone(), network.removed(), &tracker, stop.clone());
         tasks::spawn_in(&tracker, recover::cancel_when_led(dir.to_owned(), leadership.clone(), stop.clone()));
         let inner = Inner {
@@ -124,15 +130,14 @@ impl Consensus {
             shared,
             snapshots,
             proposer,
-            read_index,
+            view,
             leadership,
             is_handing_over,
             writes,
             fatal,
             membership_lock: tokio::sync::Mutex::new(()),
             no_vote_reason: Mutex::default(),
-            heartbeat: settings.heartbeat_interval,
-            election_timeout: settings.election_timeout,
+            settings,
             stop,
             tracker,
             unsupported_entry,
@@ -182,4 +187,26 @@ async fn bootstrap(raft: &Raft, local: &Master) -> Result<(), StartError> {
         Err(error) => return Err(core_error(error)),
     }
     Ok(())
+}
+
+/// Triggers a snapshot whenever `bytes_max` bytes were appended. openraft only counts entries, and each may have megabytes.
+async fn snapshot_by_size(log: LogStore, raft: Raft, bytes_max: u64, stop: CancellationToken) {
+    let (mut metrics, mut at_last_snapshot) = (raft.metrics(), 0);
+    loop {
+        let appended = log.appended_bytes();
+        if appended - at_last_snapshot > bytes_max {
+            at_last_snapshot = appended;
+            if raft.trigger().snapshot().await.is_err() {
+                return;
+            }
+        }
+        let changed = async {
+            tokio::time::sleep(SIZE_CHECK_INTERVAL).await;
+            metrics.changed().await
+        };
+        tokio::select! {
+            changed = changed => if changed.is_err() { return },
+            () = stop.cancelled() => return,
+        }
+    }
 }

@@ -7,24 +7,22 @@ use std::io;
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
 use drover_core::state::{ClusterState, Command, Replaced, check_supported};
-use openraft::storage::RaftStateMachine;
-use openraft::{EntryPayload, ErrorSubject, ErrorVerb, OptionalSend, RaftSnapshotBuilder, StorageIOError};
+use futures_util::{Stream, TryStreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, RaftSnapshotBuilder};
 use tokio::sync::watch;
 
 use crate::computing::{LARGE, computing};
 use crate::events::EventLog;
-use crate::files::StoreError;
 use crate::progress::{Observer, Progress};
-use crate::snapshot::{Content, SnapshotDir};
+use crate::snapshot::{Content, Snapshot, SnapshotDir, SnapshotFile};
 use crate::tasks;
-use crate::types::{
-    Entry, EntryCommands, EntryResults, LogId, SnapshotFile, SnapshotMeta, StorageError, StoredMembership, Types,
-};
+use crate::types::{Entry, EntryCommands, EntryResults, LogId, SnapshotMeta, StoredMembership, Types};
+
+pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
 
 /// Number of entries applied before the task yields to others.
 const ENTRIES_PER_YIELD: usize = 32;
-
-type Snapshot = openraft::Snapshot<Types>;
 
 /// The part of the state machine that readers share.
 #[derive(Debug)]
@@ -78,7 +76,7 @@ impl StateMachine {
         )
     }
 
-    fn apply_entry(&mut self, entry: Entry) -> Result<EntryResults, StorageError> {
+    fn apply_entry(&mut self, entry: Entry) -> io::Result<EntryResults> {
         let index = entry.log_id.index;
         let outcome = match entry.payload {
             EntryPayload::Blank => self.skip(index),
@@ -101,12 +99,11 @@ impl StateMachine {
         EntryResults::default()
     }
 
-    fn apply_commands(&mut self, log_id: LogId, payload: &EntryCommands) -> Result<EntryResults, StorageError> {
+    fn apply_commands(&mut self, log_id: LogId, payload: &EntryCommands) -> io::Result<EntryResults> {
         // A master that does not support the version which this entry sets must not apply it: it could not read the next entries.
         let version = self.shared.read().version_after(payload.batch.commands());
         check_supported(version.0.max(payload.version)).map_err(|too_new| {
-            let error = io::Error::other(format!("the log cannot be followed beyond entry {}: {too_new}", log_id.index - 1));
-            StorageError::from(StorageIOError::apply(log_id, &error))
+            io::Error::other(format!("the log cannot be followed beyond entry {}: {too_new}", log_id.index - 1))
         })?;
         let mut events = Vec::new();
         let mut results = Vec::with_capacity(payload.batch.commands().len());
@@ -140,68 +137,49 @@ impl StateMachine {
     }
 }
 
-fn newest(snapshots: &SnapshotDir) -> Result<Option<Snapshot>, StorageError> {
-    let newest = snapshots.newest().map_err(snapshot_error(ErrorVerb::Read))?;
-    Ok(newest.map(|(meta, file)| Snapshot { meta, snapshot: Box::new(file) }))
-}
-
-fn snapshot_error(verb: ErrorVerb) -> impl FnOnce(StoreError) -> StorageError {
-    move |error| StorageIOError::new(ErrorSubject::Snapshot(None), verb, &io::Error::from(error)).into()
-}
-
 impl RaftStateMachine<Types> for StateMachine {
+    type SnapshotData = SnapshotFile;
     type SnapshotBuilder = Builder;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         Ok((self.applied, self.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<EntryResults>, StorageError>
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + Send,
     {
-        let mut outcomes = Vec::new();
-        for (at, entry) in entries.into_iter().enumerate() {
-            outcomes.push(self.apply_entry(entry)?);
-            if at % ENTRIES_PER_YIELD == ENTRIES_PER_YIELD - 1 {
+        let mut count = 0;
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let results = self.apply_entry(entry)?;
+            if let Some(responder) = responder {
+                responder.send(results);
+            }
+            count += 1;
+            if count % ENTRIES_PER_YIELD == 0 {
                 tokio::task::yield_now().await;
             }
         }
-        Ok(outcomes)
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
         Builder {
             state: self.shared.read().clone(),
-            meta: SnapshotMeta {
-                last_log_id: self.applied,
-                last_membership: self.membership.clone(),
-                snapshot_id: self.applied.map_or_else(|| "empty".to_owned(), |applied| applied.to_string()),
-            },
+            meta: SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() },
             snapshots: self.snapshots.clone(),
             observer: Arc::clone(&self.observer),
         }
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<SnapshotFile>, StorageError> {
-        self.snapshots.incoming().map(Box::new).map_err(snapshot_error(ErrorVerb::Write))
-    }
-
-    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: Box<SnapshotFile>) -> Result<(), StorageError> {
-        let state = match snapshot.decoded_state {
-            Some(state) => state,
-            // Only openraft's test suite installs a snapshot that was not received by `serve`.
-            None => {
-                let (_, received) = self.snapshots.receive(*snapshot).map_err(snapshot_error(ErrorVerb::Write))?;
-                received.decoded_state.expect("`receive` has decoded it")
-            }
-        };
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
+        let (snapshots, end) = (self.snapshots.clone(), meta.clone());
+        let state = tasks::blocking(move || snapshots.install(&end, snapshot)).await??;
         let index = meta.last_log_id.map_or(0, |last| last.index);
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         let mut current = self.shared.state.write().expect("apply is total: it does not panic");
-        let before = std::mem::replace(&mut *current, *state);
+        let before = std::mem::replace(&mut *current, state);
         (self.observer)(Progress::Restored { index, state: &current });
         self.shared.events.reset(index);
         self.shared.applied.send_replace(index);
@@ -211,8 +189,8 @@ impl RaftStateMachine<Types> for StateMachine {
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
-        newest(&self.snapshots)
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        Ok(self.snapshots.newest()?)
     }
 }
 
@@ -225,22 +203,18 @@ pub(crate) struct Builder {
 }
 
 impl RaftSnapshotBuilder<Types> for Builder {
-    async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
+    type SnapshotData = SnapshotFile;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let state = std::mem::take(&mut self.state);
         let (meta, snapshots, observer) = (self.meta.clone(), self.snapshots.clone(), Arc::clone(&self.observer));
         let write = move || {
             observer(Progress::BeforeSnapshot);
             snapshots.write(&meta, &state)
         };
-        tasks::blocking(write)
-            .await
-            .map_err(|error| StorageIOError::write_snapshot(Some(self.meta.signature()), &error))?
-            .map_err(snapshot_error(ErrorVerb::Write))?;
-        let newest = newest(&self.snapshots)?.ok_or_else(|| {
-            let error = io::Error::other("the snapshot just written is missing");
-            StorageError::from(StorageIOError::read_snapshot(Some(self.meta.signature()), &error))
-        })?;
-        // openraft purges the log up to the index returned here. A newer snapshot that openraft has not got yet may be on disk already.
+        tasks::blocking(write).await??;
+        let newest = self.snapshots.newest()?.ok_or_else(|| io::Error::other("the snapshot just written is missing"))?;
+        // openraft purges the log up to the index returned here. A newer snapshot may have been installed in the meantime.
         Ok(Snapshot { meta: self.meta.clone(), ..newest })
     }
 }

@@ -1,18 +1,19 @@
 //! openraft's own test suite, run on drover's log store and state machine.
 
 use drover_core::state::{ClusterVersion, STATE_VERSION};
-use openraft::testing::{StoreBuilder, Suite};
+use openraft::StorageError;
+use openraft::testing::log::{StoreBuilder, Suite};
 use uuid::Uuid;
 
 use super::*;
-use crate::files::LogIdentity;
+use crate::files::{LogIdentity, StoreError};
 use crate::log::{self, LogStore};
 use crate::wal;
 
 struct Stores;
 
 impl StoreBuilder<Types, LogStore, StateMachine, tempfile::TempDir> for Stores {
-    async fn build(&self) -> Result<(tempfile::TempDir, LogStore, StateMachine), StorageError> {
+    async fn build(&self) -> Result<(tempfile::TempDir, LogStore, StateMachine), StorageError<Types>> {
         let dir = tempfile::tempdir().unwrap();
         let identity = LogIdentity { cluster: Uuid::from_u128(1), node: 2 };
         log::create(dir.path(), identity).unwrap();
@@ -42,7 +43,7 @@ fn a_snapshot_is_of_the_clusters_version_and_a_later_one_is_refused() {
     assert!(matches!(error, StoreError::TooNew { too_new, .. } if too_new.0 == STATE_VERSION + 1), "{error}");
 }
 
-#[test]
-fn the_store_is_what_openraft_expects() {
-    Suite::test_all(Stores).unwrap();
+#[tokio::test]
+async fn the_store_is_what_openraft_expects() {
+    Suite::test_all(Stores).await.unwrap();
 }

@@ -1,14 +1,13 @@
 //! What masters keep on disk and send each other, beside the commands of the core.
 
-use drover_golden::{check, check_text};
-use openraft::error::RaftError;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
+use drover_golden::check;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use super::join::{AddMasterRequest, AddMasterResponse};
-use super::types::{Entry, Fatal, Types, Vote};
-use super::wire::{SnapshotHeader, Transfer};
-use super::{files, snapshot, wal};
+use super::messages::{Append, Appended, Installed, SnapshotHeader, Transfer, VoteRequest, VoteResponse};
+use super::types::{Entry, Vote};
+use super::{files, peer, snapshot, wal};
 
 #[derive(Serialize, Deserialize)]
 enum File {
@@ -21,20 +20,20 @@ enum File {
 
 #[derive(Serialize, Deserialize)]
 enum Message {
-    Append(AppendEntriesRequest<Types>),
-    Vote(VoteRequest<u64>),
+    Append(Append),
+    Vote(VoteRequest),
     Snapshot(SnapshotHeader),
     AddMasterRequest(AddMasterRequest),
     AddMasterResponse(AddMasterResponse),
     Transfer(Transfer),
 }
 
-/// The body of a response, by the type of its errors.
+/// The body of a response.
 #[derive(Serialize, Deserialize)]
-enum Response<R, F> {
-    Append(Result<AppendEntriesResponse<u64>, R>),
-    Vote(Result<VoteResponse<u64>, R>),
-    Snapshot(Result<SnapshotResponse<u64>, F>),
+enum Response {
+    Append(Result<Appended, Value>),
+    Vote(Result<VoteResponse, Value>),
+    Snapshot(Result<Installed, Value>),
 }
 
 #[test]
@@ -49,13 +48,16 @@ fn golden_raft_messages() {
 
 #[test]
 fn golden_raft_responses() {
-    check::<Response<serde_json::Value, serde_json::Value>>("golden/raft-responses.json");
+    check::<Response>("golden/raft-responses.json");
 }
 
-/// openraft has dozens of kinds of errors. The file has those that a master sends when it stops.
+/// The file has errors that a master of an earlier release sends when it stops.
 #[test]
 fn golden_raft_errors() {
-    let errors: Vec<Response<RaftError<u64>, Fatal>> =
+    let responses: Vec<serde_json::Map<String, Value>> =
         serde_json::from_str(include_str!("../golden/raft-errors.json")).unwrap();
-    check_text("golden/raft-errors.json", &(serde_json::to_string_pretty(&errors).unwrap() + "\n"));
+    for response in responses.iter().flat_map(serde_json::Map::values) {
+        let error = peer::decode::<Appended>(response.to_string().as_bytes()).err().unwrap();
+        assert_eq!(error.to_string(), response["Err"].to_string());
+    }
 }

@@ -1,13 +1,11 @@
 //! The type parameters of openraft, and the types that replicated entries consist of.
 
-use std::fs::File;
-use std::path::PathBuf;
+use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
-use drover_core::state::{ClusterState, ClusterVersion, Rejection, TooNew, check_supported};
+use drover_core::state::{ClusterVersion, Rejection, TooNew, check_supported};
 use openraft::EntryPayload;
-use openraft::impls::OneshotResponder;
+use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, StoredMembershipOf, VoteOf};
 use serde::{Deserialize, Serialize};
 
 use crate::batch::Batch;
@@ -17,22 +15,15 @@ openraft::declare_raft_types!(
     pub(crate) Types:
         D = EntryCommands,
         R = EntryResults,
-        NodeId = u64,
         Node = MasterNode,
-        Entry = openraft::Entry<Types>,
-        SnapshotData = SnapshotFile,
-        Responder = OneshotResponder<Types>,
-        AsyncRuntime = openraft::TokioRuntime,
 );
 
-pub(crate) type Raft = openraft::Raft<Types>;
-pub(crate) type Entry = openraft::Entry<Types>;
-pub(crate) type LogId = openraft::LogId<u64>;
-pub(crate) type Vote = openraft::Vote<u64>;
-pub(crate) type StorageError = openraft::StorageError<u64>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<u64, MasterNode>;
-pub(crate) type StoredMembership = openraft::StoredMembership<u64, MasterNode>;
-pub(crate) type Fatal = openraft::error::Fatal<u64>;
+pub(crate) type Entry = EntryOf<Types>;
+pub(crate) type LogId = LogIdOf<Types>;
+pub(crate) type Vote = VoteOf<Types>;
+pub(crate) type SnapshotMeta = SnapshotMetaOf<Types>;
+pub(crate) type StoredMembership = StoredMembershipOf<Types>;
+pub(crate) type Metrics = openraft::RaftMetrics<Types>;
 
 /// A master as the replicated membership lists it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,14 +41,17 @@ pub(crate) struct EntryCommands {
     /// Shared by the log's cache, the replication streams and the state machine.
     #[serde(rename = "commands")]
     pub(crate) batch: Arc<Batch>,
-    /// Whether the entry was passed to the log. From then on it may be committed, even by another leader.
-    #[serde(skip)]
-    pub(crate) may_be_committed: Arc<AtomicBool>,
 }
 
 impl EntryCommands {
     pub(crate) fn new(version: ClusterVersion, batch: Batch) -> Self {
-        Self { version: version.0, batch: Arc::new(batch), may_be_committed: Arc::default() }
+        Self { version: version.0, batch: Arc::new(batch) }
+    }
+}
+
+impl fmt::Display for EntryCommands {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} commands", self.batch.commands().len())
     }
 }
 
@@ -91,7 +85,7 @@ fn newest_version(value: &serde_json::Value) -> Option<u32> {
     own.into_iter().chain(entries.filter_map(newest_version)).max()
 }
 
-/// Approximate size of an entry on the wire.
+/// Approximate size of an entry as JSON.
 pub(crate) fn entry_bytes(entry: &Entry) -> usize {
     match &entry.payload {
         EntryPayload::Normal(payload) => payload.batch.bytes(),
@@ -108,13 +102,4 @@ pub struct Master {
     pub name: String,
     /// Address of its cluster listener, `host:port`.
     pub address: String,
-}
-
-/// An open snapshot file. Its content stays readable after a newer snapshot has replaced it.
-#[derive(Debug)]
-pub(crate) struct SnapshotFile {
-    pub(crate) path: PathBuf,
-    pub(crate) file: File,
-    /// The decoded state, if the snapshot was received from another master.
-    pub(crate) decoded_state: Option<Box<ClusterState>>,
 }

@@ -1,12 +1,15 @@
-//! The protocol of Raft between masters: JSON over HTTP/2, to the cluster listener. Each master keeps two connections to each other one.
-//! Heartbeats, votes and short entries use the first and never wait for large messages. Long entries (see [`upload`](crate::upload)) and
-//! snapshots use the second.
+//! The protocol of Raft between masters: [`messages`](crate::messages) as JSON over HTTP/2, to the cluster listener. Heartbeats and votes
+//! have a connection of their own, so they never wait for entries or a snapshot, which have one each.
 //!
 //! ```text
-//! POST /raft/v1/append     AppendEntriesRequest  → {"Ok": AppendEntriesResponse} or {"Err": …}
-//! POST /raft/v1/vote       VoteRequest           → {"Ok": VoteResponse} or {"Err": …}
-//! POST /raft/v1/transfer   Transfer              → {"Ok": whether it is a candidate} or {"Err": …}; 404 up to cluster version 11
-//! POST /raft/v1/snapshot   a line of JSON, then the snapshot file → {"Ok": SnapshotResponse} or {"Err": …}
+//! POST /raft/v1/append     Append          → {"Ok": Appended} or {"Err": …}
+//! POST /raft/v1/vote       VoteRequest     → {"Ok": VoteResponse} or {"Err": …}
+//! POST /raft/v1/snapshot   SnapshotHeader in one line, then the file → {"Ok": Installed} or {"Err": …}
+//!
+//! Revision 2. Masters that have it say so in a header of every response; the others respond with 404.
+//! POST /raft/v1/stream     lines of Append → a line as from /append for each
+//! POST /raft/v1/pre-vote   VoteRequest     → as from /vote
+//! POST /raft/v1/transfer   Transfer        → {"Ok": null} or {"Err": …}
 //! ```
 //!
 //! Both sides authenticate with certificates. A client accepts only the master that it wants to reach: with a wrong address, a leader might
@@ -15,47 +18,26 @@
 
 use bytes::Bytes;
 use drover_core::state::supported_version;
+use drover_pki::batch::{LineProgress, Lines, write_line};
 use drover_pki::client::{Body, BodyError};
-use futures_util::stream;
+use futures_util::{Stream, StreamExt, stream};
 use http_body_util::{BodyExt, Limited, StreamBody};
-use hyper::body::Frame;
+use hyper::body::{Frame, Incoming};
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use tokio::io::AsyncReadExt;
-
-use crate::types::{Fatal, LogId, Raft, SnapshotMeta, Vote};
 
 /// Prefix of the paths of Raft messages. Only masters may use them.
 pub const PREFIX: &str = "/raft/v1/";
 
 pub(crate) const APPEND: &str = "/raft/v1/append";
 pub(crate) const VOTE: &str = "/raft/v1/vote";
-pub(crate) const TRANSFER: &str = "/raft/v1/transfer";
 pub(crate) const SNAPSHOT: &str = "/raft/v1/snapshot";
+pub(crate) const STREAM: &str = "/raft/v1/stream";
+pub(crate) const PRE_VOTE: &str = "/raft/v1/pre-vote";
+pub(crate) const TRANSFER: &str = "/raft/v1/transfer";
 
 const SNAPSHOT_CHUNK: usize = 256 << 10;
-
-/// The leader's request to a follower to [start an election](crate::handover).
-#[derive(PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Transfer {
-    pub(crate) vote: Vote,
-    pub(crate) last_log_id: Option<LogId>,
-}
-
-impl Transfer {
-    /// The vote of this master after all earlier calls of `raft`, and the end of its log.
-    pub(crate) async fn current(raft: &Raft) -> Result<Self, Fatal> {
-        let vote = raft.with_raft_state(|state| *state.vote_ref()).await?;
-        Ok(Self { vote, last_log_id: raft.data_metrics().borrow().last_log })
-    }
-}
-
-/// The line before a snapshot file.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct SnapshotHeader {
-    pub(crate) vote: Vote,
-    pub(crate) meta: SnapshotMeta,
-}
 
 /// The newest version of replicated data that a master can read, and its release of drover.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,16 +50,12 @@ pub struct SupportedVersion {
 
 const SUPPORTED_VERSION: HeaderName = HeaderName::from_static("drover-knows");
 const RELEASE: HeaderName = HeaderName::from_static("drover-release");
+const REVISION: HeaderName = HeaderName::from_static("drover-raft-revision");
 
 impl SupportedVersion {
     /// The version that this build supports.
     pub fn current() -> Self {
         Self { version: supported_version(), release: env!("CARGO_PKG_VERSION").to_owned() }
-    }
-
-    pub(crate) fn write(self, headers: &mut HeaderMap) {
-        headers.insert(SUPPORTED_VERSION, HeaderValue::from(self.version));
-        headers.insert(RELEASE, HeaderValue::from_str(&self.release).expect("a release is digits and dots"));
     }
 
     pub(crate) fn read(headers: &HeaderMap) -> Option<Self> {
@@ -87,11 +65,36 @@ impl SupportedVersion {
     }
 }
 
+/// Adds the headers of every response.
+pub(crate) fn write_headers(headers: &mut HeaderMap) {
+    let SupportedVersion { version, release } = SupportedVersion::current();
+    headers.insert(SUPPORTED_VERSION, HeaderValue::from(version));
+    headers.insert(RELEASE, HeaderValue::from_str(&release).expect("a release is digits and dots"));
+    headers.insert(REVISION, HeaderValue::from_static("2"));
+}
+
+/// Revision 1 does not have the header.
+pub(crate) fn has_revision_2(headers: &HeaderMap) -> bool {
+    headers.contains_key(REVISION)
+}
+
+/// Encodes a message as one line.
+pub(crate) fn line(message: &impl Serialize) -> Bytes {
+    let mut line = Vec::new();
+    write_line(message, &mut line);
+    line.into()
+}
+
+/// The body that consists of these chunks.
+pub(crate) fn stream_body(chunks: impl Stream<Item = Bytes> + Send + 'static) -> Body {
+    BodyExt::boxed_unsync(StreamBody::new(chunks.map(|chunk| Ok(Frame::data(chunk)))))
+}
+
 /// The body that consists of `before` and a file.
-pub(crate) fn file_body(before: Option<Vec<u8>>, file: tokio::fs::File) -> Body {
+pub(crate) fn file_body(before: Option<Bytes>, file: tokio::fs::File) -> Body {
     let chunks = stream::try_unfold((before, file), |(before, mut file)| async move {
         let chunk = match before {
-            Some(before) => Bytes::from(before),
+            Some(before) => before,
             None => {
                 let mut chunk = Vec::with_capacity(SNAPSHOT_CHUNK);
                 (&mut file).take(SNAPSHOT_CHUNK as u64).read_to_end(&mut chunk).await?;
@@ -104,6 +107,15 @@ pub(crate) fn file_body(before: Option<Vec<u8>>, file: tokio::fs::File) -> Body 
 }
 
 /// Reads a body of at most `limit` bytes.
-pub(crate) async fn collect(body: hyper::body::Incoming, limit: usize) -> Result<Bytes, BodyError> {
+pub(crate) async fn collect(body: Incoming, limit: usize) -> Result<Bytes, BodyError> {
     Ok(Limited::new(body, limit).collect().await?.to_bytes())
+}
+
+/// The next line of a stream. `None` at its end, and if it has failed or the line is too long. Cancel safe.
+pub(crate) async fn next_line(lines: &mut Lines) -> Option<Bytes> {
+    loop {
+        if let LineProgress::Line(line) = lines.next().await.ok()?? {
+            return Some(line);
+        }
+    }
 }

@@ -199,9 +199,10 @@ impl ClusterListener {
         };
         let streams_max = if unauthenticated.is_some() { UNAUTHENTICATED_STREAMS_MAX } else { STREAMS_MAX };
         let is_agent = peer.as_ref().is_some_and(|peer| peer.role == Role::Agent);
+        let closing = shutdown.clone();
         let service = service_fn(move |request| {
-            let (shared, peer) = (self.clone(), peer.clone());
-            async move { Ok::<_, Infallible>(shared.handle(peer, request).await) }
+            let (shared, peer, closing) = (self.clone(), peer.clone(), closing.clone());
+            async move { Ok::<_, Infallible>(shared.handle(peer, request, &closing).await) }
         });
         let mut http = http2::Builder::new(TokioExecutor::new());
         http.timer(TokioTimer::new()).max_concurrent_streams(streams_max).keep_alive_timeout(PING_TIMEOUT);
@@ -232,7 +233,12 @@ impl ClusterListener {
         }
     }
 
-    async fn handle(&self, peer: Option<PeerIdentity>, request: Request<Incoming>) -> Response<Body> {
+    async fn handle(
+        &self,
+        peer: Option<PeerIdentity>,
+        request: Request<Incoming>,
+        closing: &CancellationToken,
+    ) -> Response<Body> {
         let path = request.uri().path();
         if path == JOIN_PATH {
             return self.admission.admit(request).await;
@@ -248,7 +254,7 @@ impl ClusterListener {
             return self.admission.renew(&peer, request).await;
         }
         if path.starts_with(RAFT_PREFIX) {
-            return self.consensus.serve(&peer, request).await;
+            return self.consensus.serve(&peer, request, closing).await;
         }
         if path == MEMBERS_PATH {
             return self.add_master(&peer, request).await;

@@ -62,7 +62,7 @@ async fn run_master(config: MasterConfig, ready: watch::Sender<bool>, shutdown: 
         snapshot_every: config.snapshot_every,
         events_buffered: config.limits.events_buffered,
         proposal_bytes: config.limits.proposal_bytes,
-        ..Settings::default()
+        ..Settings::DEFAULT
     };
     let (history, observer) = history::start(&config.data_dir, &credentials, config.history);
     let consensus = Consensus::start(settings, &mut credentials, &config.data_dir.join("master/raft"), observer).await?;

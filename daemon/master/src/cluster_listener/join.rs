@@ -49,8 +49,9 @@ impl Admission {
         let admitted = async {
             let body = read_body(request).await?;
             let request: JoinRequest = parse(&body)?;
-            match self.consensus.find_leader(is_forwarded, Instant::now() + LEADER_TIMEOUT).await {
+            match self.consensus.find_leader(Instant::now() + LEADER_TIMEOUT).await {
                 Some(Leader::Me) => self.certify(request).await,
+                Some(Leader::Other(_)) if is_forwarded => Err(unavailable("the leader has just changed")),
                 Some(Leader::Other(leader)) => self.forward(&leader, body).await,
                 None => Err(unavailable("no master leads at the moment")),
             }

@@ -107,9 +107,8 @@ impl Forwarder {
     ) -> Option<Response<Body>> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
         loop {
-            let address = match self.consensus.find_leader(false, deadline).await {
+            let address = match self.consensus.find_leader(deadline).await {
                 Some(Leader::Me) => return None,
-                // Two masters that each believe the other leads would forward it for ever.
                 Some(Leader::Other(_)) if is_forwarded => {
                     let mut response = dialect.no_leader();
                     response.headers_mut().insert(NOT_LEADER, HeaderValue::from_static("true"));
@@ -167,10 +166,10 @@ impl Forwarder {
         dialect: Dialect,
         is_forwarded: bool,
     ) -> ControlFlow<Response<Body>, Body> {
-        let address = match self.consensus.find_leader(is_forwarded, Instant::now() + LEADER_TIMEOUT).await {
+        let address = match self.consensus.find_leader(Instant::now() + LEADER_TIMEOUT).await {
             Some(Leader::Me) => return ControlFlow::Continue(body),
-            Some(Leader::Other(leader)) => leader.address,
-            None => return ControlFlow::Break(dialect.no_leader()),
+            Some(Leader::Other(leader)) if !is_forwarded => leader.address,
+            Some(Leader::Other(_)) | None => return ControlFlow::Break(dialect.no_leader()),
         };
         ControlFlow::Break(tokio::select! {
             result = self.send(&address, caller, head, body, true) => {

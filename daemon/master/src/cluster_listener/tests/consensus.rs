@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use drover_consensus::{
-    Consensus, Member, MembershipError, ProposeError, RaiseError, ReadIndexError, Settings, StartError, StoreError,
+    Consensus, Member, MemberRole, MembershipError, ProposeError, RaiseError, ReadIndexError, Settings, StartError, StoreError,
     SupportedVersion,
 };
 use drover_core::ids::TaskId;
@@ -76,25 +76,19 @@ async fn long_entries_do_not_fill_the_disk_before_there_is_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_restarts_within_its_term_has_what_it_acknowledged() {
-    // Long enough that no other master starts an election.
-    let settings = Settings { election_timeout: SETTINGS.election_timeout * 20, ..SETTINGS };
-    let mut machines = three(settings).await;
-    let leading = leader(&machines).await;
-    let term = machines[leading].consensus().metrics().term;
-    let mut index = 0;
+async fn a_leader_that_restarts_leads_in_a_new_term_and_has_what_it_acknowledged() {
+    let mut machine = Machine::bootstrap("n1", SETTINGS).await;
+    let (term, mut index) = (machine.consensus().metrics().term, 0);
     for at in 0..50 {
-        index = machines[leading].consensus().propose(weight(at)).await.unwrap();
+        index = machine.consensus().propose(weight(at)).await.unwrap();
     }
-    machines[leading].stop().await;
-    machines[leading].start().await.unwrap();
-    machines[leading].leads().await;
-    let consensus = machines[leading].consensus();
+    machine.stop().await;
+    machine.start().await.unwrap();
+    machine.leads().await;
+    let consensus = machine.consensus();
     let applied = *consensus.applied().borrow();
-    assert_eq!(consensus.metrics().term, term, "no other master was elected, otherwise this test shows nothing");
+    assert!(consensus.leadership().borrow().term > term);
     assert!(applied >= index, "it leads with entries up to {applied}, and acknowledged {index}");
-    let confirmed = consensus.read_index().await.unwrap();
-    assert!(confirmed >= index, "confirmed up to {confirmed}, acknowledged up to {index}");
 }
 
 /// With five masters, the votes of the old leader and of one follower are no majority.
@@ -186,9 +180,9 @@ async fn a_follower_names_the_leader_and_a_minority_commits_nothing() {
     }
 }
 
-/// A master without a majority starts elections again and again. That does not make its log newer.
+/// In a later term it would depose the leader when it returns.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_end_of_a_log_is_of_the_term_of_its_last_entry() {
+async fn a_follower_without_a_majority_has_no_leader_and_stays_in_its_term() {
     let mut machines = three(SETTINGS).await;
     let leading = leader(&machines).await;
     let index = machines[leading].consensus().propose(weight(1)).await.unwrap();
@@ -199,12 +193,12 @@ async fn the_end_of_a_log_is_of_the_term_of_its_last_entry() {
         machines[at].stop().await;
     }
     let consensus = machines[left].consensus();
-    soon("an election", async {
-        while consensus.metrics().term == term {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await;
+    soon("no leader", consensus.leadership().wait_for(|now| now.leader.is_none())).await.map(drop).unwrap();
+    assert!(consensus.members().iter().all(|member| member.role != MemberRole::Leader));
+    // It has tried to reach both others, which a follower only does for votes.
+    let others = [leading, (leading + 2) % 3].map(|at| machines[at].credentials().identity.master_id().unwrap());
+    soon("it asks for votes", machines[left].members_are(|_| others.iter().all(|id| consensus.is_unreachable(*id)))).await;
+    assert_eq!(consensus.metrics().term, term);
     let end = consensus.log_end().unwrap();
     assert_eq!((end.0, end.1), (term, leader));
     assert!(end.2 >= index);
@@ -364,6 +358,41 @@ async fn a_master_may_change_its_address() {
     alone.start().await.unwrap();
     let address = alone.address.to_string();
     soon("the only master moved", alone.members_are(|members| members[0].address == address)).await;
+}
+
+/// The leader has no majority without the other master, which cannot be elected with its shorter log.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_follower_of_two_masters_may_change_its_address() {
+    let first = Machine::bootstrap("n1", Settings { election_timeout: SETTINGS.election_timeout * 3, ..SETTINGS }).await;
+    let token = first.token(NodeRole::Master, Timestamp(i64::MAX), 1).await;
+    let mut second = Machine::join(&first, &token, "n2").await;
+    first.consensus().propose(weight(1)).await.unwrap();
+    second.stop().await;
+    let end = first.consensus().log_end();
+    let _proposal = first.consensus().submit(vec![weight(2)]);
+    soon("a longer log", first.members_are(|_| first.consensus().log_end() > end)).await;
+    soon("no majority", first.consensus().leadership().wait_for(|now| !now.is_me)).await.map(drop).unwrap();
+
+    second.change_address().await;
+    second.start().await.unwrap();
+    let address = second.address.to_string();
+    soon("the new address", second.members_are(|members| members.iter().any(|member| member.address == address))).await;
+}
+
+/// openraft would refuse it, and the leader's loop would take that for the loss of the leadership.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_write_waits_for_a_majority_that_returns() {
+    let first = Machine::bootstrap("n1", SETTINGS).await;
+    let token = first.token(NodeRole::Master, Timestamp(i64::MAX), 1).await;
+    let mut second = Machine::join(&first, &token, "n2").await;
+    first.consensus().propose(weight(1)).await.unwrap();
+    second.stop().await;
+    soon("no majority", first.consensus().leadership().wait_for(|now| !now.is_me)).await.map(drop).unwrap();
+    let proposal = first.consensus().submit(vec![weight(2)]);
+    second.start().await.unwrap();
+    // The other master may be elected before the next heartbeat arrives.
+    let result = proposal.results().await.remove(0);
+    assert!(result.is_ok() || first.consensus().metrics().term > 1, "{result:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

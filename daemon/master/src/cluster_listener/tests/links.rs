@@ -172,7 +172,7 @@ async fn a_voter_that_needs_a_large_snapshot_gets_it() {
 #[ignore = "takes half a minute"]
 async fn ten_megabytes_and_a_master_with_a_large_state_to_fetch_pass_over_100_mbit() {
     let link = Link { bytes_per_second: 12.5e6, latency: Duration::from_millis(20) };
-    let settings = Settings { snapshot_every: 200, ..Settings::default() };
+    let settings = Settings { snapshot_every: 200, ..Settings::DEFAULT };
     let machines = three_at(settings, |address| link.before(address)).await;
     println!("10 MB acknowledged after {:?}", write_large(&machines, 10_000_000).await);
 

@@ -69,7 +69,9 @@ pub(super) async fn handle(
 
 fn abdicate(api: &Api, caller: &Caller, response: ApiResponse) -> ApiResponse {
     if !api.consensus.abdicate() {
-        return response.with_warnings(["no other master has a vote, so this one stays the leader"]);
+        return response.with_warnings([
+            "no other master can take over, so this one stays the leader: that needs a reachable voter with this release",
+        ]);
     }
     tracing::info!(caller = %caller.name, "this master steps down as the leader on request");
     response
