@@ -1,9 +1,9 @@
 //! Simulates whole drover clusters in one process under virtual time. The replicated state and the decision logic of leader,
-//! sessions and agents are drover's own; consensus, network, disks, clocks and systemd are models with injected faults.
+//! sessions and agents are drover's own, and consensus is openraft; network, disks, clocks and systemd are models with injected faults.
 //! Invariants are checked after every event. After the last fault, the cluster must recover within a fixed time.
 //!
 //! ```text
-//!  seed ─▶ Plan (requests, faults) ─▶ World (event queue) ─▶ masters: Raft (model) ─▶ ClusterState, Session, Scheduler (drover)
+//!  seed ─▶ Plan (requests, faults) ─▶ World (event queue) ─▶ masters: openraft ─▶ ClusterState, Session, Scheduler (drover)
 //!                                       │    ▲               agents:  AgentState, MasterDetector (drover) ─▶ systemd (model)
 //!                                       ▼    │
 //!                                     Reference: all commits, starts and stops; checks the invariants

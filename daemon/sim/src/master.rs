@@ -1,4 +1,4 @@
-//! A simulated master: a model of consensus with a disk, and drover's own decision logic for sessions and scheduling.
+//! A simulated master: consensus with a disk, and drover's own decision logic for sessions and scheduling.
 
 mod frameworks;
 mod leader;
@@ -10,8 +10,7 @@ mod versions;
 
 use crate::client::Client;
 use crate::plan::Ms;
-use crate::raft::{Message, PersistentState, Raft, Snapshot};
-use crate::rng::Rng;
+use crate::raft::{CallId, Confirmation, OnSynced, PersistentState, Raft, SETTINGS, Snapshot};
 use drover_core::framework::Launch;
 use drover_core::ids::{AgentId, FrameworkId};
 use drover_core::leader::frameworks::FrameworkCall;
@@ -26,20 +25,18 @@ use std::time::Duration;
 /// How often an agent sends a heartbeat.
 pub(crate) const HEARTBEAT: Millis = Millis::from_secs(3);
 
-/// Time without replies from a majority after which a leader steps down. Also the timeout of leadership checks.
-pub(crate) const LEADER_TIMEOUT: Ms = 2 * crate::raft::ELECTION_TIMEOUT;
+/// The timeout of leadership checks.
+pub(crate) const LEADER_TIMEOUT: Ms = SETTINGS.peer_timeout().as_millis() as Ms;
 
 /// The newest version that a simulated master supports. All masters start with the version before it.
 pub(crate) const NEWEST: u32 = STATE_VERSION + 1;
 
 /// The machine of a master.
-#[derive(Debug)]
 pub(crate) struct Master {
     pub(crate) number: usize,
     /// The synced data.
     disk: PersistentState,
-    /// The write in progress: its number and its data.
-    syncing: Option<(u64, PersistentState)>,
+    syncing: Option<Write>,
     pub(crate) proc: Option<Box<Proc>>,
     /// Number of the master's current process. Events for an earlier process are ignored.
     pub(crate) incarnation: u64,
@@ -57,6 +54,12 @@ pub(crate) struct Master {
     pub(crate) downgraded_at: Option<Ms>,
 }
 
+/// A write to disk that is in progress.
+struct Write {
+    persistent: PersistentState,
+    on_synced: Vec<OnSynced>,
+}
+
 /// A master's process.
 #[derive(Debug)]
 pub(crate) struct Proc {
@@ -64,10 +67,6 @@ pub(crate) struct Proc {
     pub(crate) state: ClusterState,
     pub(crate) applied: u64,
     started_at: Ms,
-    /// Messages that wait for a write, with the number of that write.
-    unsent: VecDeque<(u64, usize, Message)>,
-    writes: u64,
-    synced: u64,
     sessions: BTreeMap<u64, OpenSession>,
     /// Time of the last message from each agent.
     last_contact: BTreeMap<AgentId, Duration>,
@@ -82,7 +81,7 @@ pub(crate) struct Proc {
     pub(crate) subscriptions: Subscriptions,
     /// The launch queue after the last decision.
     pub(crate) launch_queue: LaunchQueue,
-    confirming: Option<(u64, Ms)>,
+    confirming: Option<(Confirmation, Ms)>,
     confirm_again_at: Ms,
     phase: Phase,
     /// Proposals without a result, with their timeout.
@@ -161,7 +160,7 @@ pub(crate) enum Outcome {
 
 #[derive(Debug)]
 struct Read {
-    round: u64,
+    confirmation: Confirmation,
     /// Index of the newest entry that was acknowledged before the read.
     acknowledged: u64,
     until: Ms,
@@ -171,17 +170,18 @@ struct Read {
 #[derive(Debug)]
 struct VersionRaise {
     to: u32,
-    round: u64,
+    /// The last call to another master before the request.
+    after: CallId,
     started_at: Ms,
     until: Ms,
     client: Client,
 }
 
 impl Master {
-    pub(crate) fn new(number: usize) -> Self {
+    pub(crate) fn new(number: usize, count: usize) -> Self {
         Self {
             number,
-            disk: PersistentState::default(),
+            disk: PersistentState::new(count),
             syncing: None,
             proc: None,
             incarnation: 0,
@@ -198,19 +198,16 @@ impl Master {
 }
 
 impl Proc {
-    fn new(number: usize, count: usize, supported_version: u32, persistent: PersistentState, now: Ms, rng: &mut Rng) -> Self {
-        let (state, applied) = match persistent.snapshot() {
+    fn new(master: &Master, now: Ms, seed: u64) -> Self {
+        let (state, applied) = match master.disk.snapshot() {
             Some(snapshot) => (decode(snapshot), snapshot.index),
             None => (ClusterState::at_newest_version(), 0),
         };
         Self {
-            raft: Raft::new(number, count, supported_version, persistent, now, rng),
+            raft: Raft::new(master.number, master.incarnation, master.supported_version, master.disk.clone(), now, seed),
             state,
             applied,
             started_at: now,
-            unsent: VecDeque::new(),
-            writes: 0,
-            synced: 0,
             sessions: BTreeMap::new(),
             last_contact: BTreeMap::new(),
             silences: Vec::new(),

@@ -25,7 +25,7 @@ pub type Ms = u64;
 
 /// Converts to milliseconds, rounded up.
 pub(crate) fn millis(span: Duration) -> Ms {
-    u64::try_from(span.as_micros().div_ceil(1000)).expect("runs are short")
+    u64::try_from(span.as_nanos().div_ceil(1_000_000)).expect("runs are short")
 }
 
 /// Everything that determines a run.

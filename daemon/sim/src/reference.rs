@@ -132,7 +132,7 @@ impl Reference {
     ) -> Result<(), Violation> {
         if index == self.index() + 1 {
             let mut expected = Vec::with_capacity(entry.commands.len());
-            for command in &entry.commands {
+            for command in entry.commands.iter() {
                 expected.push(self.commit(command)?);
             }
             self.entries.push((entry.proposal, Rc::new(expected)));

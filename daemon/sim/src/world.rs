@@ -50,13 +50,12 @@ pub(crate) enum Event {
     Raft {
         from: usize,
         to: usize,
-        message: Message,
+        message: Box<Message>,
     },
     /// A master's write is on disk.
     Synced {
         master: usize,
         incarnation: u64,
-        number: u64,
     },
     /// A master receives an agent's request to connect.
     Dial {
@@ -273,7 +272,7 @@ impl World {
             queue: BinaryHeap::new(),
             queued: 0,
             rng: Rng::new(plan.seed),
-            masters: (0..plan.masters).map(Master::new).collect(),
+            masters: (0..plan.masters).map(|number| Master::new(number, plan.masters)).collect(),
             agents: (0..plan.agents).map(|number| Machine::new(number, options.mutant)).collect(),
             frameworks: Frameworks::default(),
             network: Network::default(),
@@ -414,8 +413,8 @@ impl World {
             Event::Wake(Place::Agent(agent)) => self.wake_agent(agent),
             Event::Start { place: Place::Master(master), incarnation } => self.start_master(master, incarnation),
             Event::Start { place: Place::Agent(agent), incarnation } => self.start_agent(agent, incarnation),
-            Event::Raft { from, to, message } => self.receive_raft(from, to, message),
-            Event::Synced { master, incarnation, number } => self.write_synced(master, incarnation, number),
+            Event::Raft { from, to, message } => self.receive_raft(from, to, *message),
+            Event::Synced { master, incarnation } => self.write_synced(master, incarnation),
             Event::Dial { conn } => self.receive_dial(conn),
             Event::DialReply { conn, reply } => self.receive_dial_reply(conn, reply),
             Event::Stream { conn, direction, number, item } => self.deliver(conn, direction, number, item),

@@ -49,7 +49,7 @@ impl World {
         let contacted = self.rng.below(self.masters.len());
         let leader = match &self.masters[contacted].proc {
             Some(proc) if proc.leads => Some(contacted),
-            Some(proc) => proc.raft.leader.filter(|leader| *leader != contacted),
+            Some(proc) => proc.raft.other_leader(self.now),
             None => None,
         };
         let is_available = |leader: &usize| {

@@ -138,7 +138,7 @@ impl World {
             return false;
         }
         if proc.leads {
-            let stays = proc.raft.is_leader() && proc.raft.has_majority(now, LEADER_TIMEOUT);
+            let stays = proc.raft.is_leader() && proc.raft.has_majority(now);
             let clings = self.mutant == Some(Mutant::ClingsToSessions) && !stays;
             proc.leads = stays || clings;
             if clings {
@@ -157,15 +157,13 @@ impl World {
             proc.confirming = None;
             return false;
         }
-        match proc.confirming {
+        match &proc.confirming {
             None if proc.confirm_again_at <= now => {
-                proc.confirming = Some((proc.raft.start_round(now), now + LEADER_TIMEOUT));
+                proc.confirming = Some((proc.raft.read(), now + LEADER_TIMEOUT));
                 true
             }
             None => false,
-            Some((round, _))
-                if proc.raft.is_confirmed(round) && proc.raft.has_committed_in_term() && proc.applied >= proc.raft.commit =>
-            {
+            Some((confirmation, _)) if confirmation.get().is_some() => {
                 proc.confirming = None;
                 proc.leads = true;
                 proc.terms += 1;
@@ -175,7 +173,7 @@ impl World {
                 note!(self, "master {number} is the leader");
                 true
             }
-            Some((_, until)) if until <= now => {
+            Some((_, until)) if *until <= now => {
                 proc.confirming = None;
                 proc.confirm_again_at = now + millis(REJECTED_PAUSE);
                 false

@@ -15,15 +15,13 @@ impl World {
         let (now, supported_version) = (self.now, self.masters[number].supported_version);
         let Some(proc) = &mut self.masters[number].proc else { return };
         let version = if self.mutant == Some(Mutant::WritesNewest) { supported_version } else { proc.state.version.0 };
-        if proc.raft.is_leader() {
-            let verdict = self.reference.entry_written(version);
-            self.check(verdict);
+        if !proc.raft.is_leader() {
+            return self.finish_proposal(number, proposal, proposer, Outcome::NotLeader);
         }
-        let Some(proc) = &mut self.masters[number].proc else { return };
-        match proc.raft.append(Entry { term: 0, version, proposal, commands }, now) {
-            Some(_) => drop(proc.proposals.insert(proposal, (now + PROPOSAL_TIMEOUT, proposer))),
-            None => self.finish_proposal(number, proposal, proposer, Outcome::NotLeader),
-        }
+        proc.raft.propose(Entry { version, proposal, commands: commands.into() });
+        proc.proposals.insert(proposal, (now + PROPOSAL_TIMEOUT, proposer));
+        let verdict = self.reference.entry_written(version);
+        self.check(verdict);
     }
 
     pub(super) fn finish_proposal(&mut self, number: usize, proposal: u64, proposer: Proposer, outcome: Outcome) {
@@ -60,8 +58,7 @@ impl World {
     pub(crate) fn read(&mut self, number: usize) {
         let (now, acknowledged) = (self.now, self.reference.newest_acknowledged());
         let Some(proc) = &mut self.masters[number].proc else { return };
-        let round = proc.raft.start_round(now);
-        proc.reads.push(Read { round, acknowledged, until: now + LEADER_TIMEOUT });
+        proc.reads.push(Read { confirmation: proc.raft.read(), acknowledged, until: now + LEADER_TIMEOUT });
     }
 
     /// Finishes proposals that have timed out or whose master is no longer the leader. They may still be committed. Returns
@@ -84,10 +81,9 @@ impl World {
     pub(super) fn finish_reads(&mut self, number: usize) -> bool {
         let now = self.now;
         let proc = self.masters[number].proc.as_mut().expect("the master runs");
-        let is_current = proc.raft.has_committed_in_term() && proc.applied >= proc.raft.commit;
         let mut verdict = Ok(());
         proc.reads.retain(|read| {
-            let is_confirmed = is_current && proc.raft.is_confirmed(read.round);
+            let is_confirmed = read.confirmation.get().is_some();
             if is_confirmed {
                 self.coverage.reads += 1;
                 if proc.applied < read.acknowledged {

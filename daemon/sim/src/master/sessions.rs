@@ -21,7 +21,7 @@ impl World {
             return;
         };
         if !proc.leads {
-            let leader = proc.raft.leader.filter(|leader| *leader != number);
+            let leader = proc.raft.other_leader(self.now);
             return self.reply_to_dial(id, DialReply::NotLeader(leader));
         }
         let machine = &self.agents[agent];

@@ -28,8 +28,8 @@ impl World {
             let response = Response::Decided(proc.applied, Vec::new());
             return self.receive_response(client, response);
         }
-        let round = proc.raft.start_round(now);
-        proc.version_raises.push(VersionRaise { to, round, started_at: now, until: now + LEADER_TIMEOUT, client });
+        let after = proc.raft.last_call();
+        proc.version_raises.push(VersionRaise { to, after, started_at: now, until: now + LEADER_TIMEOUT, client });
         self.run_master(number);
     }
 
@@ -40,11 +40,11 @@ impl World {
         let is_unchecked = self.mutant == Some(Mutant::RaisesUnasked);
         let proc = self.masters[number].proc.as_mut().expect("the master runs");
         let is_done = |raise: &mut VersionRaise| {
-            is_unchecked || proc.raft.supported_by_all(raise.round).is_some() || raise.until <= now || !proc.raft.is_leader()
+            is_unchecked || proc.raft.supported_by_all(raise.after).is_some() || raise.until <= now || !proc.raft.is_leader()
         };
         let Some(at) = proc.version_raises.iter_mut().position(is_done) else { return false };
-        let VersionRaise { to, round, started_at, client, .. } = proc.version_raises.remove(at);
-        match proc.raft.supported_by_all(round).filter(|_| proc.raft.is_leader()) {
+        let VersionRaise { to, after, started_at, client, .. } = proc.version_raises.remove(at);
+        match proc.raft.supported_by_all(after).filter(|_| proc.raft.is_leader()) {
             Some(supported) if supported < to && !is_unchecked => {
                 self.coverage.rejected_raises += 1;
                 self.receive_response(client, Response::Decided(0, Vec::new()));

@@ -23,6 +23,7 @@ impl World {
         if self.is_cut(Place::Master(from), Place::Master(to)) {
             return;
         }
+        let message = Box::new(message);
         if self.is_network_bad() {
             if self.rng.chance(self.network.loss) {
                 self.coverage.lost_messages += 1;

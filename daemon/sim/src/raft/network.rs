@@ -1,0 +1,130 @@
+//! The calls of a simulated master's openraft to the others. The world delivers their messages, or loses them.
+
+use super::runtime::Runtime;
+use super::storage::{Machine, RaftSnapshot, Snapshot};
+use super::{Host, SETTINGS, Types};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
+use openraft::type_config::alias::VoteOf;
+use openraft::{AsyncRuntime, EntryPayload};
+use std::sync::Arc;
+use tokio::sync::oneshot;
+
+/// The incarnation of the caller's process, and a number that increases within it.
+pub(crate) type CallId = (u64, u64);
+
+#[derive(Debug, Clone)]
+pub(crate) enum Message {
+    Request(CallId, Request),
+    /// With the newest version that its sender supports.
+    Response(CallId, Response, u32),
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Request {
+    Append(AppendEntriesRequest<Types>),
+    Vote(VoteRequest<Types>),
+    PreVote(VoteRequest<Types>),
+    Snapshot(VoteOf<Types>, RaftSnapshot),
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Response {
+    Append(AppendResult<Types>),
+    Vote(VoteResponse<Types>),
+    Snapshot(VoteOf<Types>),
+}
+
+impl Message {
+    /// The version that a master has to support to store this.
+    pub(crate) fn version(&self) -> u32 {
+        match self {
+            Self::Request(_, Request::Append(request)) => {
+                let version =
+                    |payload: &_| if let EntryPayload::Normal(super::Entry { version, .. }) = payload { *version } else { 0 };
+                request.entries.iter().map(|entry| version(&entry.payload)).max().unwrap_or(0)
+            }
+            Self::Request(_, Request::Snapshot(_, snapshot)) => snapshot.snapshot.version,
+            Self::Request(..) | Self::Response(..) => 0,
+        }
+    }
+}
+
+/// Handles another master's request.
+pub(super) async fn serve(raft: &openraft::Raft<Types, Machine>, request: Request) -> Option<Response> {
+    Some(match request {
+        Request::Append(request) => Response::Append(raft.append_entries(request).await.ok()?),
+        Request::Vote(request) => Response::Vote(raft.vote(request).await.ok()?),
+        Request::PreVote(request) => Response::Vote(raft.pre_vote(request).await.ok()?),
+        Request::Snapshot(vote, snapshot) => Response::Snapshot(raft.install_full_snapshot(vote, snapshot).await.ok()?.vote),
+    })
+}
+
+impl RaftNetworkFactory<Types> for Host {
+    type Network = Connection;
+
+    async fn new_client(&mut self, target: u64, (): &()) -> Connection {
+        Connection { host: self.clone(), target: target as usize }
+    }
+}
+
+pub(super) struct Connection {
+    host: Host,
+    target: usize,
+}
+
+impl Connection {
+    async fn call(&self, request: Request) -> Result<Response, RPCError<Types>> {
+        let (sender, response) = oneshot::channel();
+        let id = {
+            let mut process = self.host.lock();
+            process.last_call.1 += 1;
+            let id = process.last_call;
+            process.calls.insert(id, sender);
+            process.outbox.push((self.target, Message::Request(id, request)));
+            id
+        };
+        let response = Runtime::timeout(SETTINGS.election_timeout, response).await;
+        self.host.lock().calls.remove(&id);
+        response.ok().and_then(Result::ok).ok_or_else(|| Unreachable::from_string("no response").into())
+    }
+
+    async fn call_for_vote(&self, request: Request) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        let Response::Vote(response) = self.call(request).await? else { unreachable!("it is for this call") };
+        Ok(response)
+    }
+}
+
+impl RaftNetworkV2<Types> for Connection {
+    type SnapshotData = Arc<Snapshot>;
+
+    async fn append_entries(
+        &mut self,
+        request: AppendEntriesRequest<Types>,
+        _: RPCOption,
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        let Response::Append(result) = self.call(Request::Append(request)).await? else { unreachable!("it is for this call") };
+        Ok(result)
+    }
+
+    async fn vote(&mut self, request: VoteRequest<Types>, _: RPCOption) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.call_for_vote(Request::Vote(request)).await
+    }
+
+    async fn pre_vote(&mut self, request: VoteRequest<Types>, _: RPCOption) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.call_for_vote(Request::PreVote(request)).await
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: VoteOf<Types>,
+        snapshot: RaftSnapshot,
+        _cancel: impl Future<Output = ReplicationClosed>,
+        _: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let response = self.call(Request::Snapshot(vote, snapshot)).await?;
+        let Response::Snapshot(vote) = response else { unreachable!("it is for this call") };
+        Ok(SnapshotResponse::new(vote))
+    }
+}
