@@ -50,7 +50,7 @@ def build(commit: str) -> None:
 
 def install(machine: "Container", commit: str | None) -> None:
     """Installs a release on a running node, or with `None` the current programs again. As with a package, its units replace the others, and
-    the daemons that run are restarted."""
+    the daemons that run are restarted. After a reboot the node has the current programs."""
     units = directory(commit) / "units" if commit else REPO / "units"
     for source in units.rglob("*"):
         home = node.home_of(REPO / "units" / source.relative_to(units))
@@ -58,8 +58,8 @@ def install(machine: "Container", commit: str | None) -> None:
             machine.copy_from_host(str(source), home)
     for name in PROGRAMS:
         # The current program is a mount, too, and stays below that of a release.
-        machine.succeed(f"if [ -e /opt/release/{name} ]; then umount --lazy /usr/bin/{name} && rm /opt/release/{name}; fi")
+        machine.succeed(f"if [ -e /run/release/{name} ]; then umount --lazy /usr/bin/{name} && rm /run/release/{name}; fi")
         if commit:
-            machine.copy_from_host(str(directory(commit) / name), f"/opt/release/{name}")
-            machine.succeed(f"mount --bind /opt/release/{name} /usr/bin/{name}")
+            machine.copy_from_host(str(directory(commit) / name), f"/run/release/{name}")
+            machine.succeed(f"mount --bind /run/release/{name} /usr/bin/{name}")
     machine.succeed("systemd-tmpfiles --create drover.conf", "systemctl daemon-reload", "systemctl try-restart droverd-master droverd-agent")

@@ -41,12 +41,24 @@ class Cluster:
         self.cuts: set[tuple[str, str]] = set()
         # Masters whose removal was requested.
         self.leaving: set[str] = set()
+        # The earlier release that masters may run.
+        self.release: str | None = None
         self.log = log
 
-    def bring_up(self) -> None:
+    def bring_up(self, release: str | None) -> None:
+        self.release = release
+        if release:
+            self.words["start_all"]()
+            self.install(self.masters, release)
         self.words["bring_up_cluster"]()
         for agent in self.agents:
             agent.succeed(f"mkdir -p -m 0777 /var/lib/nemesis && touch {BOOK} && chmod 0666 {BOOK}")
+
+    def install(self, masters, release: str | None) -> None:
+        """Restarts these masters with a release, or with `None` with the current programs."""
+        for master in masters:
+            with self.locks[master.name]:
+                master.install_release(release)
 
     def named(self, name: str):
         return next(machine for machine in self.machines if machine.name == name)

@@ -101,6 +101,16 @@ def rolling_restart(cluster, chance):
     return Fault("every node", restart, hits_leader=True)
 
 
+def change_of_release(cluster, chance):
+    """Upgrades a master, or takes it back."""
+    master, leads = a_master(cluster, chance)
+    if master is None or cluster.release is None:
+        return None
+    release = None if cluster.on(master, "test -e /run/release/droverd")[0] == 0 else cluster.release
+    victim = f"{master.name} to {release or 'the current release'}"
+    return Fault(victim, lambda: cluster.install([master], release), holds=(master.name,), hits_leader=leads)
+
+
 # Nodes.
 
 
@@ -324,6 +334,7 @@ FAULTS = {
     "pause-agent": (pause_agent, 2),
     "restart-leader": (restart_leader, 2),
     "rolling-restart": (rolling_restart, 1),
+    "release": (change_of_release, 15),
     "power-master": (power_cut_of_a_master, 3),
     "power-agent": (power_cut_of_an_agent, 3),
     "power-majority": (power_cut_of_a_majority, 1),

@@ -24,7 +24,7 @@ class Nemesis:
         self.cluster = cluster
         self.history = history
         self._chance = random.Random(f"{seed} nemesis")
-        self._kinds = {name: FAULTS[name] for name in only or FAULTS}
+        self._kinds = {name: FAULTS[name] for name in only or FAULTS if name != "release" or cluster.release}
         # Time to undo it, unique number, kind, fault.
         self._open: list[tuple[float, int, str, Fault]] = []
         self._count = 0

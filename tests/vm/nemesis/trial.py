@@ -29,6 +29,8 @@ class Trial:
     def __init__(self, enclosure, arguments, place: Path):
         self.arguments = arguments
         self.place = place
+        # They need cluster version 12.
+        self.has_volumes = arguments.release is None
         self._log = open(place / "driver.log", "w")
         self.cluster = Cluster(enclosure, arguments.systemd, arguments.masters, arguments.agents, self.log, place)
         self.history = History(place / "history.jsonl")
@@ -75,9 +77,10 @@ class Trial:
     def _command(self) -> str:
         a = self.arguments
         only = f" --only {','.join(a.only)}" if a.only else ""
+        release = f" --release {a.release}" if a.release else ""
         return (
             f"tests/vm/nemesis/run --minutes {a.minutes:g} --seed {a.seed} --systemd {a.systemd} "
-            f"--masters {a.masters} --agents {a.agents}{only}"
+            f"--masters {a.masters} --agents {a.agents}{only}{release}"
         )
 
     def _violate(self, promise: str, what: str) -> None:
@@ -86,7 +89,7 @@ class Trial:
 
     def _run(self) -> None:
         say("starting the cluster")
-        self.cluster.bring_up()
+        self.cluster.bring_up(self.arguments.release)
         after = calm.holds(self.cluster)[self.cluster.leader().name]["applied"]
         self.ending, self.resting = threading.Event(), threading.Event()
         followers_end = threading.Event()
@@ -98,7 +101,8 @@ class Trial:
         for follower in self.followers:
             follower.thread.start()
         work.begin(self.cluster, self.history)
-        mover.begin(self.cluster)
+        if self.has_volumes:
+            mover.begin(self.cluster)
         changers = self._start_clients()
         nemesis = Nemesis(self.cluster, self.history, self.arguments.seed, self.arguments.only)
         self._storms(nemesis, changers)
@@ -110,7 +114,7 @@ class Trial:
     def _start_clients(self):
         common = (self.cluster, self.history, self.ending, self.arguments.seed)
         apps, jobs = Register("apps"), Register("jobs")
-        changers = [work.Shepherd("shepherd", *common), mover.Mover("mover", *common)]
+        changers = [work.Shepherd("shepherd", *common), *([mover.Mover("mover", *common)] if self.has_volumes else [])]
         self.clients = [
             *(AppRegister(apps, f"a{number}", *common) for number in range(APP_CLIENTS)),
             *(JobRegister(jobs, f"j{number}", *common) for number in range(JOB_CLIENTS)),
@@ -132,6 +136,9 @@ class Trial:
             # Extend this storm if the remaining time is too short for another one.
             until = end if remaining < seconds + STORM_SECONDS[0] / 2 else self.history.now() + seconds
             nemesis.storm(until)
+            if self.cluster.release:
+                # Only equal releases have equal digests of a state.
+                self.cluster.install(self.cluster.masters, None if round_number % 2 else self.cluster.release)
             for client in changers:
                 client.rest()
             try:
@@ -164,7 +171,8 @@ class Trial:
                 raise RuntimeError(f"client {client.name} failed: {client.failure or 'it does not stop'}") from client.failure
         self._let_jobs_run_out()
         now = time.time()
-        self._wait("the volume is in use, and has no copy", lambda: mover.unsettled(self.cluster, now), lambda left: not left)
+        if self.has_volumes:
+            self._wait("the volume is in use, and has no copy", lambda: mover.unsettled(self.cluster, now), lambda left: not left)
         try:
             took = calm.recovered(self.cluster, idle=True)
             self.results["idle at the end"] = (
@@ -250,9 +258,10 @@ class Trial:
         self._record(
             "acknowledged elements", checks.the_set(operations), f"{sum(op['key'] == 'set' for op in operations)} operations"
         )
-        changes = [event for events in entries.values() for event in events if event["type"] == "volume-changed"]
-        written, moved = mover.writes(self.cluster), sum(event["state"] == "moved" for event in changes)
-        self._record("one volume, one writer", mover.check(written, changes), f"{len(written)} writes, {moved} moves")
+        if self.has_volumes:
+            changes = [event for events in entries.values() for event in events if event["type"] == "volume-changed"]
+            written, moved = mover.writes(self.cluster), sum(event["state"] == "moved" for event in changes)
+            self._record("one volume, one writer", mover.check(written, changes), f"{len(written)} writes, {moved} moves")
         if not complete:
             # Without the checks, the run proves nothing.
             self._violate("the run itself", f"no subscriber received the events of {unseen}")
