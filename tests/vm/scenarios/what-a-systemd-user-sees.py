@@ -64,7 +64,7 @@ with subtest("a run is a unit in the slice of its job, and the journal can be fi
     lines = journal(worker, f"DROVER_RUN={run['run']}")
     assert lines == ["counted"], lines
     eventually("it has finished, and its unit is unloaded", lambda: run["unit"] not in task_units(worker))
-    last = ask("GET", "/drover/v1/jobs/report")["job"]["last"]
+    last = eventually("the leader knows its end", lambda: ask("GET", "/drover/v1/jobs/report")["job"].get("last"))
     assert last["result"] == "finished" and last["exitCode"] == 0, last
 
 with subtest("a daemon-reload before a task starts does not affect the task"):
