@@ -58,8 +58,8 @@ def install(machine: "Container", commit: str | None) -> None:
             machine.copy_from_host(str(source), home)
     for name in PROGRAMS:
         # The current program is a mount, too, and stays below that of a release.
-        machine.succeed(f"if [ -e /run/release/{name} ]; then umount --lazy /usr/bin/{name} && rm /run/release/{name}; fi")
+        machine.succeed(f"if [ -e /run/released-{name} ]; then umount --lazy /usr/bin/{name}; fi", f"rm -f /run/released-{name} /opt/release/{name}")
         if commit:
-            machine.copy_from_host(str(directory(commit) / name), f"/run/release/{name}")
-            machine.succeed(f"mount --bind /run/release/{name} /usr/bin/{name}")
+            machine.copy_from_host(str(directory(commit) / name), f"/opt/release/{name}")
+            machine.succeed(f"mount --bind /opt/release/{name} /usr/bin/{name}", f"touch /run/released-{name}")
     machine.succeed("systemd-tmpfiles --create drover.conf", "systemctl daemon-reload", "systemctl try-restart droverd-master droverd-agent")

@@ -87,6 +87,10 @@ class Follower:
             self.resyncs += 1
             self.segments.append(Segment(self.name, index))
         else:
+            for event in events:
+                # The last release does not send this field.
+                if self._cluster.release and event["type"] == "deployment-failed":
+                    event.pop("state", None)
             self.segments[-1].entries.append((index, events))
 
 

@@ -104,9 +104,9 @@ def rolling_restart(cluster, chance):
 def change_of_release(cluster, chance):
     """Upgrades a master, or takes it back."""
     master, leads = a_master(cluster, chance)
-    if master is None or cluster.release is None:
+    if master is None:
         return None
-    release = None if cluster.on(master, "test -e /run/release/droverd")[0] == 0 else cluster.release
+    release = None if cluster.on(master, "test -e /run/released-droverd")[0] == 0 else cluster.release
     victim = f"{master.name} to {release or 'the current release'}"
     return Fault(victim, lambda: cluster.install([master], release), holds=(master.name,), hits_leader=leads)
 
