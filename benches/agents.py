@@ -5,7 +5,9 @@ tasks run as soon as they are assigned. The agents run on the same machine as th
 """
 
 import time
+from dataclasses import replace
 
+import reference
 from lab import host
 from local import Agents, Master, loopback
 from report import Ratio, Report, Table
@@ -17,9 +19,9 @@ IDLE_DNS_MAX = 1000
 INSTANCES = 10_000
 IDLE_SECONDS = 20
 SECONDS_MAX = 120
-# Share of one processor while nothing happens.
-IDLE_CPU_TARGET = 0.2
-RECONNECT_SECONDS_TARGET = 10
+# Milliseconds on the machine of the reference: of CPU time in each second while nothing happens, and until all agents are back.
+IDLE_CPU_TARGET = 1000 / 6
+RECONNECT_TARGET = 10_000
 
 
 def prepare() -> list:
@@ -39,6 +41,8 @@ def measure(enclosure) -> Report:
 
 
 def _measure(place, count: int, with_dns: int, report: Report) -> None:
+    fixed = reference.measure()
+    report.notes.append(f"{count} agents, {with_dns} with DNS: {fixed.note}")
     master = Master(place)
     agents = Agents(place, master, count, with_dns)
     [table] = report.tables
@@ -53,10 +57,10 @@ def _measure(place, count: int, with_dns: int, report: Report) -> None:
         host.say(f"  {what}: " + ", ".join(table.rows[-1][3:]))
         return seconds, cpu
 
-    def goal(name: str, value: float, target: float, meaning: str) -> None:
+    def goal(ratio: Ratio) -> None:
         if count == CASES[-1][0]:
-            name += "-dns" if with_dns == count else ""
-            report.ratios.append(Ratio(f"agents-{name}", value, target, f"{meaning}; {count} agents, {with_dns} with DNS", True))
+            name = f"agents-{ratio.name}{'-dns' if with_dns == count else ''}"
+            report.ratios.append(replace(ratio, name=name, meaning=f"{ratio.meaning}; {count} agents, {with_dns} with DNS"))
 
     def connect() -> None:
         agents.wait_counted(f"{count} agents are connected", SECONDS_MAX, connected=count)
@@ -72,16 +76,16 @@ def _measure(place, count: int, with_dns: int, report: Report) -> None:
         phase("the DNS servers get the addresses", lambda: _wait_until_idle(master))
         index = _log_index(master)
         seconds, cpu = phase("idle", lambda: time.sleep(IDLE_SECONDS))
-        goal("idle", _log_index(master) - index, 0, "log entries written while idle")
-        goal("idle-cpu", cpu / seconds, IDLE_CPU_TARGET, "CPU of the idle master, of one processor")
+        goal(Ratio("idle", _log_index(master) - index, 0, "log entries written while idle", True))
+        goal(fixed.ratio("idle-cpu", 1000 * cpu / seconds, IDLE_CPU_TARGET, "what the idle master computes in a second"))
 
     master.kill()
     agents.wait_counted("the agents have noticed the failure", SECONDS_MAX, connected=0)
     restart, _ = phase("the master restarts", master.run, is_new_process=True)
     seconds, _ = phase("all agents connect again", connect)
-    goal("reconnect", restart + seconds, RECONNECT_SECONDS_TARGET, "seconds from the start of the master until all agents are connected")
+    goal(fixed.ratio("reconnect", 1000 * (restart + seconds), RECONNECT_TARGET, "the start of the master and the return of all agents"))
     marked = master.metrics().get('drover_master_leader_commands_total{command="mark-agent-unreachable",outcome="applied"}', 0)
-    goal("unreachable", marked, 0, "agents that the new leader has marked unreachable")
+    goal(Ratio("unreachable", marked, 0, "agents that the new leader has marked unreachable", True))
     tasks = master.ask("GET", "/drover/v1/status")["tasks"]
     if tasks["running"] != INSTANCES:
         master.fail(f"{INSTANCES} instances must run, but the status is {tasks}")

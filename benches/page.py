@@ -15,6 +15,7 @@ from contextlib import contextmanager
 from urllib.parse import quote
 
 import machine
+import reference
 from lab import host
 from local import Agents, Master, loopback
 from report import Ratio, Report, Table, number, spread
@@ -31,8 +32,8 @@ OPEN_SECONDS = 60
 # Timeouts for the whole benchmark, and for the start of the tasks. The benchmark continues with the tasks that run by then.
 SECONDS_MAX = 570
 START_SECONDS_MAX = 240
-# Share of one processor for the last number in PAGES.
-CPU_TARGET = 0.05
+# Milliseconds on the machine of the reference: of CPU time in each second for the last number in PAGES, and for a frame.
+CPU_TARGET = 50
 FRAME_TARGET = 16.0
 HEAP_TARGET = 2.0
 
@@ -57,21 +58,23 @@ def _measure(enclosure) -> Report:
         report.ratios.append(ratio)
         host.say(f"  {ratio.line}   {ratio.meaning}")
 
+    fixed = reference.measure()
     master = Master(enclosure.directory)
     agents = Agents(enclosure.directory, master, SIZE["agents"])
     agents.wait_counted(f"{SIZE['agents']} agents are connected", 120, connected=SIZE["agents"])
     tasks, seconds = _start_tasks(master, agents)
     report.notes.append(f"{tasks} tasks on {SIZE['agents']} nodes, started in {seconds:.0f} s.")
     host.say(f"  {report.notes[0]}")
+    report.notes.append(fixed.note)
     with _churn(master):
-        rate = _pages(master, report, add)
+        rate = _pages(master, report, fixed, add)
         events = f"with {rate:.0f} events per second"
         browser = _open_browser(master)
         first = _read(master, browser)
         for name, key, title in [("page-frame", "fling", "in a fast fling"), ("page-scroll", "scroll", "while scrolling")]:
             scroll = first[key]
-            meaning = f"milliseconds per frame, median {title} ({scroll['step']} pixels per frame) through {tasks} tasks"
-            add(Ratio(name, statistics.median(scroll["frames"]), FRAME_TARGET, meaning, True))
+            meaning = f"the median frame {title} ({scroll['step']} pixels per frame) through {tasks} tasks"
+            add(fixed.ratio(name, statistics.median(scroll["frames"]), FRAME_TARGET, meaning))
         for name, scroll in [("Scrolling", first["scroll"]), ("A fast fling", first["fling"]), ("A jump through the whole list", first["jumps"])]:
             report.notes.append(_frames_note(name, scroll))
             host.say(f"  {report.notes[-1]}")
@@ -113,7 +116,7 @@ def _start_tasks(master: Master, agents: Agents) -> tuple[int, float]:
     return running, time.monotonic() - started_at
 
 
-def _pages(master: Master, report: Report, add) -> float:
+def _pages(master: Master, report: Report, fixed: reference.Reference, add) -> float:
     """Measures the cost of open pages for the master. Returns the number of events per second."""
     most = PAGES[-1]
     rounds = []
@@ -142,7 +145,7 @@ def _pages(master: Master, report: Report, add) -> float:
         table.add(str(pages), *cells)
     report.tables.append(table)
     report.notes.append(f"{REPLACED} tasks are replaced per second, which causes {rate:.0f} events per second.")
-    add(Ratio("page-cpu", statistics.median(costs[most]), CPU_TARGET, f"of one processor for {most} pages, with {rate:.0f} events per second", True))
+    add(fixed.ratio("page-cpu", 1000 * statistics.median(costs[most]), CPU_TARGET, f"what the master computes for {most} pages in a second with {rate:.0f} events"))
     return rate
 
 

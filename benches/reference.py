@@ -20,11 +20,16 @@ class Reference:
 
     @property
     def note(self) -> str:
-        return f"The reference, 100,000 look-ups in an ordered map, took {spread(self.rounds)} ms before and after these times."
+        return f"The reference, 100,000 look-ups in an ordered map, took {spread(self.rounds)} ms in this run."
+
+
+def measure() -> Reference:
+    """Measures the reference. Nothing else may run meanwhile."""
+    return Reference(machine.load("reference")["millis"])
 
 
 def load(*argv: object) -> tuple[dict, Reference]:
     """As `machine.load`, between two measurements of the reference."""
-    before = machine.load("reference")["millis"]
+    before = measure()
     found = machine.load(*argv)
-    return found, Reference(before + machine.load("reference")["millis"])
+    return found, Reference(before.rounds + measure().rounds)
