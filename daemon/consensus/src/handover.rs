@@ -46,8 +46,9 @@ impl Consensus {
     /// If this master leads, the voter with the longest log among those that can take over.
     fn successor(&self) -> Option<u64> {
         let known = self.inner.raft.metrics().borrow_watched().clone();
-        let is_available =
-            |id: &u64| self.inner.network.can_take_over(*id) && self.is_reachable(*id) && !self.is_unreachable(*id);
+        let is_available = |id: &u64| {
+            *id != known.id && self.inner.network.can_take_over(*id) && self.is_reachable(*id) && !self.is_unreachable(*id)
+        };
         let matched = known.replication?;
         known.membership_config.voter_ids().filter(is_available).max_by_key(|id| matched.get(id))
     }

@@ -109,7 +109,9 @@ impl Watcher {
 
     fn is_confirmed(&self, term: u64) -> bool {
         let was = self.sender.borrow().clone();
-        was.is_me && was.term == term && view::has_majority(&self.raft.metrics().borrow_watched(), self.settings.peer_timeout())
+        was.is_me
+            && was.term == term
+            && view::has_majority(&self.raft.metrics().borrow_watched(), openraft::Instant::now(), self.settings.peer_timeout())
     }
 
     /// Checks with a majority that this master leads, and waits until everything acknowledged is applied. After a failure it waits for a

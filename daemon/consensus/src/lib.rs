@@ -1,4 +1,4 @@
-//! Consensus among the masters. The only crate that uses openraft.
+//! Consensus among the masters, with openraft.
 //!
 //! ```text
 //! callers ─► propose ─► openraft core ─► log (drover-wal thread, disk)
@@ -83,4 +83,5 @@ pub use read_index::ReadIndexError;
 pub use settings::Settings;
 pub use start::StartError;
 pub use types::Master;
+pub use view::has_majority;
 pub use wire::{PREFIX as RAFT_PREFIX, SupportedVersion};

@@ -85,8 +85,8 @@ struct Write {
 
 enum Operation {
     Append(Vec<Entry>),
-    /// Removes the entries after this one.
-    Truncate(Option<LogId>),
+    /// Removes the entries from this index on.
+    Truncate(u64),
     Purge(LogId),
     Vote(Vote),
     /// Only waits for the writes before it.
@@ -224,13 +224,8 @@ impl Writer {
     fn execute(&mut self, operation: Operation) -> Result<(), StoreError> {
         match operation {
             Operation::Append(entries) => self.append(&entries),
-            Operation::Truncate(last) => self.truncate(last.map_or(0, |last| last.index + 1)),
+            Operation::Truncate(since) => self.truncate(since),
             Operation::Purge(upto) => {
-                // openraft purges the entries that an installed snapshot replaces. If the local entry at `upto` differs from
-                // the snapshot's, it and all later ones were never committed.
-                if self.log_id_before(upto.index + 1)?.is_some_and(|entry| entry.index == upto.index && entry != upto) {
-                    self.truncate(upto.index)?;
-                }
                 write_value(&self.dir, self.identity, PURGED, "purge mark", &upto)?;
                 let purged = self.in_memory_mut().purge(upto);
                 self.wal.remove_purged(upto.index + 1)?;
@@ -406,8 +401,12 @@ impl LogStore {
     /// Removes the entries that a snapshot replaces, if the log does not have its last entry. That is so after a crash during its installation.
     pub(crate) async fn continue_after(&self, snapshot_end: LogId) -> io::Result<()> {
         let found = self.read(snapshot_end.index..snapshot_end.index.saturating_add(1)).await?.pop().map(|entry| entry.log_id);
-        let is_continued = found.or(self.in_memory().purged) == Some(snapshot_end);
-        if is_continued { Ok(()) } else { self.write(Operation::Purge(snapshot_end)).await }
+        if found.or(self.in_memory().purged) == Some(snapshot_end) {
+            return Ok(());
+        }
+        // Another entry with that index was never committed, nor were those after it.
+        self.write(Operation::Truncate(snapshot_end.index)).await?;
+        self.write(Operation::Purge(snapshot_end)).await
     }
 
     /// Total size of the entries that were in the log at the start, and of those written since.
@@ -512,7 +511,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        self.write(Operation::Truncate(last)).await
+        self.write(Operation::Truncate(last.map_or(0, |last| last.index + 1))).await
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {

@@ -16,7 +16,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, ForwardReason, RaftError};
 
 use drover_core::state::Command;
-use drover_pki::client;
+use drover_pki::client::{self, ClientError};
 
 use crate::clock;
 use crate::handle::Consensus;
@@ -99,9 +99,10 @@ impl Consensus {
     /// its vote. `supported` is the newest version that the master supports.
     pub async fn add_master(&self, id: u64, name: &str, address: &str, supported: u32) -> Result<(), MembershipError> {
         let node = MasterNode { name: name.to_owned(), address: address.to_owned() };
+        let responds = self.follow_move(id, &node).await;
         tokio::select! {
             biased;
-            added = self.change_exclusively(self.add(id, node, supported)) => added,
+            added = self.change_exclusively(self.add(id, node, supported, responds)) => added,
             // This master is not the leader, or not any more. The new master has to ask the leader, once there is one.
             leader = self.wait_for_leader(|leader| leader != Some(self.inner.local.id)) => {
                 Err(MembershipError::NotLeader { leader })
@@ -136,7 +137,23 @@ impl Consensus {
         tokio::time::timeout(CHANGE_TIMEOUT, change).await.map_err(|_| late())?
     }
 
-    async fn add(&self, id: u64, node: MasterNode, supported: u32) -> Result<(), MembershipError> {
+    /// If another voter has a new address, checks that it responds there, and uses that address. Every master does, also without a leader.
+    async fn follow_move(&self, id: u64, node: &MasterNode) -> Result<(), ClientError> {
+        let has_moved = |known: &Member| known.id == id && known.role != MemberRole::Learner && known.address != node.address;
+        if id != self.inner.local.id && self.members().iter().any(has_moved) {
+            self.inner.network.check_address(id, &node.address).await?;
+            self.inner.network.redirect(id, node.clone());
+        }
+        Ok(())
+    }
+
+    async fn add(
+        &self,
+        id: u64,
+        node: MasterNode,
+        supported: u32,
+        responds: Result<(), ClientError>,
+    ) -> Result<(), MembershipError> {
         let (version, is_revoked) = self.read(|state| (state.version.0, state.is_revoked(&id.to_string())));
         if is_revoked {
             return Err(MembershipError::Removed(node.name));
@@ -158,16 +175,12 @@ impl Consensus {
         }
         match members.iter().find(|member| member.id == id) {
             Some(known) if known.name == node.name && known.address == node.address => Ok(()),
-            Some(known) => {
+            Some(_) => {
                 // The other masters would replicate to the wrong address. With two masters, that would lose the majority.
-                if known.role == MemberRole::Follower {
-                    let checked = self.inner.network.check_address(id, &node.address).await;
-                    let unreachable =
-                        |error| MembershipError::Unreachable { name: node.name.clone(), reason: client::error_chain(&error) };
-                    checked.map_err(unreachable)?;
-                    // The change needs a majority first, and this voter may be missing for it. Then it asks again.
-                    self.inner.network.set_node(id, &node);
-                }
+                responds.map_err(|error| MembershipError::Unreachable {
+                    name: node.name.clone(),
+                    reason: client::error_chain(&error),
+                })?;
                 tracing::info!(master = %node.name, address = %node.address, "a master has a new address");
                 self.change_members(ChangeMembers::SetNodes(BTreeMap::from([(id, node)]))).await
             }

@@ -1,7 +1,8 @@
 //! openraft's network interface: sends messages to the other masters. [`wire`](crate::wire) describes the protocol.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::future::ready;
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use drover_pki::Credentials;
@@ -28,6 +29,9 @@ use crate::wire::{self, SupportedVersion};
 /// Timeout of the first request to a new address.
 const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How long [`Network::redirect`] lasts. A master repeats its request until the membership has its new address.
+const REDIRECT_TIME: Duration = Duration::from_secs(30);
+
 /// The connections to the other masters. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Network {
@@ -39,6 +43,7 @@ struct Shared {
     /// Time limit for the response to a short message.
     timeout: Duration,
     peers: Mutex<BTreeMap<u64, Arc<Peer>>>,
+    redirects: Mutex<BTreeMap<u64, (MasterNode, Instant)>>,
     /// Whether this master was removed from the cluster.
     removed: watch::Sender<bool>,
 }
@@ -46,7 +51,9 @@ struct Shared {
 impl Network {
     pub(crate) fn new(credentials: Credentials, timeout: Duration) -> Self {
         let removed = watch::Sender::new(false);
-        Self { shared: Arc::new(Shared { credentials, timeout, peers: Mutex::default(), removed }) }
+        Self {
+            shared: Arc::new(Shared { credentials, timeout, peers: Mutex::default(), redirects: Mutex::default(), removed }),
+        }
     }
 
     /// Time of the last response of a master.
@@ -103,22 +110,36 @@ impl Network {
         self.shared.removed.send_if_modified(|removed| !std::mem::replace(removed, true));
     }
 
-    /// Sends all further messages for a master to this address.
-    pub(crate) fn set_node(&self, id: u64, node: &MasterNode) {
+    /// For a while, sends the messages for a master to a new address at which it has responded, whatever the membership says. To change
+    /// that takes a leader with a majority, for which this master may be needed.
+    pub(crate) fn redirect(&self, id: u64, node: MasterNode) {
+        self.redirects().insert(id, (node, Instant::now()));
+    }
+
+    fn redirects(&self) -> MutexGuard<'_, BTreeMap<u64, (MasterNode, Instant)>> {
+        self.shared.redirects.lock().expect("nothing panics while it holds the redirects")
+    }
+
+    /// The peer that the membership lists as `node`.
+    fn peer(&self, id: u64, node: &MasterNode) -> Arc<Peer> {
+        let redirects = self.redirects();
+        let node = redirects.get(&id).filter(|(_, since)| since.elapsed() < REDIRECT_TIME).map_or(node, |(node, _)| node);
         let mut peers = self.shared.peers.lock().expect("nothing panics while it holds the peers");
-        if peers.get(&id).is_none_or(|peer| peer.node != *node) {
-            let client = ClusterClient::new(&self.shared.credentials, node.address.clone(), Expect::Master(id));
-            let peer = Peer {
-                node: node.clone(),
-                timeout: self.shared.timeout,
-                entries_client: client.apart(),
-                client,
-                unreachable_reason: Mutex::default(),
-                last_response: watch::Sender::new(None),
-                removed: self.shared.removed.clone(),
-            };
-            peers.insert(id, Arc::new(peer));
+        if let Some(peer) = peers.get(&id).filter(|peer| peer.node == *node) {
+            return peer.clone();
         }
+        let client = ClusterClient::new(&self.shared.credentials, node.address.clone(), Expect::Master(id));
+        let peer = Arc::new(Peer {
+            node: node.clone(),
+            timeout: self.shared.timeout,
+            entries_client: client.apart(),
+            client,
+            unreachable_reason: Mutex::default(),
+            last_response: watch::Sender::new(None),
+            removed: self.shared.removed.clone(),
+        });
+        peers.insert(id, peer.clone());
+        peer
     }
 }
 
@@ -126,8 +147,7 @@ impl RaftNetworkFactory<Types> for Network {
     type Network = Connection;
 
     async fn new_client(&mut self, target: u64, node: &MasterNode) -> Connection {
-        self.set_node(target, node);
-        Connection { network: self.clone(), target, is_for_heartbeats: false }
+        Connection { network: self.clone(), target, node: node.clone(), is_for_heartbeats: false }
     }
 
     async fn new_heartbeat_client(&mut self, target: u64, node: &MasterNode) -> Connection {
@@ -139,12 +159,13 @@ impl RaftNetworkFactory<Types> for Network {
 pub(crate) struct Connection {
     network: Network,
     target: u64,
+    node: MasterNode,
     is_for_heartbeats: bool,
 }
 
 impl Connection {
     fn peer(&self) -> Arc<Peer> {
-        self.network.known_peer(self.target).expect("peers are never removed")
+        self.network.peer(self.target, &self.node)
     }
 
     async fn request_vote(&self, path: &str, request: VoteRequest<Types>) -> Result<VoteResponse<Types>, CallError> {
@@ -158,10 +179,10 @@ type Sent<T> = Result<T, RPCError<Types>>;
 impl RaftNetworkV2<Types> for Connection {
     type SnapshotData = SnapshotFile;
 
-    /// Only heartbeats are sent this way.
     async fn append_entries(&mut self, request: AppendEntriesRequest<Types>, _: RPCOption) -> Sent<AppendResult<Types>> {
         let peer = self.peer();
-        Ok(replicate::append(&peer, &peer.client, request).await?)
+        let client = if self.is_for_heartbeats { &peer.client } else { &peer.entries_client };
+        Ok(replicate::append(&peer, client, request).await?)
     }
 
     fn stream_append<'s, S>(
@@ -175,7 +196,12 @@ impl RaftNetworkV2<Types> for Connection {
         if self.is_for_heartbeats {
             return stream_append_sequential(self, requests, option);
         }
-        Box::pin(async move { Ok(replicate::stream(self.peer(), requests.boxed()).await?) })
+        let peer = self.peer();
+        if !peer.has_revision_2() {
+            // openraft starts again with what was not acknowledged.
+            return stream_append_sequential(self, requests.take_while(move |_| ready(!peer.has_revision_2())), option);
+        }
+        Box::pin(async move { Ok(replicate::stream(peer, requests.boxed()).await?) })
     }
 
     async fn vote(&mut self, request: VoteRequest<Types>, _: RPCOption) -> Sent<VoteResponse<Types>> {
@@ -212,7 +238,7 @@ impl RaftNetworkV2<Types> for Connection {
         let body = wire::file_body(Some(wire::line(&header)), tokio::fs::File::from_std(snapshot.snapshot.file));
         let client = peer.client.apart();
         tokio::select! {
-            response = peer.call(&client, wire::SNAPSHOT, body, option.soft_ttl()) => {
+            response = peer.call(&client, wire::SNAPSHOT, body, option.hard_ttl()) => {
                 let Installed { vote } = response.map_err(RPCError::from)?;
                 Ok(SnapshotResponse::new(vote))
             }

@@ -157,7 +157,7 @@ impl Proposer {
         Self { queue: sender, shared, group_bytes: settings.proposal_bytes }
     }
 
-    /// Waits until the queued proposals have their results.
+    /// Waits until the queued proposals have their results. If there are none, it writes an empty entry.
     pub(crate) async fn flush(&self) {
         if let Ok(last) = self.submit_group(Vec::new()) {
             last.await.ok();
@@ -276,7 +276,8 @@ impl ProposalBatcher {
 
     /// A leader from which no majority has heard recently takes no entries. The proposals wait until that changes, or another master leads.
     async fn wait_for_lease(&self) {
-        let must_wait = |known: &Metrics| known.state.is_leader() && !view::has_majority(known, self.lease);
+        let must_wait =
+            |known: &Metrics| known.state.is_leader() && !view::has_majority(known, openraft::Instant::now(), self.lease);
         let mut metrics = self.raft.metrics();
         while must_wait(&metrics.borrow_and_update()) {
             if metrics.changed().await.is_err() {

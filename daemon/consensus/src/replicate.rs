@@ -11,8 +11,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use drover_pki::batch::Lines;
+use drover_pki::batch::{Lines, interruptible, write_line};
 use drover_pki::client::ClusterClient;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use openraft::errors::RPCError;
@@ -22,7 +21,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::messages::{Append, Appended};
 use crate::peer::{self, CallError, Peer, RESPONSE_BYTES_MAX};
-use crate::types::{LogId, Types};
+use crate::types::{self, LogId, Types};
 use crate::wire;
 
 /// Most requests without a response. Each has up to 1 MiB, or one larger entry.
@@ -41,32 +40,17 @@ pub(crate) async fn append(peer: &Peer, client: &ClusterClient, request: Request
     result_of(peer.rpc(client, wire::APPEND, &Append::from(request)).await?, prev, last)
 }
 
-/// Sends the requests. The results end with the first failure. They may also end earlier than the requests, and openraft then starts again.
+/// Sends the requests in one stream. The results end with the first failure.
 pub(crate) async fn stream(peer: Arc<Peer>, requests: Requests) -> Result<Results, CallError> {
-    if !peer.has_revision_2() {
-        return Ok(one_by_one(peer, requests));
-    }
-    let (lines, mut queue) = mpsc::unbounded_channel();
-    let body = wire::stream_body(stream::poll_fn(move |context| queue.poll_recv(context)));
+    let (lines, queue) = mpsc::channel(IN_FLIGHT_MAX);
+    // The rest of a stream that has failed would take the bandwidth of the next one.
+    let body = interruptible(queue, |request, to| write_line(&request, to));
     let opened = timeout(peer.timeout, peer.send(&peer.entries_client, wire::STREAM, body)).await;
     let responses = Lines::new(opened.map_err(|_| peer.timed_out(&peer.entries_client))??, RESPONSE_BYTES_MAX);
     let (in_flight, deadline) = (VecDeque::new(), Instant::now());
     let pipeline = Pipeline { peer, requests, has_ended: false, delayed: None, lines, in_flight, deadline, responses };
     let results = stream::try_unfold(pipeline, async |mut pipeline| Ok(pipeline.next().await?.map(|next| (next, pipeline))));
     Ok(results.boxed())
-}
-
-/// Ends when a response shows that the follower accepts a stream.
-fn one_by_one(peer: Arc<Peer>, requests: Requests) -> Results {
-    let results = stream::try_unfold((peer, Some(requests)), async |(peer, requests)| {
-        let Some(mut requests) = requests else { return Ok(None) };
-        let Some(request) = requests.next().await else { return Ok(None) };
-        let last = request.last_log_id();
-        let result = append(&peer, &peer.entries_client, request).await?;
-        let continues = result == Ok(last) && !peer.has_revision_2();
-        Ok(Some((result, (peer, continues.then_some(requests)))))
-    });
-    results.boxed()
 }
 
 fn result_of(response: Appended, prev: Option<LogId>, last: Option<LogId>) -> Result<AppendResult<Types>, CallError> {
@@ -80,7 +64,7 @@ struct Pipeline {
     has_ended: bool,
     /// A request without entries, and when it is sent.
     delayed: Option<(Request, Instant)>,
-    lines: mpsc::UnboundedSender<Bytes>,
+    lines: mpsc::Sender<Append>,
     in_flight: VecDeque<Sent>,
     /// For the response to the oldest request in flight.
     deadline: Instant,
@@ -130,14 +114,13 @@ impl Pipeline {
 
     fn send(&mut self, request: Request) {
         let (prev, last) = (request.prev_log_id, request.last_log_id());
-        let line = wire::line(&Append::from(request));
-        let timeout = self.peer.timeout_for(line.len());
+        let timeout = self.peer.timeout_for(request.entries.iter().map(types::entry_bytes).sum());
         if self.in_flight.is_empty() {
             self.deadline = Instant::now() + timeout;
         }
         self.in_flight.push_back(Sent { prev, last, timeout });
-        // If the stream has failed, so has its response.
-        self.lines.send(line).ok();
+        // The queue has room for all requests in flight. If the stream has failed, so has its response.
+        self.lines.try_send(request.into()).ok();
     }
 
     fn receive(&mut self, line: &[u8]) -> Result<AppendResult<Types>, CallError> {

@@ -72,9 +72,12 @@ impl Settings {
             install_snapshot_timeout: millis(SNAPSHOT_TIMEOUT),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
             max_in_snapshot_log_to_keep: KEPT_BEHIND_SNAPSHOT.min(self.snapshot_every),
-            // A master that returns, from a partition or a restart, must not depose the leader.
+            // A master that returns must not depose the leader.
             enable_pre_vote: Some(true),
+            // Neither must one whose disk says that it leads, as an earlier release writes it.
             enable_leader_restore: Some(false),
+            // A master that was restored from an older copy has lost entries either way. This way it gets them again.
+            allow_log_reversion: Some(true),
             backoff: Some(BACKOFF.to_owned()),
             ..Config::default()
         };

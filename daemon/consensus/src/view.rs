@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::RaftServerMetrics;
-use openraft::{Instant, ServerState};
+use openraft::type_config::alias::InstantOf;
+use openraft::{Instant, RaftMetrics, RaftTypeConfig, ServerState};
 use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
 use crate::state_machine::Raft;
 use crate::tasks;
-use crate::types::{Master, Metrics, StoredMembership, Types};
+use crate::types::{Master, StoredMembership, Types};
 
 /// What this master knows of the cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -69,7 +70,8 @@ fn view_of(known: &RaftServerMetrics<Types>, leader_timeout: Duration) -> (View,
     (view, valid_for)
 }
 
-/// Whether a majority has responded to a message that this leader has sent within `limit`.
-pub(crate) fn has_majority(known: &Metrics, limit: Duration) -> bool {
-    known.last_quorum_acked.is_some_and(|at| at.elapsed() < limit) || known.membership_config.voter_ids().eq([known.id])
+/// Whether a majority has responded to a message that this leader has sent within `limit` before `now`. The simulation uses it too.
+pub fn has_majority<C: RaftTypeConfig<NodeId = u64>>(known: &RaftMetrics<C>, now: InstantOf<C>, limit: Duration) -> bool {
+    known.last_quorum_acked.is_some_and(|at| now.saturating_duration_since(*at) < limit)
+        || known.membership_config.voter_ids().eq([known.id])
 }

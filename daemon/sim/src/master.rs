@@ -26,7 +26,7 @@ use std::time::Duration;
 pub(crate) const HEARTBEAT: Millis = Millis::from_secs(3);
 
 /// The timeout of leadership checks.
-pub(crate) const LEADER_TIMEOUT: Ms = SETTINGS.peer_timeout().as_millis() as Ms;
+pub(crate) const PEER_TIMEOUT: Ms = SETTINGS.peer_timeout().as_millis() as Ms;
 
 /// The newest version that a simulated master supports. All masters start with the version before it.
 pub(crate) const NEWEST: u32 = STATE_VERSION + 1;

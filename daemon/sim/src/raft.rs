@@ -1,91 +1,30 @@
 //! The consensus of a simulated master: openraft with drover's settings, on a runtime, a disk and a network that the world drives.
 
+mod host;
 mod network;
 mod runtime;
 mod storage;
 
-pub(crate) use network::{CallId, Message};
-pub(crate) use storage::{PersistentState, Snapshot};
+pub(crate) use host::{CallId, Entry, Message, OnSynced, PersistentState, SETTINGS, Snapshot, Step};
 
 use crate::plan::Ms;
-use drover_consensus::Settings;
-use drover_core::state::Command;
-use network::Response;
+use drover_consensus::has_majority;
+use host::{Host, Process, Types};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};
 use openraft::type_config::alias::WatchReceiverOf;
 use openraft::{RaftMetrics, ReadPolicy};
-use runtime::{Executor, Instant, Runtime};
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
-use std::time::Duration;
+use runtime::{Executor, Instant};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, OnceLock};
 use storage::Machine;
 use tokio::sync::oneshot;
-
-/// The defaults, with more snapshots.
-pub(crate) const SETTINGS: Settings = Settings { snapshot_every: 80, ..Settings::DEFAULT };
 
 /// Number of entries before a snapshot that stay in the log.
 const KEPT_ENTRIES: u64 = 20;
 
-openraft::declare_raft_types!(pub(crate) Types: D = Entry, R = (), Node = (), AsyncRuntime = Runtime);
-
-/// The payload of a log entry.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(crate) struct Entry {
-    /// Version of the commands' format. A master that does not support it must not apply the entry.
-    pub(crate) version: u32,
-    /// Number of the proposal; 0 for the first entry of a new leader.
-    pub(crate) proposal: u64,
-    /// openraft wants an encoding, and does not use it.
-    #[serde(skip)]
-    pub(crate) commands: Arc<[Command]>,
-}
-
-impl std::fmt::Display for Entry {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "proposal {}", self.proposal)
-    }
-}
-
-/// What consensus asks of the master.
-pub(crate) enum Step {
-    /// The entry with this index is committed.
-    Apply(u64, Entry),
-    Install(Arc<Snapshot>),
-    TakeSnapshot(oneshot::Sender<Snapshot>),
-    /// This proposal was not written to the log.
-    Refused(u64),
-}
-
-/// Tells openraft that a change is on disk.
-pub(crate) type OnSynced = Box<dyn FnOnce() + Send>;
-
 /// Is set when a majority has confirmed the leader, and it has applied all that was acknowledged.
 pub(crate) type Confirmation = Arc<OnceLock<()>>;
-
-/// What openraft's log, state machine and network share with the world.
-#[derive(Default)]
-struct Process {
-    /// Includes changes that are not on disk yet.
-    persistent: PersistentState,
-    /// One for each change since the last write began.
-    unsynced: Vec<OnSynced>,
-    steps: VecDeque<Step>,
-    outbox: Vec<(usize, Message)>,
-    last_call: CallId,
-    calls: BTreeMap<CallId, oneshot::Sender<Response>>,
-}
-
-#[derive(Clone)]
-struct Host(Arc<Mutex<Process>>);
-
-impl Host {
-    fn lock(&self) -> MutexGuard<'_, Process> {
-        self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
-    }
-}
 
 pub(crate) struct Raft {
     raft: openraft::Raft<Types, Machine>,
@@ -227,8 +166,4 @@ impl Raft {
     pub(crate) fn persistent(&self) -> PersistentState {
         self.host.lock().persistent.clone()
     }
-}
-
-fn has_majority(known: &RaftMetrics<Types>, now: Instant, limit: Duration) -> bool {
-    known.last_quorum_acked.is_some_and(|at| now - *at < limit) || known.membership_config.voter_ids().eq([known.id])
 }

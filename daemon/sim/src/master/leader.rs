@@ -1,7 +1,7 @@
 //! The leader's loop of a simulated master.
 
 use super::frameworks::framework_launches;
-use super::{Input, LEADER_TIMEOUT, Outcome, Phase, Proc, Proposer};
+use super::{Input, Outcome, PEER_TIMEOUT, Phase, Proc, Proposer};
 use crate::Mutant;
 use crate::plan::millis;
 use crate::reference::every_node::instances_are_replaced_in_waves;
@@ -159,7 +159,7 @@ impl World {
         }
         match &proc.confirming {
             None if proc.confirm_again_at <= now => {
-                proc.confirming = Some((proc.raft.read(), now + LEADER_TIMEOUT));
+                proc.confirming = Some((proc.raft.read(), now + PEER_TIMEOUT));
                 true
             }
             None => false,

@@ -1,6 +1,6 @@
 //! Proposals and linearizable reads of a simulated master.
 
-use super::{LEADER_TIMEOUT, Outcome, Proposer, Read};
+use super::{Outcome, PEER_TIMEOUT, Proposer, Read};
 use crate::Mutant;
 use crate::client::Response;
 use crate::plan::Ms;
@@ -58,7 +58,7 @@ impl World {
     pub(crate) fn read(&mut self, number: usize) {
         let (now, acknowledged) = (self.now, self.reference.newest_acknowledged());
         let Some(proc) = &mut self.masters[number].proc else { return };
-        proc.reads.push(Read { confirmation: proc.raft.read(), acknowledged, until: now + LEADER_TIMEOUT });
+        proc.reads.push(Read { confirmation: proc.raft.read(), acknowledged, until: now + PEER_TIMEOUT });
     }
 
     /// Finishes proposals that have timed out or whose master is no longer the leader. They may still be committed. Returns

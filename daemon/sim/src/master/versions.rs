@@ -1,7 +1,7 @@
 //! Upgrades and downgrades of masters, and requests to raise the cluster version. `apply`, the version of the state and
 //! `version_after` are drover's own; how the leader asks the other masters which version they support is a model.
 
-use super::{LEADER_TIMEOUT, Master, Proposer, VersionRaise};
+use super::{Master, PEER_TIMEOUT, Proposer, VersionRaise};
 use crate::Mutant;
 use crate::client::{Client, Response};
 use crate::plan::Ms;
@@ -29,7 +29,7 @@ impl World {
             return self.receive_response(client, response);
         }
         let after = proc.raft.last_call();
-        proc.version_raises.push(VersionRaise { to, after, started_at: now, until: now + LEADER_TIMEOUT, client });
+        proc.version_raises.push(VersionRaise { to, after, started_at: now, until: now + PEER_TIMEOUT, client });
         self.run_master(number);
     }
 

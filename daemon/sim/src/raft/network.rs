@@ -1,60 +1,23 @@
 //! The calls of a simulated master's openraft to the others. The world delivers their messages, or loses them.
 
+use super::host::{Host, Message, RaftSnapshot, Request, Response, SETTINGS, Snapshot, Types};
 use super::runtime::Runtime;
-use super::storage::{Machine, RaftSnapshot, Snapshot};
-use super::{Host, SETTINGS, Types};
+use super::storage::Machine;
+use openraft::AsyncRuntime;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendError, VoteRequest, VoteResponse};
 use openraft::type_config::alias::VoteOf;
-use openraft::{AsyncRuntime, EntryPayload};
 use std::sync::Arc;
 use tokio::sync::oneshot;
-
-/// The incarnation of the caller's process, and a number that increases within it.
-pub(crate) type CallId = (u64, u64);
-
-#[derive(Debug, Clone)]
-pub(crate) enum Message {
-    Request(CallId, Request),
-    /// With the newest version that its sender supports.
-    Response(CallId, Response, u32),
-}
-
-#[derive(Debug, Clone)]
-pub(crate) enum Request {
-    Append(AppendEntriesRequest<Types>),
-    Vote(VoteRequest<Types>),
-    PreVote(VoteRequest<Types>),
-    Snapshot(VoteOf<Types>, RaftSnapshot),
-}
-
-#[derive(Debug, Clone)]
-pub(crate) enum Response {
-    Append(AppendResult<Types>),
-    Vote(VoteResponse<Types>),
-    Snapshot(VoteOf<Types>),
-}
-
-impl Message {
-    /// The version that a master has to support to store this.
-    pub(crate) fn version(&self) -> u32 {
-        match self {
-            Self::Request(_, Request::Append(request)) => {
-                let version =
-                    |payload: &_| if let EntryPayload::Normal(super::Entry { version, .. }) = payload { *version } else { 0 };
-                request.entries.iter().map(|entry| version(&entry.payload)).max().unwrap_or(0)
-            }
-            Self::Request(_, Request::Snapshot(_, snapshot)) => snapshot.snapshot.version,
-            Self::Request(..) | Self::Response(..) => 0,
-        }
-    }
-}
 
 /// Handles another master's request.
 pub(super) async fn serve(raft: &openraft::Raft<Types, Machine>, request: Request) -> Option<Response> {
     Some(match request {
-        Request::Append(request) => Response::Append(raft.append_entries(request).await.ok()?),
+        // drover's protocol has no hints for conflicts, and neither has this type.
+        Request::Append(request) => {
+            Response::Append(raft.append_entries(request).await.ok()?.map_err(|error| StreamAppendError::from(error).into()))
+        }
         Request::Vote(request) => Response::Vote(raft.vote(request).await.ok()?),
         Request::PreVote(request) => Response::Vote(raft.pre_vote(request).await.ok()?),
         Request::Snapshot(vote, snapshot) => Response::Snapshot(raft.install_full_snapshot(vote, snapshot).await.ok()?.vote),

@@ -1,51 +1,16 @@
 //! The log and the state machine of a simulated master. The world writes the disk, and applies the entries.
 
-use super::{Entry, Host, Step, Types};
+use super::host::{Entry, Host, LogId, PersistentState, RaftSnapshot, Snapshot, Step, Types};
 use futures_util::{Stream, TryStreamExt};
-use openraft::impls::leader_id_adv::LeaderId;
 use openraft::storage::{EntryResponder, IOFlushed, LogState, RaftLogStorage, RaftStateMachine};
-use openraft::type_config::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
-use openraft::{EntryPayload, Membership, RaftLogReader, RaftSnapshotBuilder};
-use std::collections::BTreeMap;
+use openraft::type_config::alias::{EntryOf, SnapshotMetaOf, StoredMembershipOf, VoteOf};
+use openraft::{EntryPayload, RaftLogReader, RaftSnapshotBuilder};
 use std::io;
 use std::ops::RangeBounds;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-type LogId = LogIdOf<Types>;
 type Meta = SnapshotMetaOf<Types>;
-pub(super) type RaftSnapshot = SnapshotOf<Types, Arc<Snapshot>>;
-
-/// The serialized state after an entry.
-#[derive(Debug)]
-pub(crate) struct Snapshot {
-    pub(crate) index: u64,
-    pub(crate) version: u32,
-    pub(crate) bytes: Vec<u8>,
-}
-
-/// The data that a master stores on disk.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct PersistentState {
-    vote: Option<VoteOf<Types>>,
-    snapshot: Option<RaftSnapshot>,
-    purged: Option<LogId>,
-    log: BTreeMap<u64, Arc<EntryOf<Types>>>,
-}
-
-impl PersistentState {
-    /// That of a master in a new cluster of `count` masters.
-    pub(crate) fn new(count: usize) -> Self {
-        let membership = Membership::new_with_defaults(vec![(0..count as u64).collect()], []);
-        let log_id = LogId::new(LeaderId { term: 0, node_id: 0 }, 0);
-        let first = EntryOf::<Types> { log_id, payload: EntryPayload::Membership(membership) };
-        Self { log: BTreeMap::from([(0, Arc::new(first))]), ..Self::default() }
-    }
-
-    pub(crate) fn snapshot(&self) -> Option<&Snapshot> {
-        self.snapshot.as_ref().map(|snapshot| &*snapshot.snapshot)
-    }
-}
 
 impl Host {
     /// Changes the persistent state. `on_synced` is called when the change is on disk.

@@ -102,7 +102,6 @@ async fn a_leader_hands_over_in_one_election_and_commits_the_writes_in_progress(
     for name in ["n4", "n5"] {
         machines.push(Machine::join(&machines[0], &token, name).await);
     }
-    // The second leader has just been elected.
     for _ in 0..2 {
         let old = machines[leader(&machines).await].consensus();
         let (term, mut leadership, write) = (old.metrics().term, old.leadership(), old.write_in_progress());
@@ -360,23 +359,30 @@ async fn a_master_may_change_its_address() {
     soon("the only master moved", alone.members_are(|members| members[0].address == address)).await;
 }
 
-/// The leader has no majority without the other master, which cannot be elected with its shorter log.
+/// The first master has no majority without the second, which cannot be elected with its shorter log.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_follower_of_two_masters_may_change_its_address() {
-    let first = Machine::bootstrap("n1", Settings { election_timeout: SETTINGS.election_timeout * 3, ..SETTINGS }).await;
-    let token = first.token(NodeRole::Master, Timestamp(i64::MAX), 1).await;
-    let mut second = Machine::join(&first, &token, "n2").await;
-    first.consensus().propose(weight(1)).await.unwrap();
-    second.stop().await;
-    let end = first.consensus().log_end();
-    let _proposal = first.consensus().submit(vec![weight(2)]);
-    soon("a longer log", first.members_are(|_| first.consensus().log_end() > end)).await;
-    soon("no majority", first.consensus().leadership().wait_for(|now| !now.is_me)).await.map(drop).unwrap();
+    for is_restarted in [false, true] {
+        let mut first =
+            Machine::bootstrap("n1", Settings { election_timeout: SETTINGS.election_timeout * 3, ..SETTINGS }).await;
+        let token = first.token(NodeRole::Master, Timestamp(i64::MAX), 1).await;
+        let mut second = Machine::join(&first, &token, "n2").await;
+        first.consensus().propose(weight(1)).await.unwrap();
+        second.stop().await;
+        let end = first.consensus().log_end();
+        let _proposal = first.consensus().submit(vec![weight(2)]);
+        soon("a longer log", first.members_are(|_| first.consensus().log_end() > end)).await;
+        soon("no majority", first.consensus().leadership().wait_for(|now| !now.is_me)).await.map(drop).unwrap();
+        if is_restarted {
+            first.stop().await;
+            first.start().await.unwrap();
+        }
 
-    second.change_address().await;
-    second.start().await.unwrap();
-    let address = second.address.to_string();
-    soon("the new address", second.members_are(|members| members.iter().any(|member| member.address == address))).await;
+        second.change_address().await;
+        second.start().await.unwrap();
+        let address = second.address.to_string();
+        soon("the new address", second.members_are(|members| members.iter().any(|member| member.address == address))).await;
+    }
 }
 
 /// openraft would refuse it, and the leader's loop would take that for the loss of the leadership.
@@ -386,13 +392,14 @@ async fn a_write_waits_for_a_majority_that_returns() {
     let token = first.token(NodeRole::Master, Timestamp(i64::MAX), 1).await;
     let mut second = Machine::join(&first, &token, "n2").await;
     first.consensus().propose(weight(1)).await.unwrap();
+    let term = first.consensus().metrics().term;
     second.stop().await;
     soon("no majority", first.consensus().leadership().wait_for(|now| !now.is_me)).await.map(drop).unwrap();
     let proposal = first.consensus().submit(vec![weight(2)]);
     second.start().await.unwrap();
     // The other master may be elected before the next heartbeat arrives.
     let result = proposal.results().await.remove(0);
-    assert!(result.is_ok() || first.consensus().metrics().term > 1, "{result:?}");
+    assert!(result.is_ok() || first.consensus().metrics().term > term, "{result:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -517,22 +524,24 @@ async fn a_master_stops_at_an_entry_that_it_does_not_support() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_master_that_gets_an_unsupported_entry_does_not_store_it_and_stops() {
-    let machine = Machine::bootstrap("n1", SETTINGS).await;
-    let (me, last) = (machine.consensus().local_master().id, machine.consensus().metrics().last_log_index);
-    let message = format!(
-        r#"{{"vote":{{"leader_id":{{"term":9,"node_id":{me}}},"committed":true}},"prev_log_id":null,"leader_commit":null,"entries":[
+    for (path, status, reason) in [("/raft/v1/append", 400, "install the newer drover"), ("/raft/v1/stream", 200, "")] {
+        let machine = Machine::bootstrap("n1", SETTINGS).await;
+        let (me, last) = (machine.consensus().local_master().id, machine.consensus().metrics().last_log_index);
+        let message = format!(
+            r#"{{"vote":{{"leader_id":{{"term":9,"node_id":{me}}},"committed":true}},"prev_log_id":null,"leader_commit":null,"entries":[
             {{"log_id":{{"leader_id":{{"term":9,"node_id":{me}}},"index":0}},"payload":{{"Normal":{{"version":{},"commands":[]}}}}}}]}}"#,
-        STATE_VERSION + 1
-    );
-    let request = hyper::Request::post("/raft/v1/append").body(drover_pki::client::full(message)).unwrap();
-    let client = machine.client(&machine.credentials());
-    let response = soon("a response", client.call(request, 1 << 16)).await.unwrap();
-    let text = String::from_utf8_lossy(response.body());
-    assert!(response.status() == 400 && text.contains("install the newer drover"), "{text}");
-    let mut fatal = machine.consensus().fatal();
-    let reason = soon("a fatal error", fatal.wait_for(Option::is_some)).await.unwrap().clone().unwrap();
-    assert!(reason.contains("cannot follow the others") && reason.contains("install the newer drover"), "{reason}");
-    assert_eq!(machine.consensus().metrics().last_log_index, last);
+            STATE_VERSION + 1
+        );
+        let request = hyper::Request::post(path).body(drover_pki::client::full(message.replace('\n', "") + "\n")).unwrap();
+        let client = machine.client(&machine.credentials());
+        let response = soon("a response", client.call(request, 1 << 16)).await.unwrap();
+        let text = String::from_utf8_lossy(response.body());
+        assert!(response.status() == status && text.contains(reason) && !text.contains("Success"), "{text}");
+        let mut fatal = machine.consensus().fatal();
+        let reason = soon("a fatal error", fatal.wait_for(Option::is_some)).await.unwrap().clone().unwrap();
+        assert!(reason.contains("cannot follow the others") && reason.contains("install the newer drover"), "{reason}");
+        assert_eq!(machine.consensus().metrics().last_log_index, last);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

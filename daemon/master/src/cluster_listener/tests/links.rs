@@ -162,9 +162,7 @@ async fn a_voter_that_needs_a_large_snapshot_gets_it() {
     machines[absent].start().await.unwrap();
     let index = apply(&machines, weight(7)).await;
     machines[absent].has_applied(index).await;
-    // It may start one or two elections before the leader connects again, but not one for each attempt to send the snapshot.
-    let now = machines[leader(&machines).await].consensus().metrics().term;
-    assert!(now <= term + 3, "from term {term} to {now}");
+    assert_eq!(machines[absent].consensus().metrics().term, term, "its return or the snapshot has caused an election");
 }
 
 /// The load of a cluster across two sites. Takes half a minute; `./check full` runs it.

@@ -1,6 +1,6 @@
 //! Changes of the membership, and recovery after the loss of masters.
 
-use drover_consensus::{Master, Member, MemberRole, Settings};
+use drover_consensus::{Member, MemberRole, Settings};
 use drover_core::join_token::NodeRole;
 use drover_core::state::{Command, STATE_VERSION};
 use drover_core::time::Timestamp;
@@ -8,6 +8,7 @@ use drover_pki::Role;
 use drover_pki::backup::{self, Backup};
 use drover_pki::join::{JoinError, JoinOptions, join};
 use http_body_util::BodyExt;
+use serde_json::json;
 
 use super::{Machine, SETTINGS, leader, soon, three, weight};
 
@@ -99,32 +100,36 @@ async fn a_voter_keeps_its_address_if_it_does_not_respond_at_the_new_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unfinished_change_is_completed_by_the_leader() {
-    // Long enough that the masters which have just stopped still count as reachable. Otherwise the leader rejects the change.
-    let settings = Settings { election_timeout: SETTINGS.election_timeout * 20, ..SETTINGS };
-    let mut machines = three(settings).await;
+async fn a_joint_membership_is_completed_by_the_next_leader() {
+    let mut machines = three(SETTINGS).await;
     let leading = leader(&machines).await;
-    let others: Vec<usize> = (0..3).filter(|at| *at != leading).collect();
-    let consensus = machines[leading].consensus().clone();
-    let Master { id: gone, name, .. } = machines[others[0]].consensus().local_master().clone();
-    for at in &others {
-        machines[*at].stop().await;
+    let (next, third) = ((leading + 1) % 3, (leading + 2) % 3);
+    let index = machines[leading].consensus().propose(weight(1)).await.unwrap();
+    machines[next].has_applied(index).await;
+    let (term, gone, index) = machines[next].consensus().log_end().unwrap();
+    let members = machines[next].consensus().members();
+    for at in [third, leading] {
+        machines[at].stop().await;
     }
-    // The first of the two steps is only in the leader's log when the caller is cancelled.
-    let before = consensus.metrics().last_log_index;
-    let change = tokio::spawn(async move { consensus.remove_master(&name, "root").await });
-    soon("the first step", async {
-        while machines[leading].consensus().metrics().last_log_index == before {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
-    change.abort();
-    assert!(change.await.unwrap_err().is_cancelled());
+    // The last message of the leader: the first of the two steps in which an earlier release removes a voter.
+    let all: Vec<u64> = members.iter().map(|member| member.id).collect();
+    let rest: Vec<u64> = all.iter().copied().filter(|id| *id != gone).collect();
+    let node = |member: &Member| (member.id.to_string(), json!({"name": member.name, "address": member.address}));
+    let joint = json!({"configs": [all, rest], "nodes": members.iter().map(node).collect::<serde_json::Map<_, _>>()});
+    let leader_id = json!({"term": term, "node_id": gone});
+    let message = json!({
+        "vote": {"leader_id": leader_id, "committed": true},
+        "prev_log_id": {"leader_id": leader_id, "index": index},
+        "entries": [{"log_id": {"leader_id": leader_id, "index": index + 1}, "payload": {"Membership": joint}}],
+        "leader_commit": null,
+    });
+    let request = hyper::Request::post("/raft/v1/append").body(drover_pki::client::full(message.to_string())).unwrap();
+    soon("a response", machines[next].client(&machines[leading].credentials()).call(request, 1 << 16)).await.unwrap();
+    soon("the first step", machines[next].members_are(|_| machines[next].consensus().metrics().is_joint)).await;
 
-    machines[others[1]].start().await.unwrap();
+    machines[third].start().await.unwrap();
     let is_gone = |members: &[Member]| members.len() == 2 && members.iter().all(|member| member.id != gone);
-    for at in [leading, others[1]] {
+    for at in [next, third] {
         soon("the second step", machines[at].members_are(is_gone)).await;
     }
 }
@@ -154,12 +159,13 @@ async fn a_removed_master_starts_no_elections() {
     machines[gone].start().await.unwrap();
     let mut removed = machines[gone].consensus().removed();
     soon("it notices its removal", removed.wait_for(|removed| *removed)).await.unwrap();
-    // An election may be in progress. Then time has to pass, to see that there is no other one.
+    // A request for votes may be in progress. Then time has to pass, to see that there is no other one: it would fail now.
     tokio::time::sleep(SETTINGS.election_timeout * 2).await;
-    let before = machines[gone].consensus().metrics().term;
-    tokio::time::sleep(SETTINGS.election_timeout * 4).await;
-    assert_eq!(machines[gone].consensus().metrics().term, before, "it started an election");
     assert_eq!(machines[leading].consensus().metrics().term, term, "it disturbed the others");
+    let other = machines[leading].consensus().local_master().id;
+    machines[leading].stop().await;
+    tokio::time::sleep(SETTINGS.election_timeout * 4).await;
+    assert!(!machines[gone].consensus().is_unreachable(other), "it has asked for votes");
 }
 
 #[tokio::test(flavor = "multi_thread")]
