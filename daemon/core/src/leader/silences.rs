@@ -49,7 +49,8 @@ impl Silences {
         if self.agents.is_empty() {
             self.checked_at = since;
         }
-        self.agents.insert(agent, (since, since + CONFIRMATION));
+        // A session repeats its report with each ping. That must not start the confirmation again.
+        self.agents.entry(agent).or_insert((since, since + CONFIRMATION));
     }
 
     /// Removes and returns the agents that are lost. `reachable`: the number of agents whose tasks count as running.

@@ -58,6 +58,7 @@ fn a_connected_agent_is_lost_after_the_short_timeout_unless_the_leader_may_be_at
         ("a power failure", &[(4500, Late("a"))], &[("a", 7000)]),
         ("two of four", &[(4500, Late("a")), (4500, Late("b"))], &[("a", 7000), ("b", 7000)]),
         ("a pause of 3 s just before a heartbeat", &[(4500, Late("a")), (6000, Message("a"))], &[]),
+        ("the session reports it again", &[(4500, Late("a")), (6000, Late("a"))], &[("a", 7000)]),
         ("a report that is too early", &[(1000, Late("a"))], &[("a", 7000)]),
         ("an agent of an earlier release", &[(4500, Late("old"))], &[("old", 15_000)]),
         ("the leader notices it after its own pause", &[(0, PausedUntil(9000)), (9000, Late("a")), (9100, Message("a"))], &[]),
