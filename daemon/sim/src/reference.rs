@@ -64,8 +64,8 @@ pub(crate) struct Reference {
     launched: BTreeMap<TaskId, AgentId>,
     /// The app definition of each instance when it was launched.
     definitions: BTreeMap<TaskId, App>,
-    /// The version of each app at its creation or last requested restart.
-    restarted: BTreeMap<AppId, Timestamp>,
+    /// The definitions of each app at its creation and at the requested restarts.
+    restarted: BTreeMap<AppId, Vec<App>>,
     /// Number of instances that a new version of their app has kept.
     pub(crate) kept_instances: u64,
     /// Launches of apps with `everyNode`, and instances that were moved on request.
@@ -231,8 +231,14 @@ impl Reference {
                     for app in changes.iter().filter_map(|change| change.to.as_ref()) {
                         let before = state_before.apps.get(&app.id).map(|record| &record.app);
                         let is_unchanged = |before: &App| before.last_config_change_at == app.last_config_change_at;
-                        if before.is_none_or(|before| before.same_config(app) && !is_unchanged(before)) {
-                            self.restarted.insert(app.id.clone(), app.version);
+                        if before.is_some_and(|before| app.last_config_change_at < before.last_config_change_at) {
+                            // A rollback takes back a restart too.
+                            self.restarted
+                                .entry(app.id.clone())
+                                .or_default()
+                                .retain(|restart| restart.version <= app.last_config_change_at);
+                        } else if before.is_none_or(|before| before.same_config(app) && !is_unchanged(before)) {
+                            self.restarted.entry(app.id.clone()).or_default().push(app.clone());
                         }
                     }
                     let kept = self.state.tasks.values().filter(|task| task.moved_to_version == Some(deployment.version));
@@ -249,7 +255,7 @@ impl Reference {
                     let is_same = self
                         .definitions
                         .get(task)
-                        .is_some_and(|launched| launched.runs_same_program(app) && launched.version >= self.restarted[&app.id]);
+                        .is_some_and(|launched| launched.runs_same_program(app) && !self.was_restarted_since(launched));
                     if !is_same || after.spec.resources.mem_bytes < before.spec.resources.mem_bytes {
                         return Err(("a resized instance runs its app's program, with no less memory", task.to_string()));
                     }
@@ -412,6 +418,13 @@ impl Reference {
         Ok(())
     }
 
+    /// The restart of another program does not concern instances to which the app returns.
+    fn was_restarted_since(&self, launched: &App) -> bool {
+        self.restarted[&launched.id]
+            .iter()
+            .any(|restart| restart.version > launched.version && restart.runs_same_program(launched))
+    }
+
     /// A leader with the current state replaces an instance only if the app's configuration has changed or a restart was
     /// requested.
     pub(crate) fn no_instance_is_replaced_by_the_same(&self, decision: &Decision) -> Result<(), Violation> {
@@ -419,7 +432,7 @@ impl Reference {
             let Command::KillTask { task, why, .. } = command else { continue };
             let Some(launched) = self.definitions.get(task).filter(|_| why == "a new version replaces it") else { continue };
             let wanted = &self.state.apps[&launched.id].app;
-            if launched.can_keep_instances(wanted) && launched.version >= self.restarted[&launched.id] {
+            if launched.can_keep_instances(wanted) && !self.was_restarted_since(launched) {
                 return Err((
                     "no instance is replaced by one of the same configuration",
                     format!("{task} has the configuration of version {}", wanted.version),

@@ -210,7 +210,11 @@ impl<'a> Judge<'a> {
         // Missed slots that are all to run do not overlap with the run that has started before them.
         let is_backlog =
             |due| self.job.policies.missed == Missed::All && self.unfinished.iter().any(|run| due <= run.queued_at);
+        // One start at a time waits for its nodes, and none while there is no node for it.
+        let has_node = self.state.agents.values().any(|agent| agent.tasks_count_as_running() && agent.cordon.is_none());
+        let lacks_nodes = self.job.policies.every_node && self.unfinished.iter().any(|run| run.node.is_none() || !has_node);
         let waits = |due| match self.overlap() {
+            _ if lacks_nodes => true,
             None => is_full,
             _ if !self.is_busy() => false,
             _ if self.unfinished.iter().any(|run| run.repair.is_some()) => true,

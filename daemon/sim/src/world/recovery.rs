@@ -448,7 +448,7 @@ impl World {
         self.send_persistently(requests);
     }
 
-    /// Returns the first job, terminated task or unit that was not removed.
+    /// Returns the first job, delayed launch, terminated task or unit that was not removed.
     fn leftover(&self) -> Option<String> {
         let state = &self.reference.state;
         if let Some(job) = state.jobs.keys().next() {
@@ -456,6 +456,9 @@ impl World {
         }
         if let Some(task) = state.tasks.values().find(|task| !task.is_running()) {
             return Some(format!("{} is {:?}", task.id, task.state));
+        }
+        if let Some((key, _)) = self.leader()?.launch_queue.iter().find(|(_, launch)| launch.delayed_until.is_some()) {
+            return Some(format!("{key:?} waits for its back-off"));
         }
         let is_running = |id: &TaskId| state.tasks.get(id).is_some_and(Task::is_running);
         for machine in &self.agents {
