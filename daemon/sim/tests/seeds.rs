@@ -25,7 +25,7 @@ fn kept_plans_hold() {
 
 #[test]
 fn the_first_seeds_hold() {
-    seeds_hold(120);
+    seeds_hold(160);
 }
 
 #[test]

@@ -77,18 +77,27 @@ async fn long_entries_do_not_fill_the_disk_before_there_is_a_snapshot() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_restarts_leads_in_a_new_term_and_has_what_it_acknowledged() {
-    let mut machine = Machine::bootstrap("n1", SETTINGS).await;
-    let (term, mut index) = (machine.consensus().metrics().term, 0);
+    let mut machines = three(SETTINGS).await;
+    let leading = leader(&machines).await;
+    let term = machines[leading].consensus().metrics().term;
     for at in 0..50 {
-        index = machine.consensus().propose(weight(at)).await.unwrap();
+        machines[leading].consensus().propose(weight(at)).await.unwrap();
     }
-    machine.stop().await;
-    machine.start().await.unwrap();
-    machine.leads().await;
-    let consensus = machine.consensus();
+    // Only one follower returns, and it has missed an entry, so it cannot be elected.
+    let (behind, absent) = ((leading + 1) % 3, (leading + 2) % 3);
+    machines[behind].stop().await;
+    let index = machines[leading].consensus().propose(weight(50)).await.unwrap();
+    machines[absent].stop().await;
+    machines[leading].stop().await;
+    machines[leading].start().await.unwrap();
+    machines[behind].start().await.unwrap();
+    machines[leading].leads().await;
+    let consensus = machines[leading].consensus();
     let applied = *consensus.applied().borrow();
     assert!(consensus.leadership().borrow().term > term);
     assert!(applied >= index, "it leads with entries up to {applied}, and acknowledged {index}");
+    let confirmed = consensus.read_index().await.unwrap();
+    assert!(confirmed >= index, "confirmed up to {confirmed}, acknowledged up to {index}");
 }
 
 /// With five masters, the votes of the old leader and of one follower are no majority.
