@@ -74,7 +74,7 @@ impl Settings {
             max_in_snapshot_log_to_keep: KEPT_BEHIND_SNAPSHOT.min(self.snapshot_every),
             // A master that returns must not depose the leader.
             enable_pre_vote: Some(true),
-            // Neither must one whose disk says that it leads, as an earlier release writes it.
+            // A master that restarts has to be elected again, whatever its disk says.
             enable_leader_restore: Some(false),
             // A master that was restored from an older copy has lost entries either way. This way it gets them again.
             allow_log_reversion: Some(true),

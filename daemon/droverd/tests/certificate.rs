@@ -1,4 +1,5 @@
-//! The certificates of a real master: its own after a year and more, and those that it issues for the tokens of `drover cluster secrets`.
+//! The first start of a real master, and its certificates: its own after a year and more, and those that it issues for the tokens of
+//! `drover cluster secrets`.
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
@@ -12,7 +13,7 @@ use drover_pki::{Credentials, JoinToken, Role, directory};
 use rcgen::{CertificateParams, DnType, Issuer, KeyPair, SanType};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
-use support::{Master, eventually};
+use support::{Master, eventually, soon};
 
 /// Gives the master a certificate that is valid for so long.
 fn certify_for(data_dir: &Path, lifetime: Duration) {
@@ -42,6 +43,20 @@ async fn admit(master: &Master, token: &JoinToken, role: Role, name: &str, adver
     let options = JoinOptions { data_dir: data_dir.path(), role, name, advertise: (role == Role::Master).then_some(advertise) };
     join(token, &master.cluster.to_string(), options).await.map_err(|error| error_chain(&error))?;
     Ok(Credentials::load(data_dir.path(), role).unwrap())
+}
+
+#[tokio::test]
+async fn the_first_request_to_a_new_cluster_meets_the_newest_version() {
+    let master = Master::found("", "").await;
+    let first = soon("the master responds", async {
+        loop {
+            match master.try_administer("GET /drover/v1/masters", b"").await {
+                Some(reply) => return reply,
+                None => tokio::task::yield_now().await,
+            }
+        }
+    });
+    assert_eq!(first.await.json()["version"], drover_core::state::STATE_VERSION);
 }
 
 #[tokio::test]

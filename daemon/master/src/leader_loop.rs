@@ -62,7 +62,6 @@ impl LeaderLoop {
         self.consensus.read(|state| self.agents.add_reconnecting_edges(state));
         self.agents.remove_old_contacts();
         info!(term, "leading");
-        self.raise_new_cluster_to_newest_version().await;
         let mut scheduler =
             Scheduler::new(self.config.agent_timeout, self.config.limits.restart_pause, clock::time_and_monotonic());
         scheduler.limit_proposals(self.config.limits.proposal_bytes as u64);
@@ -114,14 +113,6 @@ impl LeaderLoop {
                 () = framework_calls.wait() => {}
                 () = tokio::time::sleep(wait) => {}
             }
-        }
-    }
-
-    /// Raises the cluster version of a new cluster, which has no masters of an earlier release.
-    async fn raise_new_cluster_to_newest_version(&self) {
-        let is_new = self.consensus.read(ClusterState::is_new);
-        if is_new && let Err(error) = self.consensus.raise_version(None, None, clock::now()).await {
-            warn!(%error, "the cluster stays at version 1 until `drover cluster raise-version`");
         }
     }
 

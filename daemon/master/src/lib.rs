@@ -14,7 +14,7 @@
 //! that all acknowledged writes are on disk.
 
 mod config;
-mod permanent_tokens;
+mod new_cluster;
 mod run;
 mod rush;
 

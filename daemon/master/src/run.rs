@@ -12,7 +12,7 @@ use crate::http::forward::FORWARD_PREFIX;
 use crate::http::{self, Api, Origin};
 use crate::leader_loop::LeaderLoop;
 use crate::membership_status;
-use crate::permanent_tokens;
+use crate::new_cluster;
 use crate::scrape;
 use crate::secret_keys::KEYS_PATH;
 use crate::task_contents;
@@ -98,8 +98,8 @@ async fn serve(
     ready: watch::Sender<bool>,
     shutdown: CancellationToken,
 ) -> anyhow::Result<()> {
-    match shutdown.run_until_cancelled(permanent_tokens::store(&consensus, &mut credentials)).await {
-        Some(stored) => stored.context("cannot store the join tokens of the new cluster")?,
+    match shutdown.run_until_cancelled(new_cluster::prepare(&consensus, &mut credentials)).await {
+        Some(prepared) => prepared.context("cannot prepare the new cluster")?,
         None => return Ok(()),
     }
     let config = Arc::new(config);

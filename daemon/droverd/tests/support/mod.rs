@@ -51,25 +51,32 @@ impl Master {
 
     /// The same, with these lines in `[master]`.
     pub(crate) async fn start_with(settings: &str, limits: &str) -> Self {
+        let master = Self::found(settings, limits).await;
+        master.leads().await;
+        master
+    }
+
+    /// Starts the first master of a cluster, and does not wait for it.
+    pub(crate) async fn found(settings: &str, limits: &str) -> Self {
         let data_dir = tempfile::tempdir().unwrap();
         let cluster = free_address().await;
         drover_pki::install_crypto_provider();
         drover_pki::directory::init_cluster(data_dir.path(), "m1", &cluster.to_string(), false).unwrap();
-        Self::run("m1", data_dir, cluster, settings, limits).await
+        Self::launch("m1", data_dir, cluster, settings, limits).await
     }
 
     /// Starts the first master of a cluster whose authority has this key.
     pub(crate) async fn start_with_key(key: &AuthorityKey) -> Self {
         let (data_dir, cluster) = (tempfile::tempdir().unwrap(), free_address().await);
         drover_pki::directory::first_master(data_dir.path(), "m1", &cluster.to_string(), Some(key)).unwrap();
-        Self::run("m1", data_dir, cluster, "", "").await
+        Self::run("m1", data_dir, cluster).await
     }
 
     /// Starts the only master of a cluster from its backup.
     pub(crate) async fn restore(backup: &Path) -> Self {
         let (data_dir, cluster) = (tempfile::tempdir().unwrap(), free_address().await);
         drover_pki::backup::Backup::read(backup).unwrap().restore(data_dir.path(), "m1", &cluster.to_string()).unwrap();
-        Self::run("m1", data_dir, cluster, "", "").await
+        Self::run("m1", data_dir, cluster).await
     }
 
     /// Starts a further master of this one's cluster.
@@ -80,10 +87,16 @@ impl Master {
         let advertise = cluster.to_string();
         let options = JoinOptions { data_dir: data_dir.path(), role: Role::Master, name, advertise: Some(&advertise) };
         join(&token, &self.cluster.to_string(), options).await.unwrap();
-        Self::run(name, data_dir, cluster, "", "").await
+        Self::run(name, data_dir, cluster).await
     }
 
-    async fn run(name: &str, data_dir: TempDir, cluster: SocketAddr, settings: &str, limits: &str) -> Self {
+    async fn run(name: &str, data_dir: TempDir, cluster: SocketAddr) -> Self {
+        let master = Self::launch(name, data_dir, cluster, "", "").await;
+        master.leads().await;
+        master
+    }
+
+    async fn launch(name: &str, data_dir: TempDir, cluster: SocketAddr, settings: &str, limits: &str) -> Self {
         let api = free_address().await;
         let config = data_dir.path().join("drover.toml");
         let text = format!(
@@ -93,9 +106,7 @@ impl Master {
             data_dir.path().join(SOCKET)
         );
         std::fs::write(&config, text).unwrap();
-        let master = Self { api, cluster, process: spawn(&config), data_dir };
-        master.leads().await;
-        master
+        Self { api, cluster, process: spawn(&config), data_dir }
     }
 
     pub(crate) fn kill(&mut self) {
@@ -140,7 +151,7 @@ impl Master {
         self.try_administer(line, body).await.unwrap_or_else(|| panic!("{line} is not answered"))
     }
 
-    async fn try_administer(&self, line: &str, body: &[u8]) -> Option<Reply> {
+    pub(crate) async fn try_administer(&self, line: &str, body: &[u8]) -> Option<Reply> {
         let mut stream = UnixStream::connect(self.data_dir.path().join(SOCKET)).await.ok()?;
         stream.write_all(&request(line, &[], body)).await.ok()?;
         Reply::read(&mut stream).await

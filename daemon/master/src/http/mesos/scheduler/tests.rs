@@ -31,6 +31,7 @@ struct Master {
 impl Master {
     async fn start() -> Self {
         let machine = Machine::bootstrap("n1", SETTINGS).await;
+        machine.consensus().raise_version(None, None, crate::clock::now()).await.unwrap();
         let mut config = MasterConfig::new("n1", machine.data_dir.path().to_owned());
         config.api.anonymous = Anonymous::Admin;
         let (config, consensus) = (Arc::new(config), machine.consensus().clone());
