@@ -91,7 +91,7 @@ class Check(unittest.TestCase):
         status, lines = self.run_check()
         self.assertEqual((status, lines[-3:-1]), (1, ["failed: nemesis", "failed: clients of Marathon, Chronos, Mesos and Prometheus"]))
         self.assertRegex(lines[-1], r"^\d+ passed, 2 failed$")
-        self.assertIn("VIOLATION", lines)
+        self.assertEqual(lines[lines.index("== the end of what failed: nemesis") + 1], "VIOLATION")
 
     def test_the_clients_are_installed_early_and_run_after_the_nemesis(self):
         program(self.root / "tests/clients/install", "touch installed")
