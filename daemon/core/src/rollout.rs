@@ -107,6 +107,8 @@ pub enum RolloutStep {
     Pause,
     /// The pause is over.
     Resume,
+    /// The old instances that were launched while it was held have the configuration of the new version, and stay.
+    KeepEqual,
     /// It has failed, and so has its deployment.
     FailRollout {
         /// The outcome.

@@ -5,9 +5,9 @@ use super::changes::WorkloadId;
 use super::fetch_locations::Fetched;
 use super::launch::{LaunchKey, role_of_app, role_of_jobs};
 use super::quotas::Quotas;
-use crate::app::{App, Failures};
+use crate::app::{App, Constraint, Failures, Operator};
 use crate::app_spec;
-use crate::constraint::TaskCounts;
+use crate::constraint::{CompiledConstraint, TaskCounts};
 use crate::data_nodes::{DataNodes, with_data};
 use crate::framework::Launch;
 use crate::ids::{AgentId, Role, TaskId};
@@ -130,7 +130,13 @@ impl<'a> LaunchRequest<'a> {
                 let is_own_gone = |task: &Task| task.spec.workload.name() == id.as_str() && is_gone(task);
                 let volumes =
                     VolumePlaces::of(state, &VolumeOwner::App(id.clone()), app.template(), app.instances, &is_own_gone);
-                let requirements = Requirements::of_app(app, data_nodes, Arc::clone(released_ports)).of_instance(app);
+                // A held rollout may launch an old instance, but the new version decides whether each node needs one.
+                let current = &state.apps.get(id)?.app;
+                let mut requirements = Requirements::of_app(app, data_nodes, Arc::clone(released_ports)).of_instance(current);
+                if app.every_node && !current.every_node {
+                    let unique = Constraint { field: "hostname".to_owned(), operator: Operator::Unique, value: None };
+                    requirements.constraints.push(CompiledConstraint::new(&unique));
+                }
                 (Source::App(app), role_of_app(app), Requirements { volumes, ..requirements })
             }
             LaunchKey::Run(id) => {

@@ -13,6 +13,7 @@ use crate::instance::Instance;
 use crate::notice::{Cause, Notice, Subject};
 use crate::ordered::Collect;
 use crate::task::Task;
+use crate::time::Timestamp;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -81,7 +82,7 @@ impl ClusterState {
                     {
                         self.cancel_moves(&app.id);
                     }
-                    self.move_instances_to(app);
+                    self.move_instances_to(app.version, self.instances_to_keep(app));
                     self.reassign_for_backoff(app);
                     let mut record = AppRecord::redefined(self.apps.get(&change.id), app);
                     if change.ownership.is_some() {
@@ -129,10 +130,10 @@ impl ClusterState {
 
     /// Assigns instances that already run the new configuration to the new version. After a rollback these are the instances
     /// that had not been replaced yet. If only fields that masters use have changed, it is all of them.
-    fn move_instances_to(&mut self, app: &App) {
-        for id in self.instances_to_keep(app) {
+    pub(super) fn move_instances_to(&mut self, version: Timestamp, instances: Vec<TaskId>) {
+        for id in instances {
             let task = self.take_task(&id).expect("it was just found");
-            self.insert_task(Task { moved_to_version: Some(app.version), ..task });
+            self.insert_task(Task { moved_to_version: Some(version), ..task });
         }
     }
 

@@ -6,7 +6,7 @@ use crate::app::{App, Failures};
 use crate::deployment::{Action, ActionKind, Deployment};
 use crate::event::EventKind;
 use crate::feature::Feature;
-use crate::ids::{AppId, DeploymentId};
+use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::notice::{Cause, Notice, Subject};
 use crate::rollout::{Held, Rollout, RolloutPhase, RolloutStep};
@@ -74,6 +74,17 @@ impl AppRecord {
         self.rollout.is_some() && (!crate::is_default(&self.app.rollout) || self.held().is_some())
     }
 
+    /// The healthy version, if the app has returned to its configuration and no restart of it was requested since.
+    fn equal_version(&self) -> Option<Timestamp> {
+        let is_equal = |app: &App| app.can_keep_instances(&self.app);
+        let healthy = self.healthy_version().filter(|app| app.version < self.app.last_config_change_at && is_equal(app))?;
+        let since = || self.versions.values().filter(|app| app.version >= healthy.version);
+        let is_restart = |(before, after): (&App, &App)| {
+            before.last_config_change_at < after.last_config_change_at && before.same_config(after) && is_equal(after)
+        };
+        (!since().zip(since().skip(1)).any(is_restart)).then_some(healthy.version)
+    }
+
     fn is_new(&self, instance: Instance<'_>) -> bool {
         instance.version() >= Some(self.app.last_config_change_at)
     }
@@ -92,6 +103,14 @@ impl ClusterState {
         let (active, present) = (self.count_instances(record, Instance::is_active), self.present_instances(record));
         // An unreachable old instance may come back, and must not delay a canary.
         active.new >= held.new || present.old < held.old
+    }
+
+    /// The instances for [`RolloutStep::KeepEqual`]. None while the rollout is held, because it counts them as old ones.
+    pub fn equal_instances(&self, record: &AppRecord) -> Vec<TaskId> {
+        let Some(version) = record.equal_version().filter(|_| record.held().is_none()) else { return Vec::new() };
+        let instances =
+            self.instances_of_app(&record.app.id).filter(|it| it.version() == Some(version) && !it.is_being_killed());
+        instances.map(|instance| instance.id().clone()).collect()
     }
 
     /// The instances that have no kill request and stay on their node.
@@ -263,6 +282,10 @@ impl ClusterState {
         let (state, message) = match step {
             RolloutStep::Finish if record.held().is_none() => {
                 self.finish_rollout(id);
+                return Ok(());
+            }
+            RolloutStep::KeepEqual => {
+                self.move_instances_to(version, self.equal_instances(record));
                 return Ok(());
             }
             _ if phase == RolloutPhase::Failed => return Err(stale()),

@@ -214,8 +214,7 @@ impl<'a> Judge<'a> {
         let has_node = self.state.agents.values().any(|agent| agent.tasks_count_as_running() && agent.cordon.is_none());
         let lacks_nodes = self.job.policies.every_node && self.unfinished.iter().any(|run| run.node.is_none() || !has_node);
         let waits = |due| match self.overlap() {
-            _ if lacks_nodes => true,
-            None => is_full,
+            None => is_full || lacks_nodes,
             _ if !self.is_busy() => false,
             _ if self.unfinished.iter().any(|run| run.repair.is_some()) => true,
             Some(Overlap::Wait) => true,
