@@ -7,7 +7,7 @@
 //! leader applies its limits and timeouts there. To the leader this is an unknown client: the agent's certificate gives it
 //! no rights, and its requests need a token.
 //!
-//! A connection is closed when the leader changes. So a framework notices that it has to subscribe again.
+//! A connection is closed soon after the leader has changed. So a framework notices that it has to subscribe again.
 
 use crate::background;
 use crate::config::ApiListen;
@@ -38,6 +38,9 @@ const CLIENTS_MAX: usize = 64;
 
 /// How long a client waits for the election of a leader, as at a master.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a connection stays open after the leader has changed. One that hands over still responds, and tells the client to connect again.
+const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a client may take to send a request that the agent rejects, and to read the response.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -113,10 +116,15 @@ async fn forward(mut client: TcpStream, leaders: &StreamOpener) {
         to_leader.shutdown().await.ok();
         std::future::pending::<()>().await;
     };
+    let is_outdated = async {
+        // An error means that the session has stopped, and the leader is lost with it.
+        current.changed().await.ok();
+        tokio::time::sleep(LAST_RESPONSE_TIMEOUT).await;
+    };
     tokio::select! {
         _ = tokio::io::copy(&mut from_leader, &mut to_client) => {}
         () = requests => {}
-        _ = current.changed() => debug!("closing the connection of a client: the leader has changed"),
+        () = is_outdated => debug!("closing the connection of a client: the leader has changed"),
     }
 }
 
@@ -188,6 +196,9 @@ mod tests {
         client.read_exact(&mut received).await.unwrap();
         assert_eq!(&received, b"bytes");
         leader.send_replace(None);
+        client.write_all(b"later").await.unwrap();
+        client.read_exact(&mut received).await.unwrap();
+        assert_eq!(&received, b"later", "a request that meets the handover gets its response");
         assert_eq!(client.read(&mut received).await.unwrap(), 0, "the connection is closed");
     }
 

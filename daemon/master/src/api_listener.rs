@@ -12,9 +12,10 @@ use crate::http::{Api, KeepConnection, Origin};
 use crate::metrics;
 use drover_api::drover::{PROBLEM_JSON, Problem, code};
 use drover_consensus::tasks;
-use hyper::Request;
 use hyper::body::Incoming;
+use hyper::header::{CONNECTION, HeaderValue};
 use hyper::service::service_fn;
+use hyper::{Request, StatusCode, Version};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use socket2::{SockRef, TcpKeepalive};
@@ -153,7 +154,13 @@ pub(crate) async fn serve(stream: Box<dyn Stream>, api: Arc<Api>, origin: Origin
     let service = service_fn(move |request: Request<Incoming>| {
         let (api, origin, in_flight) = (Arc::clone(&api), origin.clone(), watched.start(request.version()));
         async move {
-            let response = api.serve(request, origin).await;
+            let (leadership, is_of_node) = (api.consensus.leadership(), origin == Origin::Node);
+            let is_http1 = request.version() < Version::HTTP_2;
+            let mut response = api.serve(request, origin).await;
+            // The agent is about to close this connection, perhaps during the next request.
+            if is_of_node && is_http1 && !leadership.borrow().is_me && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+            }
             if response.extensions().get::<KeepConnection>().is_some() {
                 in_flight.keep_connection();
             }

@@ -3,13 +3,25 @@
 old leader returns as a follower. A job that runs every second fires each slot exactly once, even if a second leader loses its power. With its
 large `epsilon`, each late slot gets its own run. A leader that is stopped hands over. Guarantees 2 and 5."""
 
-# Writes through the master of its machine until /run/enough exists, and prints each status.
+# Writes until /run/enough exists, and prints each status. Its arguments tell curl where.
 WRITER = """
 job='{"name": "written-%s", "command": "echo %s", "schedule": "R/2099-01-01T00:00:00Z/P1D"}'
 while [ ! -e /run/enough ]; do
-  printf "$job" $$ $((count += 1)) | curl --silent --output /dev/null --write-out '%{http_code}\\n' --unix-socket /run/droverd/api.sock \\
-    --json @- localhost/v1/scheduler/iso8601
+  printf "$job" $$ $((count += 1)) | curl --silent --output /dev/null --write-out '%{http_code}\\n' "$@" \\
+    --json @- 127.0.0.1:7070/v1/scheduler/iso8601
 done >>/run/statuses
+"""
+
+# The same through an agent, over one connection for as long as possible. Its argument is a token.
+KEEPER = """
+import http.client, itertools, json, os, sys
+connection = http.client.HTTPConnection("127.0.0.1:7070")
+for count in itertools.takewhile(lambda _: not os.path.exists("/run/enough"), itertools.count()):
+    job = {"name": "kept", "command": f"echo {count}", "schedule": "R/2099-01-01T00:00:00Z/P1D"}
+    connection.request("POST", "/v1/scheduler/iso8601", json.dumps(job), {"Authorization": f"Bearer {sys.argv[1]}", "Content-Type": "application/json"})
+    response = connection.getresponse()
+    response.read()
+    print(response.status, flush=True)
 """
 
 bring_up_cluster()
@@ -47,21 +59,28 @@ with subtest("the old leader returns as a follower and receives the missing entr
     wait_whole()
     eventually("it has the current state", lambda: len(api(old, "GET", "/v2/apps//web")["app"]["tasks"]) == 5)
 
-with subtest("a leader that is stopped has a successor before it exits, and no write through another master fails"):
+with subtest("a leader that is stopped has a successor before it exits, and no write through another master or an agent fails"):
     stopped = leader()
-    others = [master for master in masters if master is not stopped]
-    for master in others:
-        write_file(master, "/run/writer", WRITER)
-        master.succeed(*(f"systemd-run --unit=writer-{number} sh /run/writer" for number in range(2)))
-        master.wait_until_succeeds("test -s /run/statuses", timeout=SOON)
+    token = ask("POST", "/drover/v1/access", {"name": "writer", "role": "deployer", "path": "/"})["token"]
+    writers = {master: "--unix-socket /run/droverd/api.sock" for master in masters if master is not stopped}
+    writers[agents[0]] = f"--oauth2-bearer {token}"
+    for machine, where in writers.items():
+        write_file(machine, "/run/writer", WRITER)
+        machine.succeed(*(f"systemd-run --unit=writer-{number} sh /run/writer {where}" for number in range(2)))
+        machine.wait_until_succeeds("test -s /run/statuses", timeout=SOON)
+    write_file(agents[0], "/run/keeper", KEEPER)
+    agents[0].succeed(f"systemd-run --unit=keeper --setenv=PATH=\"$PATH\" sh -c 'python3 /run/keeper {token} >/run/kept 2>&1'")
+    agents[0].wait_until_succeeds("test -s /run/kept", timeout=SOON)
     stopped.succeed("systemctl stop droverd-master")
     said = stopped.succeed("journalctl --unit=droverd-master --output=cat").rpartition("this master is the leader")[2]
     assert "another master is the leader" in said, said
-    for master in others:
-        master.succeed("touch /run/enough")
-    for master in others:
-        master.wait_until_fails("systemctl is-active writer-0 writer-1", timeout=SOON)
-        assert set(master.succeed("cat /run/statuses").split()) == {"204"}
+    for machine in writers:
+        machine.succeed("touch /run/enough")
+    for machine in writers:
+        machine.wait_until_fails("systemctl is-active writer-0 writer-1 keeper", timeout=SOON)
+        statuses = machine.succeed("touch /run/kept && cat /run/statuses /run/kept && rm /run/statuses /run/kept /run/enough").splitlines()
+        assert set(statuses) == {"204"}, (machine.name, set(statuses))
+    ask("DELETE", "/drover/v1/access/writer")
     stopped.succeed("systemctl start droverd-master")
     wait_whole()
 
