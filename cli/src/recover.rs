@@ -5,6 +5,7 @@ use crate::client::own_code;
 use crate::context::CommandContext;
 use crate::exit::{Exit, Failure};
 use drover_api::drover::code;
+use drover_api::membership_status::REMOVED;
 use drover_api::routes;
 use drover_pki::backup::{self, Backup, BackupError};
 use drover_pki::directory::Error as DirectoryError;
@@ -112,9 +113,17 @@ pub(crate) fn failure(what: &str, error: &BackupError) -> Failure {
     Failure::new(Exit::Failed, what).caused_by(error).code(code)
 }
 
-/// Fails if the cluster has a leader.
+/// Fails if the cluster has a leader, or probably has one without this master.
 async fn check_lost(context: &CommandContext) -> Result<(), Failure> {
-    let Ok(seen) = context.client.read(routes::ListMasters::at()).await else { return Ok(()) };
+    let seen = match context.client.read(routes::ListMasters::at()).await {
+        Ok(seen) => seen,
+        Err(failure) if failure.error.contains(REMOVED) => {
+            return Err(Failure::new(Exit::Failed, format!("this master {REMOVED}, so it would start a second one"))
+                .remedy("recover on another master; if this is the last copy: systemctl stop droverd-master, and repeat the command")
+                .code(code::CONFLICT));
+        }
+        Err(_) => return Ok(()),
+    };
     let others = seen.masters.iter().filter(|master| master.responds()).map(|master| master.name.as_str());
     Err(Failure::new(Exit::Failed, "the cluster has a leader, so it needs no recovery")
         .because(format!("{} respond", others.collect::<Vec<_>>().join(", ")))

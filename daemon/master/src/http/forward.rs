@@ -6,6 +6,7 @@ use super::mesos_protocol::{STREAM_ID, opens_stream};
 use super::problem::CHECK_FIRST;
 use super::request::is_read;
 use bytes::Bytes;
+use drover_api::membership_status::REMOVED;
 use drover_api::routes::{Kind, Route};
 use drover_consensus::{Consensus, Leader, Leadership};
 use drover_pki::Credentials;
@@ -118,6 +119,10 @@ impl Forwarder {
                     let address = leader.address;
                     debug!(leader = address, "forwarding the request to the leader at {address}");
                     address
+                }
+                None if *self.consensus.removed().borrow() => {
+                    let hint = "run the command on another master; here: drover doctor";
+                    return Some(dialect.error(StatusCode::SERVICE_UNAVAILABLE, &format!("this master {REMOVED}"), hint));
                 }
                 None => return Some(dialect.no_leader()),
             };
