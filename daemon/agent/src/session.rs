@@ -22,7 +22,7 @@ use drover_core::services::EdgeReport;
 use drover_core::time::Millis;
 use drover_pki::Credentials;
 use drover_pki::batch::{LineProgress, Lines, TooLong, batched, write_line};
-use drover_pki::client::{ClientError, ClusterClient, error_chain};
+use drover_pki::client::{ClientError, ClusterClient, error_chain, full};
 use drover_pki::tls::Expect;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -44,6 +44,9 @@ const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a session checks its certificate's expiry and sends another Hello. The reply names the current masters. The
 /// agent needs them when it loses the leader: by then, all masters that it knew at first may have been replaced.
 const CHECK_INTERVAL: Duration = Duration::from_secs(300);
+
+/// How often the other masters are asked whether they lead, while the leader is silent.
+const SUCCESSOR_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What the session reports to the driver.
 #[derive(Debug)]
@@ -186,6 +189,8 @@ enum DisconnectReason {
     Status(StatusCode),
     #[error("it sent nothing for {0:?}")]
     TimedOut(Duration),
+    #[error("it is silent, and another master leads")]
+    Superseded,
     #[error("this agent was paused for too long")]
     Paused,
     #[error("it closed the session")]
@@ -275,9 +280,23 @@ impl Session {
         let mut check = tokio::time::interval_at(Instant::now() + CHECK_INTERVAL, CHECK_INTERVAL);
         let mut services_stored = Stored::default();
         let (mut has_said_goodbye, mut wants_usage) = (false, false);
+        // A leader that has lost its power closes no connection. One that is only busy must keep its agents.
+        let mut successors = JoinSet::new();
+        let mut is_late = false;
         loop {
             tokio::select! {
+                () = tokio::time::sleep(keepalive.late_at().saturating_sub(since_boot())), if *connected && !is_late => {
+                    is_late = true;
+                    for other in self.learned.addresses().iter().filter(|other| *other != master) {
+                        successors.spawn(wait_until_it_leads(self.client_of(other)));
+                    }
+                }
+                Some(Ok(())) = successors.join_next() => return Err(DisconnectReason::Superseded),
                 arrived = lines.next() => {
+                    if std::mem::take(&mut is_late) {
+                        successors = JoinSet::new();
+                        self.clients.clear();
+                    }
                     let arrived = arrived.map_err(|TooLong(max)| DisconnectReason::TooLong(max))?.ok_or(DisconnectReason::Closed)?;
                     if !keepalive.record_data(since_boot()) {
                         return Err(DisconnectReason::Paused);
@@ -445,6 +464,17 @@ async fn send(to_wire: &mpsc::Sender<AgentMessage>, message: AgentMessage) -> Re
     to_wire.send(message).await.map_err(|_| DisconnectReason::Closed)
 }
 
+/// Only the leader accepts a session. This one ends without a Hello.
+async fn wait_until_it_leads(master: ClusterClient) {
+    loop {
+        let request = Request::post(SESSION_PATH).body(full("")).expect("the path is valid");
+        if master.send(request).await.is_ok_and(|response| response.status() == StatusCode::OK) {
+            return;
+        }
+        tokio::time::sleep(SUCCESSOR_INTERVAL).await;
+    }
+}
+
 /// Cancel safe.
 async fn next_timer(keepalive: &mut Keepalive) -> Option<Timer> {
     tokio::time::sleep(keepalive.next_deadline().saturating_sub(since_boot())).await;
@@ -480,7 +510,6 @@ fn jitter() -> u32 {
 pub(crate) mod tests {
     use super::*;
     use drover_core::ids::AgentId;
-    use drover_pki::client::full;
     use drover_pki::{Role, directory, tls};
     use futures_util::stream;
     use http_body_util::StreamBody;
@@ -626,6 +655,44 @@ pub(crate) mod tests {
         assert!(matches!(first, Ok(Some(FromLeader::Connected { .. }))), "{first:?}");
         shutdown.cancel();
         master.abort();
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_silent_leader_is_left_when_another_master_leads() {
+        let (directory, listener, address, acceptor) = new_cluster().await;
+        let other = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let masters = vec![address.clone(), other.local_addr().unwrap().to_string()];
+        let mut running = JoinSet::new();
+        // Each sends nothing after its Welcome. The second is elected after it was asked once.
+        for (listener, refusals) in [(listener, 0), (other, 1)] {
+            let (acceptor, masters) = (acceptor.clone(), masters.clone());
+            running.spawn(async move {
+                let stream = acceptor.accept(listener.accept().await.unwrap().0).await.unwrap();
+                let attempts = AtomicU64::new(0);
+                let session = service_fn(move |_request: Request<Incoming>| {
+                    let (leads, masters) = (attempts.fetch_add(1, Ordering::Relaxed) >= refusals, masters.clone());
+                    async move {
+                        let (to_agent, messages) = mpsc::channel(1);
+                        let welcome =
+                            MasterMessage::Welcome { protocol: 1, heartbeat: Millis(2000), masters, usage_every: None };
+                        to_agent.send(welcome).await.unwrap();
+                        tokio::spawn(async move { to_agent.closed().await });
+                        let mut response = Response::new(batched(messages, |message, to| write_line(&message, to)));
+                        *response.status_mut() = if leads { StatusCode::OK } else { StatusCode::MISDIRECTED_REQUEST };
+                        Ok::<_, Infallible>(response)
+                    }
+                });
+                http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), session).await
+            });
+        }
+
+        let agent = Credentials::load(directory.path(), Role::Agent).unwrap();
+        let (learned, shutdown) = (LearnedMasters::open(directory.path()), CancellationToken::new());
+        let mut session = start(agent, vec![address], learned, info(), None, 1 << 10, shutdown.clone());
+        let lost = session.membership_status.wait_for(|status| status.to_string().contains("lost the leader"));
+        let lost = tokio::time::timeout(Duration::from_secs(60), lost).await.unwrap().unwrap().to_string();
+        assert!(lost.ends_with("it is silent, and another master leads"), "{lost}");
+        shutdown.cancel();
     }
 
     #[tokio::test(flavor = "multi_thread")]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use drover_core::state::{ClusterState, Command, TooNew};
 use drover_pki::Credentials;
 use futures_util::future::BoxFuture;
+use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -125,6 +126,15 @@ impl Consensus {
     /// The leader that this master knows of.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.leadership.clone()
+    }
+
+    /// If this master has just been elected because the leader was silent: the name of that master, and for how long it has been. `None`
+    /// after a handover, and after a longer time without a leader, in which the machine may have returned.
+    pub fn lost_predecessor(&self) -> Option<(String, Duration)> {
+        let (view, timeout) = (self.inner.view.borrow(), self.inner.settings.election_timeout);
+        let (id, contact) = view.predecessor?;
+        let (name, silence) = (&view.membership.get_node(&id)?.name, contact.elapsed());
+        (timeout * 2 / 3..timeout * 3).contains(&silence).then(|| (name.clone(), silence))
     }
 
     /// Waits for a leader until `deadline`.

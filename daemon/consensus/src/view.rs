@@ -20,6 +20,8 @@ pub(crate) struct View {
     pub(crate) term: u64,
     /// This master if it was elected, or another one from which it has heard recently.
     pub(crate) leader: Option<u64>,
+    /// On a leader: the last other leader that it has heard from, and when.
+    pub(crate) predecessor: Option<(u64, InstantOf<Types>)>,
     /// The newest membership in the log. It is empty until openraft has read the log.
     pub(crate) membership: Arc<StoredMembership>,
     /// The newest one that is known to be committed.
@@ -46,8 +48,9 @@ pub(crate) fn watch(raft: &Raft, leader_timeout: Duration, tracker: &TaskTracker
     let (sender, receiver) = watch::channel(View::default());
     let mut metrics = raft.server_metrics();
     tasks::spawn_in(tracker, async move {
+        let mut followed = None;
         loop {
-            let (view, valid_for) = view_of(&metrics.borrow_and_update(), leader_timeout);
+            let (view, valid_for) = view_of(&metrics.borrow_and_update(), &mut followed, leader_timeout);
             sender.send_if_modified(|known| std::mem::replace(known, view) != *known);
             tokio::select! {
                 changed = metrics.changed() => if changed.is_err() { return },
@@ -58,12 +61,19 @@ pub(crate) fn watch(raft: &Raft, leader_timeout: Duration, tracker: &TaskTracker
     receiver
 }
 
-/// Also returns the time after which another master does not count as the leader any more.
-fn view_of(known: &RaftServerMetrics<Types>, leader_timeout: Duration) -> (View, Option<Duration>) {
+/// Also returns the time after which another master does not count as the leader any more. Updates `followed`, the last such leader.
+fn view_of(
+    known: &RaftServerMetrics<Types>,
+    followed: &mut Option<(u64, InstantOf<Types>)>,
+    leader_timeout: Duration,
+) -> (View, Option<Duration>) {
+    *followed =
+        known.current_leader.filter(|id| *id != known.id).zip(known.last_leader_contact.as_deref().copied()).or(*followed);
     let valid_for = known.last_leader_contact.and_then(|at| leader_timeout.checked_sub(at.elapsed()));
     let view = View {
         term: known.vote.leader_id.term,
         leader: known.current_leader.filter(|_| known.state == ServerState::Leader || valid_for.is_some()),
+        predecessor: followed.filter(|_| known.state == ServerState::Leader),
         membership: known.membership_config.clone(),
         committed_membership: known.committed_membership_config.clone(),
     };

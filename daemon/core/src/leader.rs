@@ -280,7 +280,12 @@ impl Scheduler {
 
     /// Records that the [next heartbeat](session::Session::has_heartbeats) of an agent was late at this time of the monotonic clock.
     pub fn record_silence(&mut self, agent: AgentId, at: Duration) {
-        self.silences.add(agent, at);
+        self.silences.add(agent, at, Duration::ZERO);
+    }
+
+    /// Records that the previous leader, whose machine has this agent, had sent nothing for `silence` when this one started to lead.
+    pub fn record_lost_leader(&mut self, agent: AgentId, silence: Duration) {
+        self.silences.add(agent, self.leading_since, silence);
     }
 
     /// Returns the commands to propose now. `last_contact` returns when an agent last sent something, by the monotonic clock.

@@ -67,6 +67,12 @@ impl LeaderLoop {
         scheduler.limit_proposals(self.config.limits.proposal_bytes as u64);
         scheduler.set_offer_timeout(self.config.offer_timeout);
         scheduler.set_silence_timeout(self.config.silence_timeout);
+        if let Some((name, silence)) = self.consensus.lost_predecessor()
+            && let Some(agent) =
+                self.consensus.read(|state| Some(state.agents.values().find(|agent| agent.info.host == name)?.info.id.clone()))
+        {
+            scheduler.record_lost_leader(agent, silence);
+        }
         scheduler.set_network(self.config.network);
         let mut network_warnings: Vec<String> = Vec::new();
         let mut framework_calls = self.frameworks.lead();

@@ -8,6 +8,8 @@
 //!       ├───────── 4.5 s ─────────┼───── CONFIRMATION ─┤
 //!       ├─────────────────── timeout ──────────────────┤
 //! ```
+//! The node of a leader that was lost is silent since that leader's last message.
+//!
 //! A leader that is paused or overloaded does not read what agents send, so the confirmation starts again whenever the scheduler is
 //! late. In every case that is not decided here, `agent_timeout` still applies. So it does after a closed connection: only a running
 //! kernel closes one, so the tasks probably run too.
@@ -34,15 +36,24 @@ const SILENT_MAX: usize = 64;
 pub(super) struct Silences {
     /// `None`: only `agent_timeout` applies.
     pub(super) timeout: Option<Millis>,
-    /// Since when each agent is silent, and when it is lost at the earliest.
-    agents: BTreeMap<AgentId, (Duration, Duration)>,
+    agents: BTreeMap<AgentId, Silence>,
     checked_at: Duration,
     /// No agent is lost before this time.
     suspended_until: Duration,
 }
 
+#[derive(Debug, Clone)]
+struct Silence {
+    /// When it was reported.
+    since: Duration,
+    /// The part of the timeout that had passed before this master was the leader.
+    passed: Duration,
+    /// When the agent is lost at the earliest.
+    lost_at: Duration,
+}
+
 impl Silences {
-    pub(super) fn add(&mut self, agent: AgentId, since: Duration) {
+    pub(super) fn add(&mut self, agent: AgentId, since: Duration, passed: Duration) {
         if self.timeout.is_none() {
             return;
         }
@@ -50,7 +61,7 @@ impl Silences {
             self.checked_at = since;
         }
         // A session repeats its report with each ping. That must not start the confirmation again.
-        self.agents.entry(agent).or_insert((since, since + CONFIRMATION));
+        self.agents.entry(agent).or_insert(Silence { since, passed, lost_at: since + CONFIRMATION });
     }
 
     /// Removes and returns the agents that are lost. `reachable`: the number of agents whose tasks count as running.
@@ -65,9 +76,9 @@ impl Silences {
         let Some(timeout) = self.timeout else { return Vec::new() };
         let is_late = now > std::mem::replace(&mut self.checked_at, now) + CHECK_INTERVAL * 2;
         let earliest = self.suspended_until.max(if is_late { now + CONFIRMATION } else { Duration::ZERO });
-        self.agents.retain(|id, (since, lost_at)| {
+        self.agents.retain(|id, Silence { since, passed, lost_at }| {
             let contact = last_contact(id);
-            *lost_at = earliest.max(*lost_at).max(contact + timeout.to_duration());
+            *lost_at = earliest.max(*lost_at).max(contact + timeout.to_duration().saturating_sub(*passed));
             contact <= *since
                 && state.agents.get(id).is_some_and(|agent| agent.is_up() && agent.info.can(Ability::SteadyHeartbeats))
         });
@@ -75,12 +86,12 @@ impl Silences {
             self.suspended_until = now + agent_timeout.to_duration();
             self.agents.clear();
         }
-        self.agents.extract_if(.., |_, (_, lost_at)| *lost_at <= now).map(|(id, _)| id).collect()
+        self.agents.extract_if(.., |_, silence| silence.lost_at <= now).map(|(id, _)| id).collect()
     }
 
     /// When to call [`Silences::take_lost`] again.
     pub(super) fn next_check(&self) -> Option<Duration> {
-        let lost_at = self.agents.values().map(|(_, lost_at)| *lost_at).min()?;
+        let lost_at = self.agents.values().map(|silence| silence.lost_at).min()?;
         Some(lost_at.min(self.checked_at + CHECK_INTERVAL))
     }
 }

@@ -48,6 +48,11 @@ impl Keepalive {
         self.last_data_at + self.timeout()
     }
 
+    /// When its reply to a heartbeat is late, unless it sends something.
+    pub fn late_at(&self) -> Duration {
+        self.last_data_at + self.heartbeat * 3 / 2
+    }
+
     /// The master is the leader, and has named its heartbeat interval.
     pub fn start_heartbeats(&mut self, heartbeat: Millis, now: Duration) {
         self.heartbeat = heartbeat.to_duration().max(Duration::from_millis(1));

@@ -6,6 +6,8 @@ use super::*;
 #[derive(Clone, Copy)]
 enum Step {
     Late(&'static str),
+    /// It is the node of the previous leader, which has been silent for 1.2 s.
+    LostLeader(&'static str),
     Message(&'static str),
     /// It does not run until then.
     PausedUntil(u64),
@@ -20,13 +22,14 @@ fn check(timeout: Option<Millis>, steps: &[(u64, Step)]) -> Vec<(String, u64)> {
     let clock = |at: u64| Now { time: start + Millis(at), monotonic: Duration::from_millis(at) };
     let mut scheduler = Scheduler::new(AGENT_TIMEOUT, RESTART_PAUSE, clock(0));
     scheduler.set_silence_timeout(timeout);
-    let silent = |(_, step): &(u64, Step)| if let Step::Late(id) = step { Some(*id) } else { None };
+    let silent = |(_, step): &(u64, Step)| if let Step::Late(id) | Step::LostLeader(id) = step { Some(*id) } else { None };
     let mut silent: BTreeSet<&str> = steps.iter().filter_map(silent).collect();
     let (mut marked, mut decide_at, mut paused_until) = (Vec::new(), 0, 0);
     for at in (0..30_000).step_by(100) {
         for (_, step) in steps.iter().filter(|(due, _)| *due == at) {
             match *step {
                 Step::Late(id) => scheduler.record_silence(AgentId::new(id), clock(at).monotonic),
+                Step::LostLeader(id) => scheduler.record_lost_leader(AgentId::new(id), Duration::from_millis(1200)),
                 Step::Message(id) => _ = silent.remove(id),
                 Step::PausedUntil(until) => paused_until = until,
             }
@@ -52,10 +55,12 @@ fn check(timeout: Option<Millis>, steps: &[(u64, Step)]) -> Vec<(String, u64)> {
 
 #[test]
 fn a_connected_agent_is_lost_after_the_short_timeout_unless_the_leader_may_be_at_fault() {
-    use Step::{Late, Message, PausedUntil};
+    use Step::{Late, LostLeader, Message, PausedUntil};
     type Case = (&'static str, &'static [(u64, Step)], &'static [(&'static str, u64)]);
     let cases: &[Case] = &[
         ("a power failure", &[(4500, Late("a"))], &[("a", 7000)]),
+        ("a power failure of the previous leader", &[(0, LostLeader("a"))], &[("a", 5800)]),
+        ("only its master has failed", &[(0, LostLeader("a")), (4000, Message("a"))], &[]),
         ("two of four", &[(4500, Late("a")), (4500, Late("b"))], &[("a", 7000), ("b", 7000)]),
         ("a pause of 3 s just before a heartbeat", &[(4500, Late("a")), (6000, Message("a"))], &[]),
         ("the session reports it again", &[(4500, Late("a")), (6000, Late("a"))], &[("a", 7000)]),
