@@ -7,6 +7,7 @@ use crate::feature::Feature;
 use crate::ids::{JobName, RunId};
 use crate::job::{Cause, JobRecord, Run, RunResult, RunState, SkipReason, Skipped, StopReason};
 use crate::job_policies::{Missed, Overlap, RunOn};
+use crate::notice::{self, Notice, Subject};
 use crate::task::TaskState;
 use crate::time::Timestamp;
 use std::sync::Arc;
@@ -146,8 +147,17 @@ impl ClusterState {
             entry.filter(|_| counted == RunOutcome::Failed && run.repair.is_none()).and_then(failures_at_limit);
         let is_up_to_date = entry.is_none_or(|entry| !entry.record.has_failed_after(&run));
         if let Some(failures) = disabled_after {
-            let message = format!("the job is disabled after {failures} consecutive failures; {}", run.message);
-            self.notify_of_outcome(&run.job, Some(&Run { message, ..run.clone() }), RunOutcome::Failed, at);
+            let message = format!("the job is disabled after {failures} consecutive failures");
+            if outcome == RunOutcome::Failed {
+                let message = format!("{message}; {}", run.message);
+                self.notify_of_outcome(&run.job, Some(&Run { message, ..run.clone() }), outcome, at);
+            } else {
+                // The run on another node has failed, and has had its notice.
+                self.notify(&Notice {
+                    failures,
+                    ..Notice::new(Subject::Job(run.job.clone()), notice::Cause::Failed, at).because(&message)
+                });
+            }
         } else if outcome == RunOutcome::Failed {
             self.notify_of_outcome(&run.job, Some(&run), outcome, at);
         } else if counted == RunOutcome::Succeeded && is_up_to_date {
