@@ -4,6 +4,7 @@
 use super::changes::{Changes, WorkloadId};
 use crate::state::ClusterState;
 use crate::table::{Boxed, Set, Table, keys};
+use crate::volume::VolumeOwner;
 
 /// Owners and borrowers, in both directions. No list or set is empty.
 #[derive(Debug, Clone, Default)]
@@ -19,7 +20,17 @@ impl Borrowers {
     pub(super) fn add_to(&mut self, changes: &mut Changes, state: &ClusterState) {
         for user in std::mem::take(&mut changes.borrowers) {
             let mut owners = Vec::new();
-            for of in state.requests_of(&user).iter().filter_map(|request| request.of.as_deref()) {
+            // A held rollout still launches old instances.
+            let old = match &user {
+                VolumeOwner::App(id) => state.apps.get(id).and_then(|record| record.healthy_version()),
+                _ => None,
+            };
+            for of in state
+                .requests_of(&user)
+                .iter()
+                .chain(old.iter().flat_map(|app| &app.options.volumes))
+                .filter_map(|request| request.of.as_deref())
+            {
                 owners.extend(user.neighbours(of).iter().map(WorkloadId::of_owner));
             }
             self.set(&WorkloadId::of_owner(&user), owners);

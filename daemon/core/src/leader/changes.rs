@@ -184,7 +184,11 @@ impl Changes {
         for (id, old, new) in now.apps.changes_since(&before.apps) {
             self.apps.insert(id.clone());
             self.has_network_user |= new.is_some_and(|record| record.app.options.network.is_some());
-            if old.into_iter().chain(new).any(|record| borrows(&record.app.options.volumes)) {
+            let records = old.into_iter().chain(new);
+            if records
+                .flat_map(|record| record.healthy_version().into_iter().chain([&record.app]))
+                .any(|app| borrows(&app.options.volumes))
+            {
                 self.borrowers.push(VolumeOwner::App(id.clone()));
             }
         }
