@@ -14,7 +14,7 @@ use crate::masters::LearnedMasters;
 use crate::metrics;
 use crate::services::{Follower, Stored, Update};
 use crate::streams::{StreamConnection, StreamOpener};
-use drover_api::agent::{AgentMessage, MasterMessage, NotLeader, Protocols, SESSION_PATH};
+use drover_api::agent::{AgentMessage, MasterMessage, NotLeader, Protocols, SESSION_PATH, TERM_HEADER};
 use drover_api::membership_status::MembershipStatus;
 use drover_core::agent::AgentInfo;
 use drover_core::node::{self, Keepalive, MasterDetector, Next, Timer};
@@ -24,6 +24,7 @@ use drover_pki::Credentials;
 use drover_pki::batch::{LineProgress, Lines, TooLong, batched, write_line};
 use drover_pki::client::{ClientError, ClusterClient, error_chain, full};
 use drover_pki::tls::Expect;
+use futures_util::FutureExt;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
@@ -274,6 +275,7 @@ impl Session {
         send(&to_wire, self.hello_message()).await?;
         // After a timeout the connection stays open, unless its pings fail: a busy master has no time for another TLS handshake.
         let response = tokio::time::timeout(timeout, client.send(request)).await.map_err(|_| DisconnectReason::NoReply)??;
+        let term = term_of(&response);
         let mut lines = self.accept(response).await?;
 
         let mut keepalive = Keepalive::new(since_boot());
@@ -285,13 +287,17 @@ impl Session {
         let mut is_late = false;
         loop {
             tokio::select! {
-                () = tokio::time::sleep(keepalive.late_at().saturating_sub(since_boot())), if *connected && !is_late => {
+                () = tokio::time::sleep(keepalive.late_at().saturating_sub(since_boot())), if !is_late => {
                     is_late = true;
-                    for other in self.learned.addresses().iter().filter(|other| *other != master) {
-                        successors.spawn(wait_until_it_leads(self.client_of(other)));
+                    let Some(term) = term else { continue };
+                    for other in self.learned.addresses().into_iter().filter(|other| other != master) {
+                        successors.spawn(wait_until_it_leads(self.client_of(&other), term).map(|()| other));
                     }
                 }
-                Some(Ok(())) = successors.join_next() => return Err(DisconnectReason::Superseded),
+                Some(Ok(successor)) = successors.join_next() => {
+                    self.detector.leader_found(&successor, self.learned.addresses());
+                    return Err(DisconnectReason::Superseded);
+                }
                 arrived = lines.next() => {
                     if std::mem::take(&mut is_late) {
                         successors = JoinSet::new();
@@ -464,11 +470,17 @@ async fn send(to_wire: &mpsc::Sender<AgentMessage>, message: AgentMessage) -> Re
     to_wire.send(message).await.map_err(|_| DisconnectReason::Closed)
 }
 
-/// Only the leader accepts a session. This one ends without a Hello.
-async fn wait_until_it_leads(master: ClusterClient) {
+fn term_of(response: &Response<Incoming>) -> Option<u64> {
+    response.headers().get(TERM_HEADER)?.to_str().ok()?.parse().ok()
+}
+
+/// Only a leader accepts a session, which ends here without a Hello. With the term `after` it is the silent one, under another address.
+async fn wait_until_it_leads(master: ClusterClient, after: u64) {
+    let leads =
+        |response: Response<_>| response.status() == StatusCode::OK && term_of(&response).is_none_or(|term| term > after);
     loop {
         let request = Request::post(SESSION_PATH).body(full("")).expect("the path is valid");
-        if master.send(request).await.is_ok_and(|response| response.status() == StatusCode::OK) {
+        if master.send(request).await.is_ok_and(leads) {
             return;
         }
         tokio::time::sleep(SUCCESSOR_INTERVAL).await;
@@ -663,22 +675,23 @@ pub(crate) mod tests {
         let other = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let masters = vec![address.clone(), other.local_addr().unwrap().to_string()];
         let mut running = JoinSet::new();
-        // Each sends nothing after its Welcome. The second is elected after it was asked once.
-        for (listener, refusals) in [(listener, 0), (other, 1)] {
+        // Each sends nothing after its Welcome. The second refuses, then responds in the term of the first, and then in the next.
+        let terms = [1, 0].map(|first| Arc::new(AtomicU64::new(first)));
+        for (listener, terms) in [listener, other].into_iter().zip(terms.clone()) {
             let (acceptor, masters) = (acceptor.clone(), masters.clone());
             running.spawn(async move {
                 let stream = acceptor.accept(listener.accept().await.unwrap().0).await.unwrap();
-                let attempts = AtomicU64::new(0);
                 let session = service_fn(move |_request: Request<Incoming>| {
-                    let (leads, masters) = (attempts.fetch_add(1, Ordering::Relaxed) >= refusals, masters.clone());
+                    let (term, masters) = (terms.fetch_add(1, Ordering::Relaxed), masters.clone());
                     async move {
                         let (to_agent, messages) = mpsc::channel(1);
                         let welcome =
-                            MasterMessage::Welcome { protocol: 1, heartbeat: Millis(2000), masters, usage_every: None };
+                            MasterMessage::Welcome { protocol: 1, heartbeat: Millis(3000), masters, usage_every: None };
                         to_agent.send(welcome).await.unwrap();
                         tokio::spawn(async move { to_agent.closed().await });
                         let mut response = Response::new(batched(messages, |message, to| write_line(&message, to)));
-                        *response.status_mut() = if leads { StatusCode::OK } else { StatusCode::MISDIRECTED_REQUEST };
+                        *response.status_mut() = if term > 0 { StatusCode::OK } else { StatusCode::MISDIRECTED_REQUEST };
+                        response.headers_mut().insert(TERM_HEADER, term.into());
                         Ok::<_, Infallible>(response)
                     }
                 });
@@ -692,6 +705,7 @@ pub(crate) mod tests {
         let lost = session.membership_status.wait_for(|status| status.to_string().contains("lost the leader"));
         let lost = tokio::time::timeout(Duration::from_secs(60), lost).await.unwrap().unwrap().to_string();
         assert!(lost.ends_with("it is silent, and another master leads"), "{lost}");
+        assert!(terms[1].load(Ordering::Relaxed) > 2, "it has left before the next term");
         shutdown.cancel();
     }
 

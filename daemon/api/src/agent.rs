@@ -109,6 +109,10 @@ pub struct NoSharedProtocol {
 /// Path of the session request.
 pub const SESSION_PATH: &str = "/agent/v1/session";
 
+/// Header of an accepted session, with the leader's term. It allows the agent to ask the other masters for a later term while this one is
+/// silent. The leader of a large cluster omits it: all these connections would delay the followers that it waits for.
+pub const TERM_HEADER: &str = "drover-term";
+
 /// Where an edge posts a host name to get its newest certificate: the chain and then the key, as PEM.
 pub const CERTIFICATE_PATH: &str = "/agent/v1/certificate";
 

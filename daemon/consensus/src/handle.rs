@@ -27,6 +27,9 @@ use crate::view::View;
 /// How long [`Consensus::shutdown`] waits for the log to be closed.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// See [`Consensus::lost_predecessor`].
+const PREDECESSOR_SILENCE_MAX: Duration = Duration::from_secs(3);
+
 /// Term and indexes, for metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RaftMetrics {
@@ -134,7 +137,7 @@ impl Consensus {
         let (view, timeout) = (self.inner.view.borrow(), self.inner.settings.election_timeout);
         let (id, contact) = view.predecessor?;
         let (name, silence) = (&view.membership.get_node(&id)?.name, contact.elapsed());
-        (timeout * 2 / 3..timeout * 3).contains(&silence).then(|| (name.clone(), silence))
+        (timeout * 2 / 3..PREDECESSOR_SILENCE_MAX).contains(&silence).then(|| (name.clone(), silence))
     }
 
     /// Waits for a leader until `deadline`.

@@ -5,7 +5,9 @@ use super::{Agents, Contact, SESSIONS_MAX, SessionHandle, ToAgent, status, usage
 use crate::frameworks::Frameworks;
 use crate::services::{EncodedUpdate, ServiceSubscription, ServiceWatcher, Unconfirmed};
 use crate::{clock, metrics};
-use drover_api::agent::{AgentMessage, EncodedChanges, EncodedServices, MasterMessage, NoSharedProtocol, NotLeader, Protocols};
+use drover_api::agent::{
+    AgentMessage, EncodedChanges, EncodedServices, MasterMessage, NoSharedProtocol, NotLeader, Protocols, TERM_HEADER,
+};
 use drover_api::drover as api;
 use drover_consensus::{Consensus, tasks};
 use drover_core::ids::{AgentId, TaskId};
@@ -81,13 +83,20 @@ impl Agents {
         let span = info_span!("session", agent_id = %agent, number);
         tasks::spawn(session.run(request.into_body()).instrument(span));
         // The agent stays connected while it receives data. So the response must stop soon after this master has closed the session.
-        Response::new(interruptible(messages, |message, to| {
+        let mut response = Response::new(interruptible(messages, |message, to| {
             let before = to.len();
             write_line(&message, to);
             metrics::SENT_BYTES.add([], (to.len() - before) as u64);
-        }))
+        }));
+        if consensus.read(|state| state.agents.len()) < ASKING_AGENTS_MAX {
+            response.headers_mut().insert(TERM_HEADER, leadership.term.into());
+        }
+        response
     }
 }
+
+/// From this number of agents on, sessions lack the [`TERM_HEADER`].
+const ASKING_AGENTS_MAX: usize = 64;
 
 /// Maximum number of messages that wait for an agent.
 const TO_AGENT_MAX: usize = 256;
