@@ -99,6 +99,7 @@ def the_set(operations: list[dict]) -> list[str]:
 # Jobs.
 
 RUN = re.compile(r"(?P<job>[^@]+)@(?P<ms>\d+)")
+RESTART = "it has exited, and the masters are away"
 TASK = re.compile(r"ct:(?P<ms>\d+):(?P<attempt>\d+):(?P<job>[^:]+):")
 
 
@@ -143,16 +144,21 @@ def slots(entries: dict[int, list[dict]], job: Job, first_slot: int) -> list[str
     return faults
 
 
-def attempts(entries: dict[int, list[dict]], books: dict[str, list[tuple[str, float]]], jobs: list[Job]) -> list[str]:
-    """Checks that no task was executed twice; that an attempt follows only a failed one; that each successful task was executed on the
-    node that the masters recorded; and that no task was executed without being launched."""
+def attempts(entries: dict[int, list[dict]], books: dict[str, list[tuple[str, float]]], jobs: list[Job], journals: dict[str, str]) -> list[str]:
+    """Checks that no task was executed twice, except for an instance that its node has restarted without masters, as the node's journal
+    says; that an attempt follows only a failed one; that each successful task was executed on the node that the masters recorded; and
+    that no task was executed without being launched."""
     faults = []
     executed = Counter(task for lines in books.values() for task, _ in lines)
     where = {task: node for node, lines in books.items() for task, _ in lines}
     for task, count in executed.items():
-        if count > 1:
-            places = [f"{node} at {at}" for node, lines in books.items() for each, at in lines if each == task]
-            faults.append(f"task {task} was executed {count} times: {', '.join(places)}")
+        if count == 1:
+            continue
+        places = [(node, at) for node, lines in books.items() for each, at in lines if each == task]
+        may_restart = not TASK.fullmatch(task) and all(node == where[task] for node, _ in places)
+        restarts = journals.get(where[task], "").count(f"starting {task}: {RESTART}") if may_restart else 0
+        if count > 1 + restarts:
+            faults.append(f"task {task} was executed {count} times: {', '.join(f'{node} at {at}' for node, at in places)}")
     ended: dict[str, str] = {}
     launched: set[str] = set()
     wanted = {job.name: job for job in jobs}

@@ -75,7 +75,19 @@ class Attempts(unittest.TestCase):
     books = {"n4": [(first, 1.0), (second, 2.0)], "n5": []}
 
     def check(self, events, books):
-        return checks.attempts(log(*events), books, [TWICE])
+        return checks.attempts(log(*events), books, [TWICE], {})
+
+    def test_only_an_instance_is_restarted_and_only_as_often_as_its_node_says(self):
+        for name, nodes, said_on, is_good in [
+            ("web.1", ["n4", "n4"], "n4", True),
+            ("web.1", ["n4", "n4", "n4"], "n4", False),
+            ("web.1", ["n4", "n4"], "n5", False),
+            ("web.1", ["n4", "n5"], "n5", False),
+            (self.first, ["n4", "n4"], "n4", False),
+        ]:
+            books = {node: [(name, 1.0)] * nodes.count(node) for node in nodes}
+            faults = checks.attempts(log(task(name, "staging")), books, [], {said_on: f"starting {name}: {checks.RESTART}"})
+            self.assertEqual(not faults, is_good, (name, nodes, said_on))
 
     def test_each_executed_once(self):
         self.assertEqual(self.check(self.good, self.books), [])

@@ -290,11 +290,13 @@ class Trial:
                 faults.append(f"the next slot of job {job.name} is after {last}, but that run never started")
             self._record(f"slots of {job.name}", faults, f"{len(started)} runs, each slot once")
         books = {agent.name: book(self.cluster.on(agent, f"cat {BOOK}")[1]) for agent in self.cluster.agents}
+        restarts = f"journalctl --quiet --unit=droverd-agent --output=cat | grep -F '{checks.RESTART}'"
+        journals = {agent.name: self.cluster.on(agent, restarts)[1] for agent in self.cluster.agents}
         executed = sum(len(lines) for lines in books.values())
         again = sum(":0:" not in task for lines in books.values() for task, _ in lines if task.startswith("ct:"))
         self._record(
             "executed once",
-            checks.attempts(entries, books, work.JOBS),
+            checks.attempts(entries, books, work.JOBS, journals),
             f"{executed} executions on the nodes, {again} of them retries",
         )
 
