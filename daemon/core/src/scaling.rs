@@ -14,7 +14,6 @@ use crate::ids::{AgentId, AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::ordered::{Collect, Order};
 use crate::rollout::RolloutStep;
-use crate::rollout_steps;
 use crate::sandbox;
 use crate::settling::{Settling, is_current, is_outdated};
 use crate::state::{AppRecord, ClusterState, Command};
@@ -132,7 +131,8 @@ pub fn decide<'a>(
         match state.apps.get(id) {
             Some(record) if is_waiting(id) && record.held().is_none() => {}
             Some(record) if !state.equal_instances(record).is_empty() => {
-                scaling.commands.push(rollout_steps::command(record, RolloutStep::KeepEqual, now));
+                let (app, version) = (id.clone(), record.app.version);
+                scaling.commands.push(Command::ChangeRollout { app, version, step: RolloutStep::KeepEqual, at: now });
             }
             Some(record) if record.app.every_node => scaling.decide_on_every_node(state, record, restart_pause, now),
             Some(record) => scaling.decide_app(state, record, restart_pause, now),
