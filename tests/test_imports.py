@@ -76,7 +76,8 @@ class Crate:
         self.modules = {}
         for file in source.rglob("*.rs"):
             path = file.relative_to(source).with_suffix("").parts
-            if path[-1].endswith("tests") or path[0] == "bin":
+            # Next to a library, the program is a crate of its own.
+            if path[-1].endswith("tests") or path[0] == "bin" or (path == ("main",) and (source / "lib.rs").exists()):
                 continue
             if path[-1] == "mod" or path in (("lib",), ("main",)):
                 path = path[:-1]
