@@ -68,6 +68,7 @@ impl LeaderLoop {
         scheduler.set_offer_timeout(self.config.offer_timeout);
         scheduler.set_silence_timeout(self.config.silence_timeout);
         if let Some((name, silence)) = self.consensus.lost_predecessor()
+            && self.consensus.read(Agents::ask_for_successor)
             && let Some(agent) = self.consensus.read(|state| Some(state.agent_by_host(&name)?.info.id.clone()))
         {
             scheduler.record_lost_leader(agent, silence);

@@ -88,15 +88,17 @@ impl Agents {
             write_line(&message, to);
             metrics::SENT_BYTES.add([], (to.len() - before) as u64);
         }));
-        if consensus.read(|state| state.agents.len()) < ASKING_AGENTS_MAX {
+        if consensus.read(Self::ask_for_successor) {
             response.headers_mut().insert(TERM_HEADER, leadership.term.into());
         }
         response
     }
-}
 
-/// From this number of agents on, sessions lack the [`TERM_HEADER`].
-const ASKING_AGENTS_MAX: usize = 64;
+    /// Whether the agents are few enough to get the [`TERM_HEADER`]. Otherwise they stay with a silent leader for three heartbeats.
+    pub(crate) fn ask_for_successor(state: &ClusterState) -> bool {
+        state.agents.len() < 64
+    }
+}
 
 /// Maximum number of messages that wait for an agent.
 const TO_AGENT_MAX: usize = 256;
