@@ -3,6 +3,7 @@
 use super::executors::ExecutorEvent;
 use super::{Agents, Contact, SESSIONS_MAX, SessionHandle, ToAgent, status, usage};
 use crate::frameworks::Frameworks;
+use crate::rush::RUSH_AGENTS;
 use crate::services::{EncodedUpdate, ServiceSubscription, ServiceWatcher, Unconfirmed};
 use crate::{clock, metrics};
 use drover_api::agent::{
@@ -96,7 +97,7 @@ impl Agents {
 
     /// Whether the agents are few enough to get the [`TERM_HEADER`]. Otherwise they stay with a silent leader for three heartbeats.
     pub(crate) fn ask_for_successor(state: &ClusterState) -> bool {
-        state.agents.len() < 64
+        state.agents.len() < RUSH_AGENTS
     }
 }
 
