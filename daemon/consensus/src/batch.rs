@@ -7,27 +7,23 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::{RawValue, to_raw_value};
 
 /// A list of commands. Serializes as the JSON array of them.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Batch {
     commands: Vec<Command>,
-    json: Box<RawValue>,
+    /// That of each command. The text of a whole list could only be joined to another by parsing both.
+    json: Vec<Box<RawValue>>,
 }
 
 impl Batch {
     pub(crate) fn new(commands: Vec<Command>) -> Self {
-        let json = to_raw_value(&commands).expect("commands are plain data");
+        let json = commands.iter().map(|command| to_raw_value(command).expect("commands are plain data")).collect();
         Self { commands, json }
     }
 
-    /// Concatenates batches.
-    pub(crate) fn concat(mut batches: Vec<Self>) -> Self {
-        if batches.len() == 1 {
-            return batches.pop().expect("there is one");
-        }
-        let lists = batches.iter().filter_map(|batch| batch.json.get().strip_prefix('[')?.strip_suffix(']'));
-        let lists: Vec<&str> = lists.filter(|list| !list.is_empty()).collect();
-        let json = RawValue::from_string(format!("[{}]", lists.join(","))).expect("lists of JSON make a list of JSON");
-        Self { commands: batches.into_iter().flat_map(|batch| batch.commands).collect(), json }
+    /// Adds the commands of another batch.
+    pub(crate) fn extend(&mut self, other: Self) {
+        self.commands.extend(other.commands);
+        self.json.extend(other.json);
     }
 
     pub(crate) fn commands(&self) -> &[Command] {
@@ -36,7 +32,7 @@ impl Batch {
 
     /// Length of the JSON.
     pub(crate) fn bytes(&self) -> usize {
-        self.json.get().len()
+        self.json.iter().map(|json| json.get().len()).sum::<usize>() + "[]".len() + self.json.len().saturating_sub(1)
     }
 }
 
@@ -48,8 +44,11 @@ impl Serialize for Batch {
 
 impl<'de> Deserialize<'de> for Batch {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let json = Box::<RawValue>::deserialize(deserializer)?;
-        let commands = serde_json::from_str(json.get()).map_err(D::Error::custom)?;
+        let json = Vec::<Box<RawValue>>::deserialize(deserializer)?;
+        let mut commands = Vec::with_capacity(json.len());
+        for command in &json {
+            commands.push(serde_json::from_str(command.get()).map_err(D::Error::custom)?);
+        }
         Ok(Self { commands, json })
     }
 }
@@ -69,7 +68,8 @@ mod tests {
         let batches = [vec![], vec![command(1)], vec![], vec![command(2), command(3)]];
         for count in 1..=batches.len() {
             let commands: Vec<Command> = batches[..count].iter().flatten().cloned().collect();
-            let joined = Batch::concat(batches[..count].iter().cloned().map(Batch::new).collect());
+            let mut joined = Batch::default();
+            batches[..count].iter().for_each(|commands| joined.extend(Batch::new(commands.clone())));
             let text = serde_json::to_string(&commands).unwrap();
             assert_eq!((joined.commands(), joined.bytes()), (&commands[..], text.len()));
             assert_eq!(serde_json::to_string(&joined).unwrap(), text);

@@ -36,6 +36,9 @@ const CACHE_BYTES: usize = 2 << 20;
 /// Number of entries that are cached whatever their size: those in flight.
 const CACHE_ENTRIES_MIN: usize = 2;
 
+/// Room for the JSON of an entry around its commands.
+const ENTRY_HEAD_BYTES: usize = 256;
+
 /// Size limit of the entries in one message to a follower. A single entry may be larger.
 const REPLICATION_BYTES: u64 = 1 << 20;
 
@@ -252,8 +255,12 @@ impl Writer {
     }
 
     fn append(&mut self, entries: &[Entry]) -> Result<(), StoreError> {
-        let bytes: Vec<Vec<u8>> =
-            entries.iter().map(|entry| serde_json::to_vec(entry).expect("an entry is plain data")).collect();
+        let encode = |entry| {
+            let mut bytes = Vec::with_capacity(types::entry_bytes(entry) + ENTRY_HEAD_BYTES);
+            serde_json::to_writer(&mut bytes, entry).expect("an entry is plain data");
+            bytes
+        };
+        let bytes: Vec<Vec<u8>> = entries.iter().map(encode).collect();
         let started = Instant::now();
         let locations = self.wal.append(entries[0].log_id.index, &bytes)?;
         metrics::APPEND.observe_duration([], started.elapsed());

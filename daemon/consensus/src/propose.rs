@@ -253,13 +253,12 @@ impl ProposalBatcher {
             if groups.is_empty() {
                 continue;
             }
-            let mut batches = Vec::with_capacity(groups.len());
+            let mut batch = Batch::default();
             let mut callers = Vec::with_capacity(groups.len());
             for group in groups {
                 callers.push((group.batch.commands().len(), group.reply));
-                batches.push(group.batch);
+                batch.extend(group.batch);
             }
-            let batch = Batch::concat(batches);
             metrics::BATCH.observe([], batch.commands().len() as f64);
             // The cluster version only rises, so it still supports every command that was checked earlier.
             let payload = EntryCommands::new(self.shared.read().version, batch);

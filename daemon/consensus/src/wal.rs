@@ -143,6 +143,7 @@ impl Wal {
             self.start_segment(next_index)?;
         }
         let mut payload = format!("{first}\n").into_bytes();
+        payload.reserve(entries.iter().map(|entry| entry.len() + 1).sum());
         let mut starts = Vec::with_capacity(entries.len());
         for entry in entries {
             starts.push((payload.len() as u32, entry.len() as u32));

@@ -241,12 +241,9 @@ impl Zone {
 
     /// Formats `t` in this zone, with milliseconds and offset (`Z` for zero).
     pub fn print(&self, t: Timestamp) -> String {
-        let Some(zone) = self.time_zone() else { return t.to_string() };
-        let zoned = t.to_jiff().to_zoned(zone);
-        let text = format!("{}.{:03}", zoned.strftime("%Y-%m-%dT%H:%M:%S"), zoned.millisecond());
-        match zoned.offset().seconds() {
-            0 => format!("{text}Z"),
-            _ => format!("{text}{}", zoned.strftime("%:z")),
+        match self.time_zone().filter(|zone| zone.to_offset(t.to_jiff()) != Offset::UTC) {
+            Some(zone) => t.to_jiff().to_zoned(zone).strftime("%Y-%m-%dT%H:%M:%S%.3f%:z").to_string(),
+            None => t.to_string(),
         }
     }
 

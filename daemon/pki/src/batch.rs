@@ -122,7 +122,7 @@ impl<B: HttpBody<Data = Bytes> + Unpin> Lines<B> {
     }
 
     fn take_line(&mut self) -> Result<Option<Bytes>, TooLong> {
-        let Some(length) = self.buffer[self.searched..].iter().position(|byte| *byte == b'\n') else {
+        let Some(length) = memchr::memchr(b'\n', &self.buffer[self.searched..]) else {
             self.searched = self.buffer.len();
             return if self.buffer.len() > self.longest { Err(TooLong(self.longest)) } else { Ok(None) };
         };

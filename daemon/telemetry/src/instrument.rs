@@ -88,7 +88,7 @@ pub trait Instrument: Sync {
 const LABELS_MAX: usize = 4;
 
 /// Labels of a series. One type for any number, so that the table of series is compiled once for each kind of metric.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy)]
 struct Labels {
     names: &'static [&'static str],
     values: [&'static str; LABELS_MAX],
@@ -101,12 +101,24 @@ impl Labels {
         values[..N].copy_from_slice(&given);
         Self { names, values }
     }
+
+    /// All series of a metric have the same names, so these tell them apart.
+    fn values(&self) -> &[&'static str] {
+        &self.values[..self.names.len()]
+    }
 }
 
-/// All series of a metric have the same names.
+impl PartialEq for Labels {
+    fn eq(&self, other: &Self) -> bool {
+        self.values() == other.values()
+    }
+}
+
+impl Eq for Labels {}
+
 impl Hash for Labels {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        Hash::hash_slice(&self.values[..self.names.len()], state);
+        Hash::hash_slice(self.values(), state);
     }
 }
 
