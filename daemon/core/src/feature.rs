@@ -124,6 +124,8 @@ pub enum Feature {
     RunRecords,
     /// The policies of jobs, and reports about attempts.
     JobPolicies,
+    /// The runs of a [burst](crate::leader::burst) are recorded before their slot.
+    Bursts,
     /// Reruns and backfills.
     Repairs,
     /// The cluster's private network.
@@ -180,7 +182,7 @@ impl Feature {
             Resizes | Restarts | Rollouts | OneOffs => 12,
             Sidecars => 12,
             EveryNode | Groups | Rebalancing | Pods => 12,
-            Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Repairs => 12,
+            Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Bursts | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,
         }

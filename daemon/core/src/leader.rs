@@ -366,6 +366,10 @@ impl Scheduler {
         commands.extend(self.drains.kill_immovable_instances(state, &commands, now.time));
         commands.extend(alarms.commands);
         commands.extend(runs.commands);
+        let burst = self.next_burst(state);
+        if let Some((_, at)) = burst.filter(|(from, at)| (*from..*at).contains(&now.time)) {
+            commands.extend(self.start_burst(state, at, now.time));
+        }
         let fits_nowhere = |key: &LaunchKey| self.queue_state.entries.get(key).is_some_and(|entry| entry.fits_nowhere);
         let unplaced_runs = runs.overdue.into_iter().filter(|run| fits_nowhere(&LaunchKey::Run(run.clone())));
         commands.extend(unplaced_runs.map(|run| Command::StopRun { run, reason: StopReason::NodeFull, at: now.time }));
@@ -397,6 +401,7 @@ impl Scheduler {
             && self.queue_state.unplaced.iter().any(|(_, position)| has_ports(state, &position.key));
         let wake_at = [
             self.timers.next(),
+            burst.map(|(from, _)| from).filter(|from| *from > now.time),
             self.contacts.next().map(|at| now.after(at)),
             self.silences.next_check().map(|at| now.after(at)),
             expunge_at,

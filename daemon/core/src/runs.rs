@@ -133,9 +133,7 @@ pub fn lease(state: &ClusterState, job: &Job) -> Option<Millis> {
 /// Also works for a disabled job.
 pub fn manual_run(state: &ClusterState, job: &JobName, arguments: Vec<String>, now: Timestamp) -> Option<Command> {
     let entry = state.jobs.get(job)?;
-    // The leader may be proposing the launch of the slot's run together with its start, so no other run may have that id.
-    let is_slot = entry.record.next == Some(now) && entry.record.created_at < now;
-    let id = unused_id(entry, state.runs_of_job(job), now + Millis(is_slot.into()));
+    let id = unused_id(entry, state.runs_of_job(job), now);
     let run = Run { arguments, ..Run::new(job, id, now, Cause::Manual, now) };
     let (next, remaining) = (entry.record.next, entry.record.remaining);
     Some(Command::StartRun { run: Box::new(run), expected_next: next, next, remaining, at: now })

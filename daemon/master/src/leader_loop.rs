@@ -100,16 +100,7 @@ impl LeaderLoop {
             framework_calls.publish_offers(&scheduler);
             framework_calls.deliver(std::mem::take(&mut decision.framework_events));
             let applied_count = self.propose_decided(&mut scheduler, decision.take_commands()).await;
-            let now = clock::time_and_monotonic();
-            let Next::Wait(mut wait) = decision.next_step(applied_count, now) else { continue };
-            match scheduler.burst_planned_at(now.time, now.after(now.monotonic + wait)) {
-                Some(at) if at <= now.time => {
-                    self.start_burst(&scheduler).await;
-                    continue;
-                }
-                Some(at) => wait = at.since(now.time).to_duration(),
-                None => {}
-            }
+            let Next::Wait(wait) = decision.next_step(applied_count, clock::time_and_monotonic()) else { continue };
             tokio::select! {
                 changed = applied.changed() => if changed.is_err() { return },
                 changed = agent_connected.changed() => if changed.is_err() { return },
@@ -134,18 +125,6 @@ impl LeaderLoop {
         let decision = scheduler.decide(&state, &last_contact, clock::time_and_monotonic(), &mut clock::new_id);
         metrics::DECISION.observe_duration([], started.elapsed());
         decision
-    }
-
-    /// Plans the next burst of slots, and proposes it when it is due.
-    async fn start_burst(&self, scheduler: &Scheduler) {
-        let (last_contact, now) = (|agent: &AgentId| self.agents.timeout_start(agent), clock::time_and_monotonic());
-        let burst = scheduler.plan_burst(&self.consensus.copy().1, &last_contact, now, &mut clock::new_id);
-        tokio::time::sleep(burst.at.since(clock::now()).min(burst.at.since(now.time)).to_duration()).await;
-        let [starts, launches] = burst.into_proposals(&self.consensus.copy().1, clock::now());
-        // Both are submitted in this order before either waits.
-        tokio::join!(biased; self.propose(starts), self.propose(launches));
-        // The sessions send the tasks before the next decision takes this thread.
-        tokio::task::yield_now().await;
     }
 
     /// Proposes the commands of a decision, and waits for the results. Returns the number of applied ones. The scheduler reports

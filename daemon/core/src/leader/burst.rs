@@ -1,95 +1,60 @@
-//! Plans a *burst* before it is due: the slots of many jobs in the same millisecond, such as midnight. When it is due, the leader only
-//! has to propose the starts and the launches, and need not wait for the results of the first to decide about the second.
-//!
-//! A copy of the scheduler plans it. To the scheduler itself, the commands are like those of an earlier leader.
+//! Starts the runs of a *burst* shortly before they are due: the slots of many jobs in the same millisecond, such as midnight. They are
+//! launched like any others, and the sessions [keep their tasks](time_until_due) until the slot. So the decisions and the writes to the
+//! log are over by then.
 
-use super::{LAUNCHES_MAX, Scheduler};
-use crate::ids::{AgentId, JobName};
-use crate::job_policies::LATENESS_MIN;
-use crate::state::{ClusterState, Command};
-use crate::task::Workload;
-use crate::time::{Millis, Now, Timestamp};
-use std::collections::BTreeSet;
-use std::time::Duration;
+use super::Scheduler;
+use super::changes::WorkloadId;
+use crate::feature::Feature;
+use crate::ids::JobName;
+use crate::job::RunState;
+use crate::runs;
+use crate::state::{ClusterState, Command, JobEntry};
+use crate::time::{Millis, Timestamp};
+use crate::unit::Assignment;
 
 /// The smallest burst. Fewer slots are decided within a few milliseconds.
 pub const BURST_MIN: usize = 100;
 
-/// The planned commands of a burst.
-#[derive(Debug)]
-pub struct Burst {
-    /// When it is due.
-    pub at: Timestamp,
-    planned_on: ClusterState,
-    starts: Vec<Command>,
-    launches: Vec<Command>,
-}
+/// The runs of the smallest burst are recorded this long before their slot, and those of any burst at most.
+const LEAD_MIN: Millis = Millis(75);
+const LEAD_MAX: Millis = Millis(500);
 
-/// How long before a burst of this size its planning starts. The leader decides nothing else in that time.
-fn lead(slots: usize) -> Millis {
-    Millis(20 + slots as u64 / 10)
-}
+/// Each millisecond more is for this many slots.
+const SLOTS_PER_MILLI: usize = 4;
 
 impl Scheduler {
-    /// When to [plan](Self::plan_burst) the next burst, if the next timers are one and that is not after `until`. Slots that need more
-    /// than one decision to be launched are not planned.
-    pub fn burst_planned_at(&self, now: Timestamp, until: Timestamp) -> Option<Timestamp> {
-        let at = self.timers.next().filter(|at| *at > now && *at - lead(LAUNCHES_MAX) <= until)?;
-        let slots = self.timers.count_next(LAUNCHES_MAX + 1);
-        (BURST_MIN..=LAUNCHES_MAX).contains(&slots).then(|| at - lead(slots)).filter(|planned_at| *planned_at <= until)
+    /// When to start the runs of the next timers, if these are a burst, and when they are due.
+    pub(super) fn next_burst(&self, state: &ClusterState) -> Option<(Timestamp, Timestamp)> {
+        let at = self.timers.next().filter(|_| state.has(Feature::Bursts))?;
+        let slots_max = BURST_MIN + (LEAD_MAX.0 - LEAD_MIN.0) as usize * SLOTS_PER_MILLI;
+        let more = self.timers.next_keys().take(slots_max).count().checked_sub(BURST_MIN)?;
+        Some((at - LEAD_MIN - Millis((more / SLOTS_PER_MILLI) as u64), at))
     }
 
-    /// Decides as it would when the next timer is due, and keeps the commands that start and launch runs.
-    pub fn plan_burst(
-        &self,
-        state: &ClusterState,
-        last_contact: &dyn Fn(&AgentId) -> Option<Duration>,
-        now: Now,
-        new_id: &mut dyn FnMut() -> String,
-    ) -> Burst {
-        let at = self.timers.next().unwrap_or(now.time);
-        let then = Now { time: at, monotonic: now.monotonic + at.since(now.time).to_duration() };
-        let (mut scheduler, mut started) = (self.clone(), state.clone());
-        let mut starts = scheduler.decide(state, last_contact, then, new_id).commands;
-        starts.retain(|command| {
-            matches!(command, Command::StartRun { .. } | Command::SkipSlots { .. }) && started.apply(command).result.is_ok()
+    /// Starts the runs of the burst that is due `at`. Where the decision depends on what other runs do until then, it is left for that time:
+    /// for jobs with an unfinished run, and for parents, whose start resets what their children have counted.
+    pub(super) fn start_burst(&self, state: &ClusterState, at: Timestamp, now: Timestamp) -> Vec<Command> {
+        let is_certain = |name: &&JobName| {
+            let is_due = |JobEntry { job, record }: &JobEntry| record.next.is_some_and(|next| job.due_at(next) == at);
+            state.jobs.get(*name).is_some_and(is_due)
+                && state.runs_of_job(name).next().is_none()
+                && state.children_of(name).next().is_none()
+        };
+        let jobs = self.timers.next_keys().filter_map(|key| if let WorkloadId::Job(name) = key { Some(name) } else { None });
+        let mut commands = runs::decide(state, jobs.filter(is_certain), at).commands;
+        commands.retain_mut(|command| {
+            let Command::StartRun { run, at: recorded_at, .. } = command else { return false };
+            (run.state, *recorded_at) = (RunState::Queued { not_before: now }, now);
+            true
         });
-        let mut launches = scheduler.decide(&started, last_contact, then, new_id).commands;
-        launches.retain(|command| matches!(command, Command::LaunchTask { .. }) && job_of(command).is_some());
-        Burst { at, planned_on: state.clone(), starts, launches }
+        commands
     }
 }
 
-impl Burst {
-    /// The starts and the launches, to be proposed in this order. Omits those of jobs that have changed since the plan, and all if the
-    /// clock was changed. The next decision takes care of these.
-    pub fn into_proposals(self, state: &ClusterState, now: Timestamp) -> [Vec<Command>; 2] {
-        let Self { at, planned_on, starts, launches } = self;
-        if now < at || now.since(at) >= LATENESS_MIN {
-            return [Vec::new(), Vec::new()];
-        }
-        let mut changed = BTreeSet::new();
-        for (name, _, entry) in state.jobs.changes_since(&planned_on.jobs) {
-            changed.insert(name);
-            // A job that has become ready must start before its parents start again.
-            changed.extend(entry.into_iter().flat_map(|entry| entry.record.parent_successes.keys()));
-        }
-        changed.extend(state.runs.changes_since(&planned_on.runs).filter_map(|(_, old, new)| Some(&new.or(old)?.job)));
-        [starts, launches].map(|mut commands| {
-            commands.retain(|command| job_of(command).is_some_and(|job| !changed.contains(job)));
-            commands
-        })
-    }
-}
-
-fn job_of(command: &Command) -> Option<&JobName> {
-    match command {
-        Command::StartRun { run, .. } => Some(&run.job),
-        Command::SkipSlots { skipped, .. } => Some(&skipped.job),
-        Command::LaunchTask { launch, .. } => match &launch.spec.workload {
-            Workload::Run { job, .. } => Some(job),
-            Workload::App { .. } | Workload::Framework { .. } => None,
-        },
-        _ => None,
-    }
+/// How long an assignment must wait, so that no run of a burst starts before its slot. This follows from the state, so it also holds after a
+/// change of the leader.
+pub fn time_until_due(state: &ClusterState, assignment: &Assignment, now: Timestamp) -> Millis {
+    let runs = assignment.tasks.iter().filter(|task| task.committed_seq == 0).filter_map(|task| state.run_of_task(&task.id));
+    // A longer time means that the clock was set back.
+    runs.map(|run| run.due().since(now)).max().unwrap_or_default().min(LEAD_MAX)
 }

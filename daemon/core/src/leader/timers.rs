@@ -56,10 +56,10 @@ impl<K: Ord + Clone, T: Ord + Copy> Timers<K, T> {
         self.by_time.first().map(|(at, _)| *at)
     }
 
-    /// How many keys have the earliest deadline. Counts up to `most`.
-    pub(super) fn count_next(&self, most: usize) -> usize {
+    /// The keys that have the earliest deadline.
+    pub(super) fn next_keys(&self) -> impl Iterator<Item = &K> {
         let next = self.next();
-        self.by_time.iter().take(most).take_while(|(at, _)| Some(*at) == next).count()
+        self.by_time.iter().take_while(move |(at, _)| Some(*at) == next).map(|(_, key)| key)
     }
 
     /// Removes the earliest deadline and returns its key, if it is not later than `now`.

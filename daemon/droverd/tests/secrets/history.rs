@@ -2,12 +2,14 @@
 
 use crate::support::{Master, eventually};
 use crate::{get, start_agent, wait_for_voters};
+use drover_core::leader::burst::BURST_MIN;
 use serde_json::{Value, json};
 
 /// More than the state keeps.
 const RUNS: usize = 25;
 
 const NEVER: &str = "R/2100-01-01T00:00:00Z/P1D";
+const EACH_SECOND: &str = "R/2020-01-01T00:00:00Z/PT1S";
 
 async fn apply(master: &Master, definitions: Value) {
     let reply = master.administer("POST /drover/v1/apply", definitions.to_string().as_bytes()).await;
@@ -77,4 +79,23 @@ async fn runs_and_changes_survive_a_restart_a_corrupt_file_and_the_loss_of_their
     assert!(third.data_dir.path().join("master/history/records.redb.bad").exists());
     first.kill();
     assert_eq!(complete_runs(&second).await, runs);
+}
+
+#[tokio::test]
+async fn no_run_of_a_burst_starts_before_its_slot() {
+    let (master, agent) = (Master::start_with("", "").await, tempfile::tempdir().unwrap());
+    start_agent(&master, agent.path(), "a1").await;
+    // The others fit nowhere, so the leader has launched its run long before the slot.
+    let job = |name: &str, cpus: f64| json!({ "name": name, "cmd": "true", "cpus": cpus, "schedule": EACH_SECOND, "overlap": "skip" });
+    let jobs: Value = (1..BURST_MIN).map(|number| job(&format!("other-{number}"), 2.0)).chain([job("etl", 0.1)]).collect();
+    apply(&master, json!({ "jobs": jobs })).await;
+    let started = eventually("four runs have started", async || {
+        let runs = complete_runs(&master).await;
+        let started: Vec<Value> = runs.as_array()?.iter().filter(|run| run["startedAt"].is_string()).cloned().collect();
+        (started.len() >= 4).then_some(started)
+    })
+    .await;
+    for run in started {
+        assert!(run["startedAt"].as_str().unwrap() >= run["slot"].as_str().unwrap(), "{run}");
+    }
 }

@@ -12,6 +12,7 @@ use drover_api::agent::{
 use drover_api::drover as api;
 use drover_consensus::{Consensus, tasks};
 use drover_core::ids::{AgentId, TaskId};
+use drover_core::leader::burst;
 use drover_core::leader::edges::next_revision;
 use drover_core::leader::session::{self, SessionEffect, SessionInput, SessionOutput};
 use drover_core::network::Subnet;
@@ -78,7 +79,8 @@ impl Agents {
             services_entry: None,
             subnet: None,
             sent_subnet: None,
-            held: None,
+            hold: None,
+            waiting: VecDeque::new(),
             sent_membership: None,
         };
         let span = info_span!("session", agent_id = %agent, number);
@@ -117,14 +119,12 @@ const USAGE_EVERY: Millis = Millis::from_secs(10);
 /// How long an assignment waits for the services at most.
 const HOLD_MAX: Duration = Duration::from_secs(5);
 
-/// Messages that wait until the agent has been sent the services. So a new task knows all names and addresses that existed at its
+/// Messages wait until the agent has been sent the services. So a new task knows all names and addresses that existed at its
 /// launch, such as those of its dependencies.
-struct Held {
+struct Hold {
     /// The last log entry whose events the services must take into account.
     entry: u64,
     until: Instant,
-    /// An assignment, and all that follows it.
-    messages: Vec<MasterMessage>,
 }
 
 struct Session {
@@ -156,7 +156,9 @@ struct Session {
     subnet: Option<Subnet>,
     /// The subnet that was sent with the services.
     sent_subnet: Option<Subnet>,
-    held: Option<Held>,
+    hold: Option<Hold>,
+    /// An assignment that waits for the `hold` or for the slot of a [`burst`], and all that follows it, each with its earliest time.
+    waiting: VecDeque<(Instant, MasterMessage)>,
     /// The [`Consensus::membership_index`] at the last `Welcome`, which names the masters.
     sent_membership: Option<u64>,
 }
@@ -260,8 +262,8 @@ impl Session {
                 return reason;
             }
             timer.as_mut().reset(clock::instant(self.logic.next_deadline()));
-            let needed = self.held.as_ref().map(|held| held.entry);
-            let held_until = self.held.as_ref().map(|held| held.until);
+            let needed = self.hold.as_ref().map(|hold| hold.entry);
+            let held_until = self.hold.as_ref().map(|hold| hold.until).or(self.waiting.front().map(|(at, _)| *at));
             let result = tokio::select! {
                 () = async { tokio::time::sleep_until(held_until.expect("the guard has checked it")).await }, if held_until.is_some() => Ok(()),
                 arrived = lines.next() => match arrived {
@@ -315,7 +317,7 @@ impl Session {
         ServiceFeed::Subscription(self.agents.service_publisher.subscribe(|| self.agents.follow_services(&self.consensus)))
     }
 
-    /// Queues a new subnet, and sends the held messages if the services have left.
+    /// Queues a new subnet, and sends the messages that need not wait any longer.
     fn send_what_is_due(&mut self) -> Result<(), CloseReason> {
         if matches!(self.services, ServiceFeed::Deferred) && self.subnet.is_some() {
             self.services = self.subscribe();
@@ -328,8 +330,15 @@ impl Session {
             self.queue_services(EncodedUpdate { is_full: false, changes: Vec::new(), index, unconfirmed });
         }
         let sent = self.services_entry.filter(|_| self.unsent_services.is_empty());
-        let due = self.held.take_if(|held| sent >= Some(held.entry) || Instant::now() >= held.until);
-        due.into_iter().flat_map(|held| held.messages).try_for_each(|message| self.send(message.into()))
+        self.hold.take_if(|hold| sent >= Some(hold.entry) || Instant::now() >= hold.until);
+        self.send_waiting()
+    }
+
+    fn send_waiting(&mut self) -> Result<(), CloseReason> {
+        while let Some((_, message)) = self.waiting.pop_front_if(|(at, _)| self.hold.is_none() && *at <= Instant::now()) {
+            self.send(message.into())?;
+        }
+        Ok(())
     }
 
     /// Sends the changes of the agent's assignment, if there are any.
@@ -379,6 +388,7 @@ impl Session {
     }
 
     fn send_message(&mut self, message: SessionOutput) -> Result<(), CloseReason> {
+        let mut wait = Millis(0);
         let message = match message {
             SessionOutput::Ping => return self.send(MasterMessage::Ping.into()),
             SessionOutput::Assign(assignment) => {
@@ -391,8 +401,9 @@ impl Session {
                     |id| self.consensus.read(|state| state.tasks.get(id).is_some_and(|task| task.state == TaskState::Staging));
                 if assignment.tasks.iter().any(|task| task.spec.uses_cluster_resolver() && is_staging(&task.id)) {
                     let (entry, until) = (self.consensus.events().last_index(), Instant::now() + HOLD_MAX);
-                    self.held.get_or_insert(Held { entry, until, messages: Vec::new() }).entry = entry;
+                    self.hold.get_or_insert(Hold { entry, until }).entry = entry;
                 }
+                wait = self.consensus.read(|state| burst::time_until_due(state, &assignment, clock::now()));
                 assignment.into()
             }
             SessionOutput::Acknowledge(statuses) => MasterMessage::Acknowledge { statuses },
@@ -402,11 +413,8 @@ impl Session {
                 self.welcome()
             }
         };
-        match &mut self.held {
-            Some(held) => held.messages.push(message),
-            None => self.send(message.into())?,
-        }
-        Ok(())
+        self.waiting.push_back((Instant::now() + wait.to_duration(), message));
+        self.send_waiting()
     }
 
     fn welcome(&mut self) -> MasterMessage {

@@ -1,61 +1,94 @@
 //! Slots of many jobs that are due together.
 
 use super::*;
+use crate::feature::Feature;
+use crate::ids::JobName;
 use crate::job_change::{DefinitionRules, plan_put};
-use crate::leader::burst::{BURST_MIN, Burst};
+use crate::leader::burst::{BURST_MIN, time_until_due};
 
 const DUE: Timestamp = Timestamp(1_003_000);
 
+/// When the runs of the smallest burst are recorded.
+const EARLY: Timestamp = Timestamp(1_002_925);
+
 /// Defines a job that is due at [`DUE`], without the slow checks of `Sim::apply`.
-fn define(sim: &mut Sim, number: usize, command: &str) {
-    let job = job(&format!("job-{number}"), &format!("R/{DUE}/PT1H"), sim.now);
-    let job = Job { program: Program::Shell(command.into()), ..job };
+fn define(sim: &mut Sim, name: &str, edit: impl FnOnce(&mut Job)) {
+    let mut job = job(name, &format!("R/{DUE}/PT1H"), sim.now);
+    edit(&mut job);
     let command = plan_put(&sim.state, job, DefinitionRules::chronos(1000), sim.now).unwrap();
     sim.state.apply(&command).result.unwrap();
 }
 
-/// The jobs of the smallest burst. The agents have resources for 80 of them.
-fn planned() -> (Sim, Burst) {
+/// The agents have resources for 80 jobs.
+fn with_jobs(count: usize) -> Sim {
     let mut sim = Sim::new(&["a1", "b1"]);
-    for number in 0..BURST_MIN {
-        if number == BURST_MIN - 1 {
-            sim.decide_and_apply();
-            assert_eq!(sim.scheduler.burst_planned_at(sim.now, DUE), None);
+    (0..count).for_each(|number| define(&mut sim, &format!("job-{number}"), |_| {}));
+    sim
+}
+
+/// Decides until nothing is left to do at `now`, and returns when to decide again.
+fn decide_at(sim: &mut Sim, now: Timestamp) -> Option<Timestamp> {
+    sim.now = now;
+    loop {
+        let decision = sim.scheduler.decide(&sim.state, &|_| Some(clock_at(now).monotonic), clock_at(now), &mut String::new);
+        if decision.commands.is_empty() {
+            return decision.wake_at;
         }
-        define(&mut sim, number, "true");
+        decision.commands.iter().for_each(|command| sim.state.apply(command).result.unwrap());
     }
-    sim.decide_and_apply();
-    assert_eq!(sim.scheduler.burst_planned_at(sim.now, DUE - Millis(31)), None);
-    sim.now = sim.scheduler.burst_planned_at(sim.now, DUE).unwrap();
-    assert_eq!(sim.now, DUE - Millis(30));
-    let burst = sim.scheduler.plan_burst(&sim.state, &|_| None, sim.clock(), &mut String::new);
-    (sim, burst)
+}
+
+/// What a new session with the first agent sends.
+fn assignment(sim: &Sim) -> Assignment {
+    let info = Box::new(AgentInfo::clone(&sim.state.agents.first().unwrap().1.info));
+    let mut session = Session::new(info.id.clone(), Millis(1000), sim.clock());
+    let effect = session.handle(SessionInput::Hello(info), &sim.state, sim.clock());
+    let Ok(SessionEffect::Send(mut messages)) = effect else { panic!("{effect:?}") };
+    let Some(SessionOutput::Assign(assignment)) = messages.pop() else { panic!("{messages:?}") };
+    assignment
 }
 
 #[test]
-fn a_burst_has_the_commands_of_two_decisions_and_the_scheduler_continues_after_it() {
-    let (mut sim, burst) = planned();
-    sim.now = DUE;
-    let (proposals, mut scheduler) = (burst.into_proposals(&sim.state, DUE), sim.scheduler.clone());
-    assert_eq!((proposals[0].len(), proposals[1].len()), (BURST_MIN, 80));
-    for commands in proposals {
-        assert_eq!(sim.decide(&mut scheduler, sim.clock()).0.commands, commands);
-        commands.iter().for_each(|command| sim.state.apply(command).result.unwrap());
+fn only_a_burst_starts_early_and_a_larger_one_earlier() {
+    for (jobs, lead) in [(BURST_MIN - 1, 0), (BURST_MIN, 75), (200, 100), (2000, 500)] {
+        let mut sim = with_jobs(jobs);
+        assert_eq!(decide_at(&mut sim, DUE - Millis(lead + 1)), Some(DUE - Millis(lead)), "{jobs} jobs");
+        assert!(sim.state.runs.is_empty());
     }
-    assert!(!sim.decide_and_apply());
-    assert_eq!(sim.queue.len(), BURST_MIN - 80);
+    let mut sim = with_jobs(BURST_MIN);
+    // A master of an earlier release would send the tasks immediately.
+    sim.state.version = ClusterVersion(Feature::Bursts.version() - 1);
+    assert_eq!((decide_at(&mut sim, EARLY), sim.state.runs.len()), (Some(DUE), 0));
 }
 
 #[test]
-fn a_burst_omits_what_has_changed_since_its_plan() {
-    let (mut sim, burst) = planned();
-    define(&mut sim, 1, "false");
-    let request = runs::manual_run(&sim.state, &crate::ids::JobName::parse("job-2").unwrap(), Vec::new(), sim.now).unwrap();
-    sim.state.apply(&request).result.unwrap();
-    let [starts, launches] = burst.into_proposals(&sim.state, DUE);
-    assert_eq!((starts.len(), launches.len()), (BURST_MIN - 2, 78));
-    for now in [DUE - Millis(1), DUE + Millis(1000)] {
-        let (sim, burst) = planned();
-        assert!(burst.into_proposals(&sim.state, now).iter().all(Vec::is_empty), "{now}");
-    }
+fn its_tasks_are_launched_before_the_slot_and_wait_for_it() {
+    let mut sim = with_jobs(BURST_MIN);
+    decide_at(&mut sim, EARLY);
+    assert_eq!((sim.state.runs.len(), sim.state.tasks.len()), (BURST_MIN, 80));
+    assert!(sim.state.runs.values().all(|run| run.slot == DUE));
+    let wait = |now| time_until_due(&sim.state, &assignment(&sim), now).0;
+    assert_eq!([EARLY, DUE - Millis(1), DUE, DUE + Millis(1), DUE - Millis(60_000)].map(wait), [75, 1, 0, 0, 500]);
+
+    // Neither the next leader nor another schedule with this slot starts it again.
+    sim.new_leader();
+    define(&mut sim, "job-0", |changed| changed.trigger = job("job-0", &format!("R/{DUE}/PT2H"), EARLY).trigger);
+    decide_at(&mut sim, EARLY + Millis(1));
+    decide_at(&mut sim, DUE);
+    assert_eq!(sim.state.runs.len(), BURST_MIN);
+    assert_eq!(sim.state.jobs["job-0"].record.next, Some(DUE + Millis::from_secs(7200)));
+}
+
+#[test]
+fn a_parent_and_a_job_with_a_run_are_decided_at_the_slot() {
+    let mut sim = with_jobs(BURST_MIN);
+    let name = |text| JobName::parse(text).unwrap();
+    define(&mut sim, "child", |child| child.trigger = Trigger::Parents([name("job-0")].into()));
+    define(&mut sim, "job-1", |job| job.concurrent = true);
+    sim.state.apply(&runs::manual_run(&sim.state, &name("job-1"), Vec::new(), sim.now).unwrap()).result.unwrap();
+    let slots = |sim: &Sim| ["job-0", "job-1", "job-2"].map(|job| sim.state.jobs[job].record.last_slot);
+    assert_eq!(decide_at(&mut sim, EARLY), Some(DUE));
+    assert_eq!(slots(&sim), [None, None, Some(DUE)]);
+    decide_at(&mut sim, DUE);
+    assert_eq!(slots(&sim), [Some(DUE); 3]);
 }

@@ -1,8 +1,6 @@
 //! Subnets and addresses of the cluster network.
 
 use super::*;
-use crate::job_change::{DefinitionRules, plan_put};
-use crate::leader::burst::BURST_MIN;
 use crate::leader::placement_preview;
 use crate::network::{ClusterNetwork, NoAddress, NodeNetwork, Subnet};
 use crate::state::Rejection;
@@ -214,22 +212,4 @@ fn outdated_subnets_and_addresses_are_rejected() {
             "{command:?}"
         );
     }
-}
-
-#[test]
-fn the_runs_of_a_burst_get_different_addresses() {
-    let mut sim = cluster(&["a1", "b1"]);
-    let due = sim.now + Millis(3000);
-    for number in 0..BURST_MIN {
-        let mut job = job(&format!("job-{number}"), &format!("R/{due}/PT1H"), sim.now);
-        job.options.network = Some(ClusterNetwork::default());
-        sim.state.apply(&plan_put(&sim.state, job, DefinitionRules::chronos(1000), sim.now).unwrap()).result.unwrap();
-    }
-    sim.settle();
-    let burst = sim.scheduler.plan_burst(&sim.state, &|_| None, sim.clock(), &mut String::new);
-    for command in burst.into_proposals(&sim.state, due).iter().flatten() {
-        sim.state.apply(command).result.unwrap();
-    }
-    let addresses: BTreeSet<_> = sim.state.tasks.values().filter_map(|task| task.spec.cluster_address()).collect();
-    assert_eq!((sim.state.tasks.len(), addresses.len()), (24, 24));
 }
