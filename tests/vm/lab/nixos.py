@@ -80,7 +80,8 @@ def switch(node: Machine, root: Path, base: Path, modules: list[str], sources: l
         seal(copy)
     after = texts()
     changed = [name for name, text in before.items() if after.get(name, text) != text]
-    steps = [f"systemctl stop {name}" for name in before.keys() - after.keys()]
+    # An inactive unit without its file may have been unloaded, and then cannot be stopped.
+    steps = [f"! systemctl is-active --quiet {name} || systemctl stop {name}" for name in before.keys() - after.keys()]
     steps += ["NIXOS_ACTION=switch bash /etc/activate", "systemctl reset-failed", "systemctl daemon-reload"]
     # Whether a crashing task is failed at the one instant below is chance. That systemd would unload it is not.
     kept = "/LoadState=loaded/ && !/inactive-or-failed/ { print; exit 1 }"
