@@ -222,7 +222,7 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::BTreeMap;
 
-    /// Each form that serde has.
+    /// The golden files test the types of the state.
     #[derive(Debug, Clone, Serialize)]
     enum Form {
         Unit,

@@ -365,9 +365,11 @@ impl Scheduler {
         commands.extend(self.unhealthy.iter().flat_map(|(app, unhealthy)| unhealthy.kills(unplaced(app), now.time)));
         commands.extend(self.drains.kill_immovable_instances(state, &commands, now.time));
         commands.extend(alarms.commands);
+        // A run that is due now gets an assignment of its own, which does not wait for the burst.
+        let has_start = runs.commands.iter().any(|command| matches!(command, Command::StartRun { .. }));
         commands.extend(runs.commands);
         let burst = self.next_burst(state);
-        if let Some((_, at)) = burst.filter(|(from, at)| (*from..*at).contains(&now.time)) {
+        if let Some((_, at)) = burst.filter(|(from, at)| !has_start && (*from..*at).contains(&now.time)) {
             commands.extend(self.start_burst(state, at, now.time));
         }
         let fits_nowhere = |key: &LaunchKey| self.queue_state.entries.get(key).is_some_and(|entry| entry.fits_nowhere);

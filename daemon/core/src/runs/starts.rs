@@ -15,7 +15,7 @@ use super::ids::unused_id;
 use super::nodes;
 use super::slots::{later_than, newest_after, skip};
 use crate::feature::Feature;
-use crate::job::{Cause, Run, SkipReason, Skipped, StopReason, Trigger};
+use crate::job::{Cause, LEAD_MAX, Run, SkipReason, Skipped, StopReason, Trigger};
 use crate::job_policies::{Missed, Overlap};
 use crate::state::{ClusterState, Command, JobEntry};
 use crate::time::{Millis, Timestamp};
@@ -138,8 +138,9 @@ impl Starts<'_> {
                 Command::StartRun { run, .. } => Some(&**run),
                 _ => None,
             });
-            // A slot before the job was created may have been run by an older job with the same name.
-            let id = unused_id(self.entry, self.unfinished.iter().copied().chain(started), slot.max(record.created_at));
+            // A slot before the job was created may have been run by an older job with the same name, and so may one shortly after.
+            let time = if slot <= record.created_at + LEAD_MAX { record.created_at } else { slot };
+            let id = unused_id(self.entry, self.unfinished.iter().copied().chain(started), time);
             let due_at = (delay > Millis(0)).then_some(slot + delay);
             let run = Box::new(Run { due_at, ..Run::new(&job.name, id, slot, Cause::Slot, now) });
             commands.push(Command::StartRun { run, expected_next, next, remaining, at: now });

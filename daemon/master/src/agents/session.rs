@@ -12,7 +12,6 @@ use drover_api::agent::{
 use drover_api::drover as api;
 use drover_consensus::{Consensus, tasks};
 use drover_core::ids::{AgentId, TaskId};
-use drover_core::leader::burst;
 use drover_core::leader::edges::next_revision;
 use drover_core::leader::session::{self, SessionEffect, SessionInput, SessionOutput};
 use drover_core::network::Subnet;
@@ -157,7 +156,7 @@ struct Session {
     /// The subnet that was sent with the services.
     sent_subnet: Option<Subnet>,
     hold: Option<Hold>,
-    /// An assignment that waits for the `hold` or for the slot of a [`burst`], and all that follows it, each with its earliest time.
+    /// An assignment that waits for the `hold` or for the slot of a burst, and all that follows it, each with its earliest time.
     waiting: VecDeque<(Instant, MasterMessage)>,
     /// The [`Consensus::membership_index`] at the last `Welcome`, which names the masters.
     sent_membership: Option<u64>,
@@ -403,7 +402,7 @@ impl Session {
                     let (entry, until) = (self.consensus.events().last_index(), Instant::now() + HOLD_MAX);
                     self.hold.get_or_insert(Hold { entry, until }).entry = entry;
                 }
-                wait = self.consensus.read(|state| burst::time_until_due(state, &assignment, clock::now()));
+                wait = self.logic.time_until_due(clock::now());
                 assignment.into()
             }
             SessionOutput::Acknowledge(statuses) => MasterMessage::Acknowledge { statuses },

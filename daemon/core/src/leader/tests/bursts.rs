@@ -4,7 +4,7 @@ use super::*;
 use crate::feature::Feature;
 use crate::ids::JobName;
 use crate::job_change::{DefinitionRules, plan_put};
-use crate::leader::burst::{BURST_MIN, time_until_due};
+use crate::leader::burst::BURST_MIN;
 
 const DUE: Timestamp = Timestamp(1_003_000);
 
@@ -38,14 +38,16 @@ fn decide_at(sim: &mut Sim, now: Timestamp) -> Option<Timestamp> {
     }
 }
 
-/// What a new session with the first agent sends.
-fn assignment(sim: &Sim) -> Assignment {
+/// A session with the first agent that has sent its assignment.
+fn session(sim: &Sim) -> Session {
     let info = Box::new(AgentInfo::clone(&sim.state.agents.first().unwrap().1.info));
     let mut session = Session::new(info.id.clone(), Millis(1000), sim.clock());
-    let effect = session.handle(SessionInput::Hello(info), &sim.state, sim.clock());
-    let Ok(SessionEffect::Send(mut messages)) = effect else { panic!("{effect:?}") };
-    let Some(SessionOutput::Assign(assignment)) = messages.pop() else { panic!("{messages:?}") };
-    assignment
+    assert!(matches!(session.handle(SessionInput::Hello(info), &sim.state, sim.clock()), Ok(SessionEffect::Send(_))));
+    session
+}
+
+fn name(text: &str) -> JobName {
+    JobName::parse(text).unwrap()
 }
 
 #[test]
@@ -67,7 +69,7 @@ fn its_tasks_are_launched_before_the_slot_and_wait_for_it() {
     decide_at(&mut sim, EARLY);
     assert_eq!((sim.state.runs.len(), sim.state.tasks.len()), (BURST_MIN, 80));
     assert!(sim.state.runs.values().all(|run| run.slot == DUE));
-    let wait = |now| time_until_due(&sim.state, &assignment(&sim), now).0;
+    let wait = |now| session(&sim).time_until_due(now).0;
     assert_eq!([EARLY, DUE - Millis(1), DUE, DUE + Millis(1), DUE - Millis(60_000)].map(wait), [75, 1, 0, 0, 500]);
 
     // Neither the next leader nor another schedule with this slot starts it again.
@@ -80,15 +82,43 @@ fn its_tasks_are_launched_before_the_slot_and_wait_for_it() {
 }
 
 #[test]
-fn a_parent_and_a_job_with_a_run_are_decided_at_the_slot() {
+fn a_job_that_is_created_again_before_the_slot_gets_another_run() {
     let mut sim = with_jobs(BURST_MIN);
-    let name = |text| JobName::parse(text).unwrap();
-    define(&mut sim, "child", |child| child.trigger = Trigger::Parents([name("job-0")].into()));
-    define(&mut sim, "job-1", |job| job.concurrent = true);
-    sim.state.apply(&runs::manual_run(&sim.state, &name("job-1"), Vec::new(), sim.now).unwrap()).result.unwrap();
-    let slots = |sim: &Sim| ["job-0", "job-1", "job-2"].map(|job| sim.state.jobs[job].record.last_slot);
-    assert_eq!(decide_at(&mut sim, EARLY), Some(DUE));
-    assert_eq!(slots(&sim), [None, None, Some(DUE)]);
+    decide_at(&mut sim, EARLY);
+    let run = |sim: &Sim| sim.state.runs_of_job(&name("job-0")).next().unwrap().clone();
+    let first = run(&sim);
+    sim.state.apply(&Command::RemoveJob { name: name("job-0"), children: Vec::new(), owner: None, at: EARLY }).result.unwrap();
+    define(&mut sim, "job-0", |_| {});
     decide_at(&mut sim, DUE);
-    assert_eq!(slots(&sim), [Some(DUE); 3]);
+    assert_eq!(run(&sim).slot, first.slot);
+    assert_ne!(run(&sim).id, first.id);
+}
+
+#[test]
+fn jobs_that_depend_on_other_runs_are_decided_at_the_slot_and_keep_their_priority() {
+    for is_urgent in [false, true] {
+        let mut sim = with_jobs(BURST_MIN);
+        define(&mut sim, "child", |child| child.trigger = Trigger::Parents([name("job-0")].into()));
+        define(&mut sim, "job-1", |job| job.concurrent = true);
+        sim.state.apply(&runs::manual_run(&sim.state, &name("job-1"), Vec::new(), sim.now).unwrap()).result.unwrap();
+        define(&mut sim, "job-2", |job| (job.policies.pools, job.high_priority) = ([("db".into(), 1)].into(), is_urgent));
+        let slots = |sim: &Sim| ["job-0", "job-1", "job-2", "job-3"].map(|job| sim.state.jobs[job].record.last_slot);
+        assert_eq!(decide_at(&mut sim, EARLY), Some(DUE));
+        assert_eq!(slots(&sim), [None, None, None, (!is_urgent).then_some(DUE)]);
+        decide_at(&mut sim, DUE);
+        assert_eq!(slots(&sim), [Some(DUE); 4]);
+    }
+}
+
+#[test]
+fn a_run_that_is_due_before_a_burst_is_launched_before_it() {
+    let mut sim = with_jobs(BURST_MIN);
+    define(&mut sim, "alone", |alone| alone.trigger = job("alone", &format!("R/{EARLY}/PT1H"), EARLY).trigger);
+    sim.now = EARLY;
+    for (runs, tasks) in [(1, 0), (1 + BURST_MIN, 1)] {
+        let decision =
+            sim.scheduler.decide(&sim.state, &|_| Some(clock_at(EARLY).monotonic), clock_at(EARLY), &mut String::new);
+        decision.commands.iter().for_each(|command| sim.state.apply(command).result.unwrap());
+        assert_eq!((sim.state.runs.len(), sim.state.tasks.len()), (runs, tasks));
+    }
 }
