@@ -104,9 +104,7 @@ impl Change {
                     [Some(before), Some(after)] if from != to && before.app.same_config(&after.app) => {
                         (recorded.change, recorded.fields) = (Some(ChangeKind::Update), vec!["/instances".to_owned()]);
                     }
-                    _ => compare(&mut recorded, &records, |record| {
-                        lines(&v2::app::App::definition(&record.app, &v2::embed::Embed::default()))
-                    }),
+                    _ => compare(&mut recorded, &records, |record| lines(&v2::app::App::whole_definition(&record.app))),
                 }
             }
             Definitions::Job(entries) => {

@@ -72,6 +72,11 @@ struct Id<'a> {
 }
 
 impl<'a> App<'a> {
+    /// The definition with all fields that Marathon lacks, to compare it with another.
+    pub fn whole_definition(app: &'a app::App) -> Self {
+        Self::definition(app, &Embed { unit: true, settling: true, ..Embed::default() })
+    }
+
     /// Only the definition, for a version of an app.
     pub fn definition(app: &'a app::App, embed: &Embed) -> Self {
         Self {

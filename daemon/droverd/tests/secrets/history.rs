@@ -41,7 +41,10 @@ async fn runs_and_changes_survive_a_restart_a_corrupt_file_and_the_loss_of_their
     let (mut first, agent) = (Master::start_with("snapshot_every = 100", "").await, tempfile::tempdir().unwrap());
     start_agent(&first, agent.path(), "a1").await;
     for (instances, password) in [(0, "first"), (0, "planted"), (2, "planted")] {
-        let app = json!({ "id": "/web", "cmd": "serve", "cpus": 0.1, "instances": instances, "env": { "PASSWORD": password } });
+        let app = json!({
+            "id": "/web", "cmd": "serve", "cpus": 0.1, "instances": instances, "env": { "PASSWORD": password },
+            "settlingSeconds": password.len(), "unit": { "Nice": password.len().to_string() },
+        });
         assert!(first.administer("PUT /v2/apps/web?force=true", app.to_string().as_bytes()).await.status < 300);
     }
     apply(&first, json!({ "jobs": [{ "name": "etl", "cmd": "true", "schedule": NEVER }] })).await;
@@ -55,7 +58,8 @@ async fn runs_and_changes_survive_a_restart_a_corrupt_file_and_the_loss_of_their
     let (runs, changes) = (complete_runs(&first).await, complete_changes(&first).await);
     assert_eq!(get(&first, "/drover/v1/runs?job=etl").await.json()["runs"].as_array().unwrap().len(), RUNS);
     assert_eq!((&changes[0]["instancesFrom"], &changes[0]["instancesTo"]), (&json!(0), &json!(2)));
-    assert_eq!((&changes[1]["fields"], &changes[2]["change"]), (&json!(["/env/PASSWORD"]), &json!("create")));
+    assert_eq!(changes[1]["fields"], json!(["/env/PASSWORD", "/settlingSeconds", "/unit/Nice"]));
+    assert_eq!(changes[2]["change"], "create");
     assert!(changes[0]["by"].is_string() && !changes.to_string().contains("planted"), "{changes}");
 
     // The log is purged beyond all of that, and the master is killed.

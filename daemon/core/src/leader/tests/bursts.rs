@@ -15,7 +15,7 @@ const EARLY: Timestamp = Timestamp(1_002_925);
 fn define(sim: &mut Sim, name: &str, edit: impl FnOnce(&mut Job)) {
     let mut job = job(name, &format!("R/{DUE}/PT1H"), sim.now);
     edit(&mut job);
-    let command = plan_put(&sim.state, job, DefinitionRules::chronos(1000), sim.now).unwrap();
+    let command = plan_put(&sim.state, job, DefinitionRules::chronos(2000), sim.now).unwrap();
     sim.state.apply(&command).result.unwrap();
 }
 

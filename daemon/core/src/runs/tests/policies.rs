@@ -121,12 +121,12 @@ fn enabling_a_job_ends_a_requested_skip() {
 }
 
 #[test]
-fn a_run_on_request_leaves_its_id_to_the_slot_of_that_millisecond() {
+fn a_run_on_request_and_the_slot_of_that_millisecond_both_start() {
     let mut cluster = TestCluster::with(&[Job { concurrent: true, ..tick(|_| {}) }]);
     cluster.now = cluster.now + seconds(10);
     cluster.run_now("tick");
     let causes: Vec<Cause> = cluster.state.runs.values().map(|run| run.cause).collect();
-    assert_eq!(causes, [Cause::Slot, Cause::Manual]);
+    assert_eq!(causes, [Cause::Manual, Cause::Slot]);
 }
 
 #[test]

@@ -5,7 +5,6 @@ use drover_api::chronos::{self, Version};
 use drover_api::drover::{ApiVersion, Applied, Change, OwnerChange};
 use drover_api::notifier::NotifierDefinition;
 use drover_api::v2::app::App;
-use drover_api::v2::embed::Embed;
 use drover_core::change::Plan;
 use drover_core::declaration::Declaration;
 use drover_core::definition_change;
@@ -73,8 +72,7 @@ fn notifier_changes(state: &ClusterState, definitions: &Definitions, plan: &defi
 }
 
 fn app_change(state: &ClusterState, plan: &Plan, id: &AppId, declaration: Option<&Declaration>) -> Change {
-    let embed = Embed { unit: true, ..Embed::default() };
-    let definition = |app| to_json(&App::definition(app, &embed));
+    let definition = |app| to_json(&App::whole_definition(app));
     let record = state.apps.get(id);
     let before = record.map(|record| &record.app);
     let is_changed = plan.changes.binary_search_by(|change| change.id.cmp(id)).is_ok();
