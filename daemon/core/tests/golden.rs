@@ -19,7 +19,7 @@ fn golden_replicated_state() {
 
 #[test]
 fn golden_values_are_measured_as_the_length_of_their_json() {
-    let values: Vec<Replicated> = serde_json::from_str(&std::fs::read_to_string("golden/replicated.json").unwrap()).unwrap();
+    let values: Vec<Replicated> = serde_json::from_str(include_str!("../golden/replicated.json")).unwrap();
     for value in values {
         let json = serde_json::to_string(&value).unwrap();
         assert_eq!(json_bytes(&value), json.len() as u64, "{json}");
