@@ -19,7 +19,7 @@ use std::time::Duration;
 type Check = fn(&Facts) -> Vec<Outcome>;
 
 /// All checks. Those that others depend on come first.
-const CHECKS: [(&str, Check); 16] = [
+const CHECKS: [(&str, Check); 17] = [
     ("systemd", systemd),
     ("cgroups", cgroups),
     ("group", group),
@@ -34,6 +34,7 @@ const CHECKS: [(&str, Check); 16] = [
     ("daemon", daemon),
     ("secrets", secrets),
     ("journal", journal),
+    ("users", users),
     ("firewall", firewall),
     ("network", network),
 ];
@@ -383,6 +384,21 @@ fn journal(facts: &Facts) -> Vec<Outcome> {
         warning(message, "correct that; then systemctl restart droverd-agent")
     };
     facts.journal_error.iter().map(check).collect()
+}
+
+/// Programs find the names of dynamic users through systemd's module for NSS.
+fn users(facts: &Facts) -> Vec<Outcome> {
+    let sources =
+        facts.nsswitch.iter().flat_map(|text| text.lines()).find_map(|line| line.trim_start().strip_prefix("passwd:"));
+    let lacks_module =
+        |sources: &str| sources.split_whitespace().take_while(|word| !word.starts_with('#')).all(|word| word != "systemd");
+    if !sources.is_some_and(lacks_module) || !facts.nodes.iter().any(|node| node.role == Role::Agent) {
+        return Vec::new();
+    }
+    vec![warning(
+        "tasks without a user of their own cannot look up their name, which initdb and ssh need: passwd in /etc/nsswitch.conf lacks systemd",
+        if facts.is_nixos { "add \"systemd\" to system.nssDatabases.passwd" } else { "apt install libnss-systemd" },
+    )]
 }
 
 /// Finds tables of nftables that drop the traffic of containers. drover's rules are in those of iptables, and a packet must pass all.

@@ -44,6 +44,8 @@ pub(super) struct Facts {
     pub(super) controllers: Option<Vec<String>>,
     /// Whether there is a group [`GROUP`].
     pub(super) has_group: bool,
+    /// The text of `/etc/nsswitch.conf`.
+    pub(super) nsswitch: Option<String>,
     /// Free bytes for the data directory.
     pub(super) free_bytes: Option<u64>,
     /// Data directory of droverd.
@@ -138,6 +140,7 @@ impl Facts {
                 .ok()
                 .map(|text| text.split_whitespace().map(str::to_owned).collect()),
             has_group: nix::unistd::Group::from_name(GROUP).ok().flatten().is_some(),
+            nsswitch: std::fs::read_to_string("/etc/nsswitch.conf").ok(),
             free_bytes: free_bytes(data_dir),
             data_dir: data_dir.to_owned(),
             name,

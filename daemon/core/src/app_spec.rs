@@ -55,7 +55,8 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         Some(paths) => env.insert(SHARED_VARIABLE.into(), paths.into()),
         None => env.remove(SHARED_VARIABLE),
     };
-    let mut spec = TaskSpec { env: env.into(), checks: spec.checks.of_instance(&checked), ..spec };
+    let checks = std::mem::take(&mut *spec.checks).of_instance(&checked).into();
+    let mut spec = TaskSpec { env: env.into(), checks, ..spec };
     if app.options.status_check.is_some() {
         spec.options.status_check = spec.checks.health.pop().map(Box::new);
     }

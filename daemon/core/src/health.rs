@@ -245,8 +245,8 @@ pub struct Health {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status_check: Option<CheckStatus>,
     /// The program's `STATUS=` text (sd_notify(3)). A change of it alone is rarely replicated: see [`crate::node`].
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub status_text: String,
+    #[serde(default, skip_serializing_if = "str::is_empty")]
+    pub status_text: Box<str>,
 }
 
 /// The result of a probe, without a verdict. `None`: it had no response or exit status.

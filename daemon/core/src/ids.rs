@@ -123,7 +123,7 @@ name! {
     DeploymentId
 }
 name! {
-    /// The id of a run: `<job>@<time of its slot in milliseconds>`.
+    /// The id of a run: `<job>@<milliseconds>`. The number is usually the time of its slot; only [`Run::slot`](crate::job::Run::slot) always is.
     RunId
 }
 name! {
@@ -412,7 +412,8 @@ impl RunId {
     /// The range of all ids that runs of `job` can have.
     pub(crate) fn range_of(job: &JobName) -> std::ops::Range<Self> {
         // The name of a job cannot contain '@', and 'A' follows it in ASCII.
-        Self(format!("{job}@").into())..Self(format!("{job}A").into())
+        let bound = |end| Self([job.as_str(), end].concat().into());
+        bound("@")..bound("A")
     }
 
     /// The id of the run of `job` for a slot, or for another start at that time.

@@ -82,7 +82,7 @@ pub struct Job {
     pub contact: String,
     /// Only stored for the API.
     #[serde(rename = "owner_name")]
-    pub contact_name: String,
+    pub contact_name: Box<str>,
     /// Only stored for the API.
     pub description: String,
     /// How long a run continues on a node that has lost contact with the masters, if the job is not `concurrent`; `None`:
@@ -128,7 +128,7 @@ impl Job {
             run_time_max: None,
             properties: BTreeMap::new(),
             contact: String::new(),
-            contact_name: String::new(),
+            contact_name: Box::default(),
             description: String::new(),
             lease: None,
             kill_grace: None,
@@ -180,7 +180,7 @@ pub struct JobRecord {
     pub last_slot: Option<Timestamp>,
     /// The newest slots of its current schedules that were skipped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last_skipped: Option<Skipped>,
+    pub last_skipped: Option<Box<Skipped>>,
     /// When the job was created.
     #[serde(default)]
     pub created_at: Timestamp,
@@ -190,7 +190,7 @@ pub struct JobRecord {
     pub parent_successes: BTreeMap<JobName, u32>,
     /// The slot of the last run that was counted for each parent.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub parent_slots: BTreeMap<JobName, Timestamp>,
+    pub parent_slots: Sparse<BTreeMap<JobName, Timestamp>>,
     /// Number of successful runs.
     pub success_count: u64,
     /// Number of failed runs.
@@ -270,7 +270,7 @@ impl JobRecord {
 /// A list of runs that its copies share. Each start and each end of a run copies the record of its job.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct FinishedRuns(Arc<Vec<Arc<Run>>>);
+pub struct FinishedRuns(Sparse<Vec<Arc<Run>>>);
 
 impl FinishedRuns {
     /// The runs, oldest first.
@@ -295,13 +295,13 @@ impl FinishedRuns {
 
     /// Appends a run.
     pub fn push(&mut self, run: Run) {
-        Arc::make_mut(&mut self.0).push(Arc::new(run));
+        self.0.push(Arc::new(run));
     }
 
     /// Removes all but the newest `count` runs, and returns them.
     pub fn keep_newest(&mut self, count: usize) -> Vec<Arc<Run>> {
         let surplus = self.len().saturating_sub(count);
-        Arc::make_mut(&mut self.0).drain(..surplus).collect()
+        if surplus == 0 { Vec::new() } else { self.0.drain(..surplus).collect() }
     }
 }
 
@@ -321,7 +321,7 @@ impl Extend<Run> for FinishedRuns {
 
 impl FromIterator<Run> for FinishedRuns {
     fn from_iter<I: IntoIterator<Item = Run>>(runs: I) -> Self {
-        Self(Arc::new(runs.into_iter().map(Arc::new).collect()))
+        Self(Vec::from_iter(runs.into_iter().map(Arc::new)).into())
     }
 }
 

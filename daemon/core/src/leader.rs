@@ -25,7 +25,7 @@ use crate::resources::Scalars;
 use crate::rollout_steps;
 use crate::runs::{self, RunDecision};
 use crate::scaling::{self, Scaling, Unhealthy};
-use crate::state::{ClusterState, Command};
+use crate::state::{AppRecord, ClusterState, Command};
 use crate::table::Table;
 use crate::time::{Millis, Now, Timestamp};
 use std::cmp::Reverse;
@@ -35,7 +35,7 @@ use std::time::Duration;
 
 use borrowers::Borrowers;
 use capacities::AgentCapacities;
-use changes::{Baseline, Changes, ProposedLaunch, WorkloadId};
+use changes::{Baseline, ChangedApp, Changes, ProposedLaunch, WorkloadId};
 use drains::Drains;
 use edges::{Edges, WAIT_MAX};
 use fetch_locations::{FetchLocations, Fetched};
@@ -308,7 +308,8 @@ impl Scheduler {
         let mut changes = self.changes(state, now);
         self.decided_at = now;
         let mut agents_to_retry = self.update_agents(state, &changes, &last_contact, now);
-        agents_to_retry.extend(self.hold_room(state, &changes));
+        let mut apps = changes.apps_in(state);
+        agents_to_retry.extend(self.hold_room(state, &apps));
         self.update_quotas(state);
 
         // First of all, because the decision may be cut, and frameworks do not repeat their calls.
@@ -326,24 +327,30 @@ impl Scheduler {
         let (expunged, expunge_at) = self.expunge(state, &changes, &last_contact, now);
         commands.extend(expunged);
         commands.extend(self.drains.kill_unmoved_tasks(state, &changes, now.time));
-        let (resized, scaled_apps) = self.resize_instances(state, &mut changes, &agents_to_retry, now.time);
+        let (resized, resized_apps) = self.resize_instances(state, &changes, &apps, &agents_to_retry, now.time);
         commands.extend(resized);
+        if !resized_apps.is_subset(&changes.apps) {
+            changes.apps.extend(resized_apps.iter().cloned());
+            apps = changes.apps_in(state);
+        }
+        let records: Vec<&AppRecord> = apps.iter().filter_map(|(_, record)| *record).collect();
+        let scaled_apps = apps.iter().filter(|(id, _)| !resized_apps.contains(id)).map(|(id, record)| (id, *record));
         let mut scaling =
-            scaling::decide(state, &scaled_apps, &changes.deployments, &mut self.unfinished, self.restart_pause, now.time);
+            scaling::decide(state, scaled_apps, &changes.deployments, &mut self.unfinished, self.restart_pause, now.time);
         let mut runs = runs::decide(state, &changes.jobs, now.time);
         let alarms = alarms::decide(state, &changes.apps, &changes.jobs, now.time);
         let ago = |at: Duration| Millis(u64::try_from(now.monotonic.saturating_sub(at).as_millis()).unwrap_or(u64::MAX));
         let informed_at = now.time - ago(leading_since) + self.agent_timeout;
         let clock = rollout_steps::Clock { now: now.time, informed_at, set_at: self.clock_set_at.map(|at| now.time - ago(at)) };
-        let rollouts = rollout_steps::decide(state, &changes.apps, clock, new_id);
-        let one_offs = one_off_steps::decide(state, &changes.apps, now.time);
+        let rollouts = rollout_steps::decide(state, &records, clock, new_id);
+        let one_offs = one_off_steps::decide(state, &records, now.time);
         scaling.commands.extend(one_offs.commands);
         self.dependents.extend(one_offs.dependents);
         scaling.wakes.extend(rollouts.wakes.into_iter().chain(one_offs.wakes));
         scaling.wakes.extend(alarms.app_wakes);
         runs.wakes.extend(alarms.job_wakes);
         self.update_timers(&changes, &scaling, &runs);
-        self.update_usage(state, &changes);
+        self.update_usage(state, &changes, &apps);
         self.enqueue(state, &changes, &scaling, &runs, one_offs.due, now.time);
         let launched = self.launch(state, &agents_to_retry, now.time, new_id);
         let replaced = self.kill_replaceable_instances(state, &changes, scaling.outdated, &agents_to_retry, now.time);
@@ -565,9 +572,10 @@ impl Scheduler {
     }
 
     /// Updates what the tasks of apps, jobs and frameworks use.
-    fn update_usage(&mut self, state: &ClusterState, changes: &Changes) {
+    fn update_usage(&mut self, state: &ClusterState, changes: &Changes, apps: &[ChangedApp<'_>]) {
+        let role_in = |record: Option<&AppRecord>| record.map_or_else(Role::apps, |record| role_of_app(&record.app));
         let role_of = |workload: &WorkloadId| match workload {
-            WorkloadId::App(id) => state.apps.get(id).map_or_else(Role::apps, |record| role_of_app(&record.app)),
+            WorkloadId::App(id) => role_in(state.apps.get(id)),
             WorkloadId::Job(_) => role_of_jobs(),
             WorkloadId::Framework(_, role) => role.clone(),
         };
@@ -575,10 +583,8 @@ impl Scheduler {
             self.change_usage(workload.clone(), &role_of(workload), added, removed);
         }
         // An app may have got another role.
-        for app in &changes.apps {
-            let workload = WorkloadId::App(app.clone());
-            let role = role_of(&workload);
-            self.change_usage(workload, &role, &Scalars::ZERO, &Scalars::ZERO);
+        for (app, record) in apps {
+            self.change_usage(WorkloadId::App(app.clone()), &role_in(*record), &Scalars::ZERO, &Scalars::ZERO);
         }
     }
 

@@ -8,7 +8,6 @@ use crate::settling::Settling;
 use crate::state::{AppRecord, ClusterState, Command};
 use crate::store_paths::fetch_time;
 use crate::time::Timestamp;
-use std::collections::BTreeSet;
 
 /// The decision about the one-off tasks of some apps.
 #[derive(Debug, Default)]
@@ -21,9 +20,9 @@ pub(crate) struct OneOffs {
     pub(crate) wakes: Vec<(Timestamp, AppId)>,
 }
 
-pub(crate) fn decide(state: &ClusterState, apps: &BTreeSet<AppId>, now: Timestamp) -> OneOffs {
+pub(crate) fn decide(state: &ClusterState, records: &[&AppRecord], now: Timestamp) -> OneOffs {
     let mut decided = OneOffs::default();
-    for record in apps.iter().filter_map(|id| state.apps.get(id)) {
+    for record in records {
         // The timeout of its command only starts with its unit.
         let launched = record.one_offs.iter().filter(|one| one.state == OneOffState::Launched);
         for task in launched.filter_map(|one| state.tasks.get(&one.task)).filter(|task| task.is_active()) {

@@ -83,7 +83,7 @@ impl ReleasedPorts {
         for command in commands {
             let Command::LaunchTask { launch, .. } = command else { continue };
             let Workload::App { app, .. } = &launch.spec.workload else { continue };
-            let Some(known) = self.agents.get_mut(&launch.agent) else { continue };
+            let Some(known) = self.agents.get_known_mut(&launch.agent) else { continue };
             for port in &launch.allocation.ports {
                 known.used.insert(*port, app.clone());
                 if known.free.contains(port) {

@@ -54,12 +54,12 @@ enum Next {
 /// Decides about these apps. `new_id` returns unique text for the id of a deployment.
 pub(crate) fn decide(
     state: &ClusterState,
-    apps: &BTreeSet<AppId>,
+    records: &[&AppRecord],
     clock: Clock,
     new_id: &mut dyn FnMut() -> String,
 ) -> Rollouts {
     let mut decided = Rollouts::default();
-    for record in apps.iter().filter_map(|id| state.apps.get(id)) {
+    for &record in records {
         let Some(rollout) = &record.rollout else { continue };
         let app = &record.app;
         match next(state, record, rollout, clock) {

@@ -111,13 +111,13 @@ pub const REPLACED: &str = "a new version replaces it";
 /// Number of consecutive failures after which [`decide`]'s `restart_pause` applies.
 const QUICK_RESTARTS: u32 = 3;
 
-/// Decides about these apps, which may have been deleted, and these deployments. `unfinished` contains the index of the action
+/// Decides about these apps, of which the deleted ones have no record, and these deployments. `unfinished` contains the index of the action
 /// that each deployment waits for; the caller keeps it from one decision to the next. An app that fails repeatedly waits at
 /// least `restart_pause` before each launch, even if its own back-off is shorter, because frequent starts overload the node's
 /// systemd.
 pub fn decide<'a>(
     state: &ClusterState,
-    apps: impl IntoIterator<Item = &'a AppId>,
+    apps: impl IntoIterator<Item = (&'a AppId, Option<&'a AppRecord>)>,
     deployments: &BTreeSet<DeploymentId>,
     unfinished: &mut BTreeMap<DeploymentId, usize>,
     restart_pause: Millis,
@@ -127,8 +127,8 @@ pub fn decide<'a>(
     let deployments: Vec<&Deployment> = deployments.iter().filter_map(|id| state.deployments.get(id)).collect();
     // Apps whose instances only a later step of their deployment launches or kills. They are not scaled yet.
     let is_waiting = |id| state.deployments_of(id).any(|deployment| deployment.is_waiting(id));
-    for id in apps {
-        match state.apps.get(id) {
+    for (id, record) in apps {
+        match record {
             Some(record) if is_waiting(id) && record.held().is_none() => {}
             Some(record) if !state.equal_instances(record).is_empty() => {
                 let (app, version) = (id.clone(), record.app.version);

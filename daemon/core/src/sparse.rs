@@ -1,6 +1,8 @@
-//! A group of fields that few definitions set. A cluster has a hundred thousand jobs and tasks, so it takes one word while it is unset.
+//! A value that is often unset. A cluster has a hundred thousand jobs and tasks, so it takes one word while it is unset.
 
+use crate::ids::{AgentId, JobName};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -26,7 +28,8 @@ macro_rules! unset {
     };
 }
 
-unset!(crate::job_policies::Policies, crate::notifier::Notify, crate::task_options::TaskOptions);
+unset!(crate::job_policies::Policies, crate::notifier::Notify, crate::task_options::TaskOptions, crate::health::Checks);
+unset!(BTreeMap<AgentId, crate::app::Failures>, BTreeMap<JobName, crate::time::Timestamp>, Vec<Arc<crate::job::Run>>);
 
 impl<T: Unset> From<T> for Sparse<T> {
     fn from(value: T) -> Self {
@@ -51,7 +54,7 @@ impl<T: Unset> DerefMut for Sparse<T> {
 
 impl<T: Unset> PartialEq for Sparse<T> {
     fn eq(&self, other: &Self) -> bool {
-        (self.0.is_none() && other.0.is_none()) || **self == **other
+        self.0.as_ref().map(Arc::as_ptr) == other.0.as_ref().map(Arc::as_ptr) || **self == **other
     }
 }
 
@@ -79,6 +82,14 @@ impl<'de, T: Unset + Deserialize<'de>> Deserialize<'de> for Sparse<T> {
 mod tests {
     use super::*;
     use crate::task_options::TaskOptions;
+
+    /// With the counters of its `Arc`, each fills a size class of the allocator. The next class would take 6 to 12 MiB more in `./bench decide`.
+    #[test]
+    fn the_most_numerous_records_stay_small() {
+        use crate::task::{Task, TaskSpec};
+        let sizes = [size_of::<crate::state::JobEntry>(), size_of::<Task>(), size_of::<TaskSpec>()].map(|size| size + 16);
+        assert!(sizes.iter().zip([768, 384, 320]).all(|(size, class)| *size <= class), "{sizes:?}");
+    }
 
     /// Otherwise a master would write a field that others omit, and count another size of the state.
     #[test]

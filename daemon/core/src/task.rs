@@ -338,7 +338,7 @@ pub struct TaskSpec {
     pub lease: Option<Millis>,
     /// Its health and readiness checks, with its port numbers filled in.
     #[serde(default, skip_serializing_if = "Checks::is_empty")]
-    pub checks: Checks,
+    pub checks: Sparse<Checks>,
     /// The persistent volumes that it uses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<VolumeMount>,
@@ -408,7 +408,7 @@ impl TaskSpec {
             run_time_max: None,
             properties: BTreeMap::new(),
             lease: None,
-            checks: Checks::default(),
+            checks: Sparse::default(),
             volumes: Vec::new(),
             executor: None,
             image: None,
@@ -554,7 +554,7 @@ pub struct Task {
     pub is_moving: bool,
     /// The role of its app when it was launched, if the app has a role of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub app_role: Option<Role>,
+    pub app_role: Option<Box<Role>>,
     /// The group in which it was launched, unless an executor runs that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<Box<TaskGroup>>,
@@ -586,7 +586,7 @@ impl Task {
     /// than a quota allows in this way.
     pub fn role(&self) -> &str {
         match &self.spec.workload {
-            Workload::App { .. } => self.app_role.as_ref().map_or(Role::APPS, Role::as_str),
+            Workload::App { .. } => self.app_role.as_deref().map_or(Role::APPS, Role::as_str),
             Workload::Run { .. } => Role::JOBS,
             Workload::Framework { role, .. } => role.as_str(),
         }

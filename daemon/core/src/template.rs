@@ -266,7 +266,7 @@ impl<'a> Template<'a> {
             kill_grace: self.kill_grace,
             run_time_max: self.run_time_max,
             properties: self.properties.clone(),
-            checks: self.checks.clone(),
+            checks: self.checks.clone().into(),
             image: image.map(Box::new),
             options: self.options.clone().into(),
             ..TaskSpec::new(workload, program)

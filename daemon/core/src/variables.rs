@@ -17,8 +17,9 @@ pub struct Variables {
     ends: Box<[(Name, u32)]>,
 }
 
-/// The long names that every instance of an app has. They would be a third of its text.
-const COMMON_NAMES: [&str; 9] = [
+/// The names that nearly every instance of an app has. They would be a third of its text.
+const COMMON_NAMES: [&str; 13] = [
+    "HOST",
     "MARATHON_APP_ENFORCE_GROUP_ROLE",
     "MARATHON_APP_ID",
     "MARATHON_APP_LABELS",
@@ -28,6 +29,9 @@ const COMMON_NAMES: [&str; 9] = [
     "MARATHON_APP_RESOURCE_MEM",
     "MARATHON_APP_VERSION",
     "MESOS_TASK_ID",
+    "PORT",
+    "PORT0",
+    "PORTS",
 ];
 
 /// An index in [`COMMON_NAMES`], or their number plus the length of a name in the text.

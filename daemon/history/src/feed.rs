@@ -1,5 +1,5 @@
-//! What the history takes from applied commands. [`facts`] runs while the state is locked, so it only copies. The writer compares
-//! the definitions.
+//! What the history takes from applied commands. [`facts`] runs while the state is locked, so it only copies, and finds the simplest
+//! changes. The writer compares the other definitions.
 
 use crate::record::{Record, subject};
 use drover_api::drover::{self as api, ChangeKind, RecordedChange, changed_fields};
@@ -38,6 +38,8 @@ enum Definitions {
     None,
     App([Option<Arc<AppRecord>>; 2]),
     Job([Option<Arc<JobEntry>>; 2]),
+    /// The paths of the members that differ.
+    Compared(Vec<&'static str>),
     Notifier([Option<Arc<Notifier>>; 2]),
 }
 
@@ -63,7 +65,10 @@ pub(crate) fn facts(index: u64, before: Option<&Replaced>, after: &ClusterState,
             EventKind::AppChanged(app) => Definitions::App([before.app(&app.id), after.apps.share(&app.id)]),
             EventKind::AppRemoved(id) => Definitions::App([before.app(id), after.apps.share(id)]),
             EventKind::JobChanged(job) | EventKind::JobRemoved(job) => {
-                Definitions::Job([before.job(job), after.jobs.share(job)])
+                let entries = [before.job(job), after.jobs.share(job)];
+                let both = entries[0].as_ref().zip(entries[1].as_ref());
+                let paths = both.and_then(|(before, after)| chronos::simple_changes(before, after));
+                paths.map_or(Definitions::Job(entries), Definitions::Compared)
             }
             EventKind::NotifierChanged { name, .. } => {
                 Definitions::Notifier([before.notifier(name), after.notifiers.share(name)])
@@ -109,6 +114,9 @@ impl Change {
             }
             Definitions::Job(entries) => {
                 compare(&mut recorded, &entries, |entry| lines(&chronos::job(entry, chronos::Version::Two)));
+            }
+            Definitions::Compared(paths) => {
+                (recorded.change, recorded.fields) = (Some(ChangeKind::Update), paths.into_iter().map(str::to_owned).collect());
             }
             Definitions::Notifier(notifiers) => {
                 compare(&mut recorded, &notifiers, |notifier| lines(&NotifierDefinition::from(notifier)));
@@ -192,6 +200,8 @@ fn without(members: &[&[u8]], others: &[&[u8]]) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use drover_core::job::JobRecord;
+    use drover_core::time::Timestamp;
     use serde_json::json;
 
     #[test]
@@ -204,6 +214,32 @@ mod tests {
         assert_eq!(without(&before, &after), json!({"a": text, "b": {"c": [1, {"d": text}], "e": 2}}));
         assert_eq!(without(&after, &before), json!({"b": {"c": [1, {"d": text}], "e": 3}, "h": null}));
         assert_eq!(without(&after, &after), json!({}));
+    }
+
+    #[test]
+    fn simple_changes_of_a_job_are_those_of_its_view() {
+        let entry = |changes: &[&Value]| {
+            let mut definition = json!({"name": "etl", "command": "a", "schedule": "R/2099-01-01T00:00:00Z/P1D"});
+            changes
+                .iter()
+                .flat_map(|change| change.as_object().unwrap())
+                .for_each(|(key, value)| definition[key] = value.clone());
+            let job = chronos::read_job(&definition, chronos::Kind::Scheduled, Timestamp(0)).unwrap();
+            JobEntry { job, record: JobRecord::default() }
+        };
+        let changes = json!([{}, {"command": "b"}, {"cpus": 2}, {"mem": 1}, {"disk": 1}, {"gpus": 1}, {"shell": false}, {"arguments": ["x"]}]);
+        let changes = changes.as_array().unwrap();
+        let mut entries: Vec<JobEntry> = changes.iter().flat_map(|a| changes.iter().map(move |b| entry(&[a, b]))).collect();
+        entries.push(JobEntry { record: JobRecord { next: Some(Timestamp(5)), ..JobRecord::default() }, ..entry(&[]) });
+        let view = |entry| serde_json::to_value(chronos::job(entry, chronos::Version::Two)).unwrap();
+        let mut found = std::collections::BTreeSet::new();
+        for (before, after) in entries.iter().flat_map(|before| entries.iter().map(move |after| (before, after))) {
+            let Some(paths) = chronos::simple_changes(before, after) else { continue };
+            let fields = changed_fields(&view(before), &view(after));
+            assert_eq!(paths, fields.iter().map(|field| &field.path).collect::<Vec<_>>());
+            found.extend(paths);
+        }
+        assert_eq!(Vec::from_iter(found), ["/command", "/cpus", "/disk", "/gpus", "/mem"]);
     }
 
     #[test]

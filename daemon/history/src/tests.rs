@@ -271,6 +271,19 @@ fn changes_have_names_but_no_values_and_outlive_the_runs_of_their_job() {
 }
 
 #[test]
+fn a_new_command_is_recorded_by_its_path() {
+    let dir = tempdir().unwrap();
+    let mut master = Master::start(&dir, 0, &[]);
+    let mut command = put(START + 1, Some(START), "");
+    let Command::PutJob { job, .. } = &mut command else { unreachable!() };
+    (job.env, job.program) = (master.state.jobs["etl"].job.env.clone(), Program::Shell("false".into()));
+    master.request("ann", command);
+    let filter = ChangeFilter { times: ALL_TIMES, app: None, job: None, by: Some("ann".into()), limit: 2, before: None };
+    let changes = master.history.reader().changes(&filter, NOW).changes;
+    assert_eq!(format!("{:?} {:?}", changes[0].change, changes[0].fields), r#"Some(Update) ["/command"]"#);
+}
+
+#[test]
 fn pages_of_changes_may_end_within_a_record() {
     let dir = tempdir().unwrap();
     let mut master = Master::start(&dir, 0, &[]);

@@ -62,6 +62,7 @@ fn healthy() -> Facts {
         ruleset: Some(forward_table("ip filter", "iifname \"drover0\" accept") + &forward_table("ip6 filter", "")),
         controllers: Some(CONTROLLERS.map(str::to_owned).to_vec()),
         has_group: true,
+        nsswitch: Some("# passwd: files\npasswd:   files systemd\n".to_owned()),
         free_bytes: Some(50 << 30),
         data_dir: "/var/lib/droverd".into(),
         nodes: vec![node(Role::Master)],
@@ -94,9 +95,20 @@ fn check(change: impl FnOnce(&mut Facts), status: Status, check: &str, message: 
 fn every_check_reports_on_a_healthy_machine() {
     let found = run_all(&healthy());
     assert!(found.iter().all(|finding| finding.status == Status::Ok), "{found:#?}");
-    for (name, _) in CHECKS.iter().filter(|(name, _)| !["files", "secrets", "journal", "firewall", "network"].contains(name)) {
+    for (name, _) in
+        CHECKS.iter().filter(|(name, _)| !["files", "secrets", "journal", "users", "firewall", "network"].contains(name))
+    {
         assert!(found.iter().any(|finding| finding.check == *name), "{name}");
     }
+}
+
+#[test]
+fn only_a_machine_with_tasks_needs_the_names_of_dynamic_users() {
+    let users =
+        |role, nsswitch: &str| users(&Facts { nodes: vec![node(role)], nsswitch: Some(nsswitch.to_owned()), ..healthy() });
+    let lacking = "passwd:\tfiles # systemd\r\ngroup: files systemd\r\n";
+    assert_eq!(users(Role::Agent, lacking)[0].2.as_deref(), Some("apt install libnss-systemd"));
+    assert!(users(Role::Master, lacking).is_empty() && users(Role::Agent, &healthy().nsswitch.unwrap()).is_empty());
 }
 
 #[test]

@@ -69,7 +69,7 @@ pub(crate) fn ledger(tasks: usize, probe: &Probe) -> Ledger {
             is_provisional: false,
         };
         let task = LedgerTask {
-            spec: TaskSpec { checks: Checks { health: vec![check.clone()], readiness: None }, ..spec() }.into(),
+            spec: TaskSpec { checks: Checks { health: vec![check.clone()], readiness: None }.into(), ..spec() }.into(),
             kill: None,
             is_assigned: true,
             phase: Phase::Started { manager_run: "b".into(), invocation: "i".into() },

@@ -212,7 +212,7 @@ impl<'a> Reader<'a, '_> {
             run_time_max,
             properties,
             contact: owner,
-            contact_name: owner_name,
+            contact_name: owner_name.into(),
             description,
             lease,
             kill_grace,

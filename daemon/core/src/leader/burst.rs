@@ -1,6 +1,6 @@
 //! Starts the runs of a *burst* shortly before they are due: the slots of many jobs in the same millisecond, such as midnight. They are
-//! launched like any others, and the sessions [keep their tasks](super::session::Session::time_until_due) until the slot. So the decisions and the writes to the
-//! log are over by then.
+//! launched like any others, and the sessions [keep their tasks](super::session::Session::time_until_due) until the slot.
+//! So the decisions and the writes to the log are over by then.
 
 use super::Scheduler;
 use super::changes::WorkloadId;

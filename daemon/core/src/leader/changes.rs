@@ -40,6 +40,9 @@ impl WorkloadId {
     }
 }
 
+/// An app to check, with its record unless it was deleted. Looking that up takes longer than most checks, so it is done once.
+pub(super) type ChangedApp<'a> = (AppId, Option<&'a AppRecord>);
+
 /// The part of an earlier state in which changes are found. It has no indexes: as long as a copy of them exists, each change of
 /// the state would have to copy their nodes, too.
 #[derive(Debug, Clone, Default)]
@@ -215,6 +218,10 @@ impl Changes {
             self.deployments.insert(id.clone());
             self.apps.extend(Deployment::affected_apps(old, new).into_iter().cloned());
         }
+    }
+
+    pub(super) fn apps_in<'a>(&self, state: &'a ClusterState) -> Vec<ChangedApp<'a>> {
+        self.apps.iter().map(|id| (id.clone(), state.apps.get(id))).collect()
     }
 
     /// Adds everything that exists.

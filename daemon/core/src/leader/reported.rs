@@ -119,7 +119,7 @@ pub(super) fn limit_status(status: &mut TaskStatus, checks: usize) {
     let health = &mut status.health;
     health.checks.truncate(checks);
     health.checks.iter_mut().chain(health.readiness.as_deref_mut()).for_each(limit_result);
-    shorten(&mut health.status_text, CAUSE_BYTES_MAX);
+    health.status_text = cut(&health.status_text, CAUSE_BYTES_MAX).into();
     if let Some(response) = &mut health.response {
         shorten(&mut response.body, BODY_BYTES_MAX);
         if let Some(content_type) = &mut response.content_type {
@@ -289,7 +289,7 @@ mod tests {
                 readiness: Some(result.into()),
                 response: Some(response.into()),
                 status_check: None,
-                status_text: long(),
+                status_text: long().into(),
             },
             update: Some(Box::new(ExecutorUpdate {
                 id: long(),

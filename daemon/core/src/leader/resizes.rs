@@ -3,7 +3,7 @@
 
 use super::Scheduler;
 use super::capacities::AgentCapacities;
-use super::changes::Changes;
+use super::changes::{ChangedApp, Changes};
 use super::drains::capacities_and_quotas;
 use super::launch::role_of_app;
 use super::quotas::Quotas;
@@ -11,14 +11,14 @@ use crate::app::App;
 use crate::ids::{AgentId, AppId, TaskId};
 use crate::quota::unreserved_part;
 use crate::resources::{Allocation, Scalars};
-use crate::state::{ClusterState, Command};
+use crate::state::{AppRecord, ClusterState, Command};
 use crate::task::Task;
 use crate::time::Timestamp;
 use std::collections::BTreeSet;
 
 /// The instances that would keep running if `app` became the definition now. Other changes of the same request are not counted.
 pub fn preview(state: &ClusterState, app: &App) -> Vec<TaskId> {
-    let tasks = state.instances_to_resize(app);
+    let tasks = state.apps.get(&app.id).map(|record| state.instances_to_resize(record, app)).unwrap_or_default();
     if tasks.is_empty() {
         return Vec::new();
     }
@@ -28,29 +28,30 @@ pub fn preview(state: &ClusterState, app: &App) -> Vec<TaskId> {
 }
 
 impl Scheduler {
-    /// Returns the commands, and adds their apps to `changes`. Returns also the other changed apps: only these may be scaled in this decision.
+    /// Returns the commands and their apps, which may not be scaled in this decision.
     /// An instance that did not fit is examined again when its agent is one of `agents_to_retry`, and always if a quota may be the reason.
     pub(super) fn resize_instances(
         &mut self,
         state: &ClusterState,
-        changes: &mut Changes,
+        changes: &Changes,
+        apps: &[ChangedApp<'_>],
         agents_to_retry: &[AgentId],
         now: Timestamp,
     ) -> (Vec<Command>, BTreeSet<AppId>) {
         let has_quotas = !self.quotas.is_empty();
         let may_fit = |agent: &AgentId| agents_to_retry.contains(agent) || changes.agents.contains(agent);
         let retried = self.unresized.iter().filter(|(_, (had_quotas, agents))| *had_quotas || agents.iter().any(may_fit));
-        let retried: Vec<AppId> = retried.map(|(id, _)| id.clone()).filter(|id| !changes.apps.contains(id)).collect();
-        let (mut commands, mut scaled) = (Vec::new(), changes.apps.clone());
-        let mut due: Vec<AppId> = changes.apps.iter().cloned().chain(retried).collect();
-        due.sort_unstable();
-        for id in due {
+        let retried = retried.map(|(id, _)| id).filter(|id| !changes.apps.contains(*id));
+        let mut due = apps.to_vec();
+        for id in retried {
+            due.insert(due.partition_point(|(other, _)| other < id), (id.clone(), state.apps.get(id)));
+        }
+        let (mut commands, mut resized) = (Vec::new(), BTreeSet::new());
+        for (id, record) in due {
             self.unresized.remove(&id);
-            let Some(app) = state.apps.get(&id).filter(|record| record.held().is_none()).map(|record| &record.app) else {
-                continue;
-            };
+            let Some(record @ AppRecord { app, .. }) = record.filter(|record| record.held().is_none()) else { continue };
             let (before, mut agents) = (commands.len(), Vec::new());
-            for task in state.instances_to_resize(app) {
+            for task in state.instances_to_resize(record, app) {
                 let allocation = take_resources(&mut self.capacities, &mut self.quotas, app, task);
                 let resize =
                     |allocation| Command::ResizeTask { task: task.id.clone(), version: app.version, allocation, at: now };
@@ -63,11 +64,10 @@ impl Scheduler {
                 self.unresized.insert(id.clone(), (has_quotas, agents));
             }
             if commands.len() > before {
-                scaled.remove(&id);
-                changes.apps.insert(id);
+                resized.insert(id);
             }
         }
-        (commands, scaled)
+        (commands, resized)
     }
 }
 

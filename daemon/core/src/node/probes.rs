@@ -273,7 +273,7 @@ impl CheckedTask {
             states: health.chain(readiness).chain(status).collect(),
             status_check: status_check.clone(),
             status: last.status_check,
-            checks: checks.clone(),
+            checks: Checks::clone(checks),
             response: last.response.clone(),
             reported: Health::default(),
             reports_until: now.monotonic,
@@ -351,7 +351,7 @@ impl CheckedTask {
             response: self.response.clone(),
             status_check: self.status,
             // Set from the unit's state, not by a probe.
-            status_text: String::new(),
+            status_text: Box::default(),
         }
     }
 }

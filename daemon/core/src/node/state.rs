@@ -608,7 +608,7 @@ impl AgentState {
                     self.rejected_starts.remove(&status.task);
                     self.health.remove(&status.task);
                     self.status_texts.remove(&status.task);
-                } else if self.reported_text(&status.task) != status.health.status_text {
+                } else if self.reported_text(&status.task) != &*status.health.status_text {
                     self.status_texts.reported(&status.task, now.monotonic);
                 }
                 if self.ledger.tasks.get(&status.task).is_some_and(LedgerTask::is_step) {

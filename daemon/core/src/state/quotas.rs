@@ -81,7 +81,7 @@ impl ClusterState {
         let tasks = apps.flat_map(|(app, role)| self.tasks_of_app(app).map(move |task| (task.id.clone(), role.clone())));
         for (id, role) in tasks.collect::<Vec<(TaskId, Role)>>() {
             let task = self.take_task(&id).expect("it was just found");
-            self.insert_task(Task { app_role: Some(role), ..task });
+            self.insert_task(Task { app_role: Some(Box::new(role)), ..task });
         }
     }
 }

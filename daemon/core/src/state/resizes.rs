@@ -1,7 +1,7 @@
 //! Gives a running instance the memory and the CPUs of its app's new version. The leader plans that with [`ClusterState::instances_to_resize`],
 //! and `apply` checks it with the same rules, so a change of them needs a new cluster version.
 
-use super::{ClusterState, EventSink, Rejection};
+use super::{AppRecord, ClusterState, EventSink, Rejection};
 use crate::ability::Ability;
 use crate::app::App;
 use crate::event::EventKind;
@@ -18,8 +18,8 @@ use std::sync::Arc;
 impl ClusterState {
     /// The instances of older configurations that can continue as instances of `app`, if their nodes have the resources. The definition
     /// need not be the current one.
-    pub fn instances_to_resize(&self, app: &App) -> Vec<&Task> {
-        let versions = self.resizable_versions(app);
+    pub fn instances_to_resize(&self, record: &AppRecord, app: &App) -> Vec<&Task> {
+        let versions = self.resizable_versions(record, app);
         if versions.is_empty() {
             return Vec::new();
         }
@@ -29,10 +29,10 @@ impl ClusterState {
 
     /// The versions of earlier configurations since which only the resources of the app have changed. A removed version between them
     /// may have had another program.
-    fn resizable_versions(&self, app: &App) -> Vec<RangeInclusive<Timestamp>> {
-        let Some(record) = self.apps.get(&app.id).filter(|_| self.has(Feature::Resizes) && !app.options.has_steps()) else {
+    fn resizable_versions(&self, record: &AppRecord, app: &App) -> Vec<RangeInclusive<Timestamp>> {
+        if !self.has(Feature::Resizes) || app.options.has_steps() {
             return Vec::new();
-        };
+        }
         let (mut later, mut versions) = (app, Vec::new());
         for version in record.versions.values().rev().filter(|version| version.version < app.version) {
             let is_restart = version.last_config_change_at != later.last_config_change_at && version.same_config(later);
@@ -66,9 +66,10 @@ impl ClusterState {
         let task = self.tasks.get(id).ok_or_else(|| Rejection::NotFound(format!("task {id}")))?;
         let stale = || Rejection::Stale(format!("task {id}"));
         let Workload::App { app, .. } = &task.spec.workload else { return Err(stale()) };
-        let app = self.apps.get(app).map(|record| &record.app).filter(|app| app.version == version).ok_or_else(stale)?;
+        let record @ AppRecord { app, .. } =
+            self.apps.get(app).filter(|record| record.app.version == version).ok_or_else(stale)?;
         let Scalars { cpus_milli, mem_bytes, .. } = app.resources;
-        let is_valid = self.is_resizable(task, app, &self.resizable_versions(app))
+        let is_valid = self.is_resizable(task, app, &self.resizable_versions(record, app))
             && allocation.total() == Scalars { cpus_milli, mem_bytes, ..task.allocation.total() }
             && allocation.ports == task.allocation.ports;
         if !is_valid {

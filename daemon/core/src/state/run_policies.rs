@@ -78,7 +78,7 @@ impl ClusterState {
             .as_ref()
             .is_some_and(|before| before.reason == skipped.reason && hour(before.last) == hour(skipped.last));
         if entry.record.last_skipped.as_ref().is_none_or(|before| before.last <= skipped.last) {
-            entry.record.last_skipped = Some(skipped.clone());
+            entry.record.last_skipped = Some(Box::new(skipped.clone()));
         }
         let reason = match skipped.reason {
             SkipReason::Missed if entry.job.policies.missed != Missed::Latest => Some("missed by more than epsilon"),

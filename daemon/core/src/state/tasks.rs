@@ -87,7 +87,7 @@ impl ClusterState {
             moved_to_version: None,
             restarts: None,
             is_moving: false,
-            app_role,
+            app_role: app_role.map(Box::new),
             group: group.cloned().map(Box::new),
             health: Health::default(),
         };

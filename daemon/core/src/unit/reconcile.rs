@@ -603,7 +603,7 @@ impl<'a> TaskInput<'a> {
             _ => Health::default(),
         };
         if matches!(derived.state, TaskState::Starting | TaskState::Running) {
-            health.status_text = unit.map(|unit| unit.status_text.clone()).unwrap_or_default();
+            health.status_text = unit.map(|unit| unit.status_text.as_str().into()).unwrap_or_default();
         }
         let has_progress =
             derived.state == TaskState::Staging || (derived.state == TaskState::Starting && self.task.spec.options.has_steps());

@@ -93,13 +93,27 @@ async fn no_run_of_a_burst_starts_before_its_slot() {
     let job = |name: &str, cpus: f64| json!({ "name": name, "cmd": "true", "cpus": cpus, "schedule": EACH_SECOND, "overlap": "skip" });
     let jobs: Value = (1..BURST_MIN).map(|number| job(&format!("other-{number}"), 2.0)).chain([job("etl", 0.1)]).collect();
     apply(&master, json!({ "jobs": jobs })).await;
-    let started = eventually("four runs have started", async || {
+    let started = eventually("two runs have started that were launched before their slots", async || {
+        let events = get(&master, "/drover/v1/events?follow=0&newest=1000").await.text();
+        let events = events.lines().filter_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data:")?).ok());
+        let launches: Vec<Value> = events.filter(|event| event["state"] == "staging").collect();
+        let is_early =
+            |run: &&Value| launches.iter().any(|it| it["run"] == run["id"] && it["at"].as_str() < run["slot"].as_str());
         let runs = complete_runs(&master).await;
         let started: Vec<Value> = runs.as_array()?.iter().filter(|run| run["startedAt"].is_string()).cloned().collect();
-        (started.len() >= 4).then_some(started)
+        (started.iter().filter(is_early).count() >= 2).then_some(started)
     })
     .await;
     for run in started {
         assert!(run["startedAt"].as_str().unwrap() >= run["slot"].as_str().unwrap(), "{run}");
     }
+}
+
+#[tokio::test]
+async fn a_plan_names_a_new_settling_time() {
+    let master = Master::start_with("", "").await;
+    let app = |seconds: u32| json!({ "apps": [{ "id": "/web", "cmd": "serve", "instances": 0, "settlingSeconds": seconds }] });
+    apply(&master, app(1)).await;
+    let plan = master.administer("POST /drover/v1/plan", app(2).to_string().as_bytes()).await.text();
+    assert!(plan.contains(r#""path":"/settlingSeconds""#), "{plan}");
 }

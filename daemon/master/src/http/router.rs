@@ -109,7 +109,8 @@ impl Api {
             }
         };
         Span::current().record("principal", caller.name.as_str());
-        let response = Arc::clone(&self).handle(&caller, found, request, dialect, &origin).await;
+        // The future is large, and each caller would copy it.
+        let response = Box::pin(Arc::clone(&self).handle(&caller, found, request, dialect, &origin)).await;
         // A forwarded stream is closed by the master that the client is connected to.
         if origin == Origin::Master { response } else { access::close_with_token(&self, &caller, response) }
     }

@@ -44,7 +44,15 @@ pub(super) fn find(method: &Method, path: &str) -> Lookup {
     let dialect = Dialect::of(&segments);
     let method = if *method == Method::HEAD { &Method::GET } else { method };
     let has_method = |route: &&Route| route.methods.is_empty() || route.methods.contains(method);
-    if let Some(found) = ROUTES.iter().filter(has_method).find_map(|route| match_path(route, path, &segments)) {
+    // These two APIs have most rows.
+    let may_be_meant = |route: &&Route| match route.id {
+        Id::Drover(_) => dialect == Dialect::Drover,
+        Id::Marathon(_) => dialect == Dialect::Marathon,
+        _ => true,
+    };
+    if let Some(found) =
+        ROUTES.iter().filter(may_be_meant).filter(has_method).find_map(|route| match_path(route, path, &segments))
+    {
         return Lookup { dialect, id: Some(found.route.id), result: Ok(found) };
     }
     let has_path = |route: &&'static Route| !matches!(route.id, Id::Open(_)) && match_path(route, path, &segments).is_some();

@@ -354,7 +354,7 @@ fn a_node_that_lies_cannot_fill_the_masters_memory() {
         readiness: Some(result.into()),
         response: Some(response.into()),
         status_check: None,
-        status_text: long.clone(),
+        status_text: long.as_str().into(),
     };
     let status = TaskStatus { health, message: long, ..sim.status(&task.id, 9, TaskState::Running) };
     let mut session = Session::new(task.agent, Millis(1000), sim.clock());

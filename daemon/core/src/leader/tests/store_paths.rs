@@ -103,7 +103,7 @@ fn check_launch_timeout(define: impl Fn(&mut crate::app::App)) {
         (task.state, task.seq, task.staged_at) = (state, seq, sim.now);
         let decision = scaling::decide(
             &sim.state,
-            sim.state.apps.keys(),
+            sim.state.apps.iter().map(|(id, record)| (id, Some(record))),
             &BTreeSet::new(),
             &mut BTreeMap::new(),
             RESTART_PAUSE,

@@ -31,7 +31,7 @@ fn ledger_of(app: &str, tasks: usize, check: &HealthCheck) -> Ledger {
         let spec = TaskSpec {
             resources: crate::resources::Scalars::default(),
             kill_grace: Millis(3000),
-            checks: Checks { health: vec![check.clone()], readiness: None },
+            checks: Checks { health: vec![check.clone()], readiness: None }.into(),
             ..TaskSpec::new(Workload::App { app: app.clone(), version: Timestamp(0) }, Program::Shell("web".into()))
         };
         let status = TaskStatus {
@@ -194,7 +194,7 @@ fn a_timeout_after_a_pause_of_the_agent_is_ignored() {
 fn a_status_check_is_reported_when_it_changes_and_has_no_verdict() {
     let mut ledger = ledger(1, &tcp());
     for task in ledger.tasks.values_mut() {
-        let mut spec = TaskSpec { checks: Checks::default(), ..TaskSpec::clone(&task.spec) };
+        let mut spec = TaskSpec { checks: Checks::default().into(), ..TaskSpec::clone(&task.spec) };
         spec.options.status_check = Some(Box::new(tcp()));
         task.spec = spec.into();
     }

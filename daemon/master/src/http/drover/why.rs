@@ -542,7 +542,7 @@ mod tests {
         let off = state.jobs.get_mut("off").unwrap();
         (off.job.disabled, off.record.disabled_after) = (true, Some(3));
         let skipped = Skipped { job: late, first: NOW, last: NOW, count: 1, reason: SkipReason::Deadline };
-        state.jobs.get_mut("late").unwrap().record.last_skipped = Some(skipped);
+        state.jobs.get_mut("late").unwrap().record.last_skipped = Some(Box::new(skipped));
         let repair = Repair {
             tag: RepairTag { kind: RepairKind::Backfill, job: dump.clone(), at: NOW },
             chain: [(dump.clone(), [].into())].into(),

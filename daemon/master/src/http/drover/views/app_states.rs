@@ -74,7 +74,9 @@ impl<'a> AppStates<'a> {
         let is_waiting = |queued: &QueuedLaunch| queued.fits_nowhere && self.now.since(queued.since) >= LAUNCH_TIMEOUT;
         match () {
             () if wanted == 0 && tasks.is_empty() => AppState::Suspended,
-            () if tasks.unhealthy > 0 || record.has_failed_rollout() || self.is_failing(record, waiting) => AppState::Failing,
+            () if tasks.unhealthy > 0 || record.has_failed_rollout() || self.failing_for(record, waiting).is_some() => {
+                AppState::Failing
+            }
             () if let Some(node) = self.left_out(record) => match node.agent.is_up() {
                 true => AppState::Waiting,
                 false => AppState::Unreachable,
@@ -92,11 +94,12 @@ impl<'a> AppStates<'a> {
         is_deployed.then(|| left_out(self.state, &record.app).next()).flatten()
     }
 
-    /// Whether the instances of an app fail repeatedly.
-    fn is_failing(&self, record: &AppRecord, waiting: Option<&QueuedLaunch>) -> bool {
+    /// If the instances of an app have failed repeatedly, how much longer it counts as failing.
+    pub(super) fn failing_for(&self, record: &AppRecord, waiting: Option<&QueuedLaunch>) -> Option<Millis> {
         let failures = record.failures;
         let next = waiting.and_then(|entry| entry.delayed_until).or(scaling::delayed_until(failures, record.app.backoff));
-        failures.count >= REPEATED_FAILURES && next.is_some_and(|next| self.now < next.max(failures.last_at) + RECOVERY_TIME)
+        let until = next.filter(|_| failures.count >= REPEATED_FAILURES)?.max(failures.last_at) + RECOVERY_TIME;
+        (self.now < until).then(|| until.since(self.now))
     }
 
     /// Converts an app to its API type.

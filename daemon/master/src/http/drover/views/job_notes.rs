@@ -26,7 +26,7 @@ pub(crate) fn disabled_after(entry: &JobEntry) -> Option<String> {
 
 /// The newest skipped slots, unless a later slot has got a run.
 pub(crate) fn skipped(entry: &JobEntry) -> Option<&Skipped> {
-    entry.record.last_skipped.as_ref().filter(|skipped| entry.record.last_slot.is_none_or(|slot| slot <= skipped.last))
+    entry.record.last_skipped.as_deref().filter(|skipped| entry.record.last_slot.is_none_or(|slot| slot <= skipped.last))
 }
 
 /// Whether the slots were lost, and not skipped on request or as a matter of course.

@@ -230,7 +230,7 @@ fn task_to_api(state: &ClusterState, task: &task::Task, up: bool) -> Task {
         up,
         health: (!task.spec.checks.is_empty() && task.is_running()).then(|| TaskHealth::of(task)),
         health_cause: health_cause(task).filter(|_| task.is_running()).map(str::to_owned),
-        status_text: task.health.status_text.clone(),
+        status_text: task.health.status_text.to_string(),
         unreachable_since: task.unreachable_since.map(Into::into),
     }
 }

@@ -271,6 +271,21 @@ fn an_app_has_a_state_and_a_reason() {
         ),
         (
             |cluster| {
+                cluster.run(10);
+                cluster.is_broken = true;
+                cluster.run(5);
+                cluster.is_broken = false;
+                cluster.run(20);
+            },
+            "failing: exited with status 1",
+            "/shop/web runs again after repeated failures\n\
+             ended 6 times, the last 21 s ago\n\
+             shop_web.t7 on n2: exited with status 1; see its log.\n\
+             It counts as healthy in 42 s, unless it ends again.\n\
+             drover logs /shop/web\n",
+        ),
+        (
+            |cluster| {
                 cluster.put("/shop/web", |app| app.checks.health = vec![tcp_check(3)]);
                 cluster.run(5);
                 cluster.check(Verdict::Healthy);
