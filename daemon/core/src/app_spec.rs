@@ -18,7 +18,9 @@ const LABEL_BYTES_MAX: usize = 512;
 pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpec {
     let mut spec = app.template().spec(Workload::App { app: app.id.clone(), version: app.version }, Variables::default());
     // Its port is resolved like those of the health checks.
-    spec.checks.health.extend(app.options.status_check.as_deref().cloned());
+    if let Some(check) = app.options.status_check.as_deref() {
+        spec.checks.health.push(check.clone());
+    }
     if let Some(network) = spec.image.as_mut().map(|image| &mut image.options.network) {
         network.assign(ports);
         network.map_checks(&mut spec.checks);
@@ -55,8 +57,10 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         Some(paths) => env.insert(SHARED_VARIABLE.into(), paths.into()),
         None => env.remove(SHARED_VARIABLE),
     };
-    let checks = std::mem::take(&mut *spec.checks).of_instance(&checked).into();
-    let mut spec = TaskSpec { env: env.into(), checks, ..spec };
+    spec.env = env.into();
+    if !spec.checks.is_empty() {
+        *spec.checks = std::mem::take(&mut *spec.checks).of_instance(&checked);
+    }
     if app.options.status_check.is_some() {
         spec.options.status_check = spec.checks.health.pop().map(Box::new);
     }

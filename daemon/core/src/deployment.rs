@@ -99,7 +99,7 @@ impl Deployment {
     /// The apps of its actions: those that it changes, and those whose actions it has taken over from a cancelled deployment
     /// ([`Plan::take_over_steps`](crate::change::Plan::take_over_steps)).
     pub fn apps(&self) -> BTreeSet<&AppId> {
-        self.steps.iter().flatten().map(|action| &action.app).collect_set()
+        self.steps.iter().flatten().map(|action| &action.app).collect()
     }
 
     /// The apps that wait for an earlier step.

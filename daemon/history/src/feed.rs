@@ -231,6 +231,16 @@ mod tests {
         let changes = changes.as_array().unwrap();
         let mut entries: Vec<JobEntry> = changes.iter().flat_map(|a| changes.iter().map(move |b| entry(&[a, b]))).collect();
         entries.push(JobEntry { record: JobRecord { next: Some(Timestamp(5)), ..JobRecord::default() }, ..entry(&[]) });
+        let (last_success, last_error) = (Some(Timestamp(1)), Some(Timestamp(2)));
+        let record = JobRecord {
+            success_count: 1,
+            error_count: 1,
+            errors_since_success: 1,
+            last_success,
+            last_error,
+            ..JobRecord::default()
+        };
+        entries.push(JobEntry { record, ..entry(&[]) });
         let view = |entry| serde_json::to_value(chronos::job(entry, chronos::Version::Two)).unwrap();
         let mut found = std::collections::BTreeSet::new();
         for (before, after) in entries.iter().flat_map(|before| entries.iter().map(move |after| (before, after))) {

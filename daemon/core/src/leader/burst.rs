@@ -21,10 +21,10 @@ const SLOTS_PER_MILLI: usize = 4;
 
 impl Scheduler {
     /// When to start the runs of the next timers, if these are a burst, and when they are due.
-    pub(super) fn next_burst(&self, state: &ClusterState) -> Option<(Timestamp, Timestamp)> {
+    pub(super) fn next_burst(&mut self, state: &ClusterState) -> Option<(Timestamp, Timestamp)> {
         let at = self.timers.next().filter(|_| state.has(Feature::Bursts))?;
         let slots_max = BURST_MIN + (LEAD_MAX.0 - LEAD_MIN.0) as usize * SLOTS_PER_MILLI;
-        let more = self.timers.next_keys().take(slots_max).count().checked_sub(BURST_MIN)?;
+        let more = self.timers.count_next(slots_max).checked_sub(BURST_MIN)?;
         Some((at - LEAD_MIN - Millis((more / SLOTS_PER_MILLI) as u64), at))
     }
 

@@ -184,8 +184,9 @@ impl Changes {
         if has_other_nodes {
             self.jobs.extend(now.jobs_on_every_node().cloned());
         }
+        let mut apps = Vec::new();
         for (id, old, new) in now.apps.changes_since(&before.apps) {
-            self.apps.insert(id.clone());
+            apps.push(id);
             self.has_network_user |= new.is_some_and(|record| record.app.options.network.is_some());
             let records = old.into_iter().chain(new);
             if records
@@ -216,8 +217,10 @@ impl Changes {
         self.jobs.extend(runs.filter_map(|(_, old, new)| Some(new.or(old)?.job.clone())));
         for (id, old, new) in now.deployments.changes_since(&before.deployments) {
             self.deployments.insert(id.clone());
-            self.apps.extend(Deployment::affected_apps(old, new).into_iter().cloned());
+            apps.extend(Deployment::affected_apps(old, new));
         }
+        // They are nearly in order, so this takes a fraction of the time for inserting each.
+        self.apps.append(&mut apps.into_iter().cloned().collect());
     }
 
     pub(super) fn apps_in<'a>(&self, state: &'a ClusterState) -> Vec<ChangedApp<'a>> {

@@ -119,7 +119,9 @@ pub(super) fn limit_status(status: &mut TaskStatus, checks: usize) {
     let health = &mut status.health;
     health.checks.truncate(checks);
     health.checks.iter_mut().chain(health.readiness.as_deref_mut()).for_each(limit_result);
-    health.status_text = cut(&health.status_text, CAUSE_BYTES_MAX).into();
+    if health.status_text.len() > CAUSE_BYTES_MAX {
+        health.status_text = cut(&health.status_text, CAUSE_BYTES_MAX).into();
+    }
     if let Some(response) = &mut health.response {
         shorten(&mut response.body, BODY_BYTES_MAX);
         if let Some(content_type) = &mut response.content_type {

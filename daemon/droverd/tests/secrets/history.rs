@@ -4,6 +4,7 @@ use crate::support::{Master, eventually};
 use crate::{get, start_agent, wait_for_voters};
 use drover_core::leader::burst::BURST_MIN;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 /// More than the state keeps.
 const RUNS: usize = 25;
@@ -45,6 +46,8 @@ async fn runs_and_changes_survive_a_restart_a_corrupt_file_and_the_loss_of_their
             "id": "/web", "cmd": "serve", "cpus": 0.1, "instances": instances, "env": { "PASSWORD": password },
             "settlingSeconds": password.len(), "unit": { "Nice": password.len().to_string() },
         });
+        let plan = first.administer("POST /drover/v1/plan", json!({ "apps": [app] }).to_string().as_bytes()).await.text();
+        assert_eq!(plan.contains(r#""path":"/settlingSeconds""#), (instances, password) == (0, "planted"), "{plan}");
         assert!(first.administer("PUT /v2/apps/web?force=true", app.to_string().as_bytes()).await.status < 300);
     }
     apply(&first, json!({ "jobs": [{ "name": "etl", "cmd": "true", "schedule": NEVER }] })).await;
@@ -93,12 +96,14 @@ async fn no_run_of_a_burst_starts_before_its_slot() {
     let job = |name: &str, cpus: f64| json!({ "name": name, "cmd": "true", "cpus": cpus, "schedule": EACH_SECOND, "overlap": "skip" });
     let jobs: Value = (1..BURST_MIN).map(|number| job(&format!("other-{number}"), 2.0)).chain([job("etl", 0.1)]).collect();
     apply(&master, json!({ "jobs": jobs })).await;
+    let mut launched_at = BTreeMap::new();
     let started = eventually("two runs have started that were launched before their slots", async || {
         let events = get(&master, "/drover/v1/events?follow=0&newest=1000").await.text();
         let events = events.lines().filter_map(|line| serde_json::from_str::<Value>(line.strip_prefix("data:")?).ok());
-        let launches: Vec<Value> = events.filter(|event| event["state"] == "staging").collect();
+        let launches = events.filter(|event| event["state"] == "staging");
+        launched_at.extend(launches.map(|event| (event["run"].to_string(), event["at"].as_str().unwrap().to_owned())));
         let is_early =
-            |run: &&Value| launches.iter().any(|it| it["run"] == run["id"] && it["at"].as_str() < run["slot"].as_str());
+            |run: &&Value| launched_at.get(&run["id"].to_string()).is_some_and(|at| Some(&**at) < run["slot"].as_str());
         let runs = complete_runs(&master).await;
         let started: Vec<Value> = runs.as_array()?.iter().filter(|run| run["startedAt"].is_string()).cloned().collect();
         (started.iter().filter(is_early).count() >= 2).then_some(started)
@@ -107,13 +112,4 @@ async fn no_run_of_a_burst_starts_before_its_slot() {
     for run in started {
         assert!(run["startedAt"].as_str().unwrap() >= run["slot"].as_str().unwrap(), "{run}");
     }
-}
-
-#[tokio::test]
-async fn a_plan_names_a_new_settling_time() {
-    let master = Master::start_with("", "").await;
-    let app = |seconds: u32| json!({ "apps": [{ "id": "/web", "cmd": "serve", "instances": 0, "settlingSeconds": seconds }] });
-    apply(&master, app(1)).await;
-    let plan = master.administer("POST /drover/v1/plan", app(2).to_string().as_bytes()).await.text();
-    assert!(plan.contains(r#""path":"/settlingSeconds""#), "{plan}");
 }

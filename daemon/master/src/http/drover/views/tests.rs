@@ -219,7 +219,7 @@ type Story = fn(&mut Cluster);
 
 #[test]
 fn an_app_has_a_state_and_a_reason() {
-    let rows: [(Story, &str, &str); 9] = [
+    let rows: [(Story, &str, &str); 10] = [
         (|cluster| cluster.run(5), "healthy", ""),
         (|cluster| _ = cluster.step(), "deploying: 0 of 2 up", ""),
         (

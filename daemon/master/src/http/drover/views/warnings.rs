@@ -365,7 +365,9 @@ fn failing_app(states: &AppStates<'_>, row: &AppRow<'_>) -> Warning {
     let is_rolling_out =
         states.state.deployments_of(&app.id).flat_map(|deployment| deployment.steps.iter().flatten()).any(is_restart);
     let fails_checks = tasks.failing > 0;
-    let recovers_in = states.failing_for(record, row.waiting).filter(|_| !fails_checks && tasks.running >= app.instances);
+    let runs_again =
+        (1..=tasks.running).contains(&app.instances) && !fails_checks && !is_rolling_out && !record.has_failed_rollout();
+    let recovers_in = states.failing_for(record, row.waiting).filter(|_| runs_again);
     let message = match () {
         () if is_rolling_out => format!("{id} does not get past {} of {}", tasks.up_new, app.instances),
         () if fails_checks => format!("{id} fails its health checks"),
@@ -399,7 +401,7 @@ fn failing_app(states: &AppStates<'_>, row: &AppRow<'_>) -> Warning {
         // No check has the verdict `Failed`, so these instances are unhealthy because a check never leads to a replacement.
         None if tasks.unhealthy > 0 => "They are not replaced: maxConsecutiveFailures is 0.".to_owned(),
         None if fails_checks => "They are replaced if more checks in a row fail.".to_owned(),
-        None if let Some(time) = recovers_in.filter(|_| !is_rolling_out) => {
+        None if let Some(time) = recovers_in => {
             format!("It counts as healthy in {}, unless it ends again.", words::span(time))
         }
         None => "The next attempt is in progress.".to_owned(),
