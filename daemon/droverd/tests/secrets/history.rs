@@ -46,7 +46,10 @@ async fn runs_and_changes_survive_a_restart_a_corrupt_file_and_the_loss_of_their
             "id": "/web", "cmd": "serve", "cpus": 0.1, "instances": instances, "env": { "PASSWORD": password },
             "settlingSeconds": password.len(), "unit": { "Nice": password.len().to_string() },
         });
-        let plan = first.administer("POST /drover/v1/plan", json!({ "apps": [app] }).to_string().as_bytes()).await.text();
+        let plan = first
+            .administer("POST /drover/v1/plan", json!({ "apps": [app], "force": true }).to_string().as_bytes())
+            .await
+            .text();
         assert_eq!(plan.contains(r#""path":"/settlingSeconds""#), (instances, password) == (0, "planted"), "{plan}");
         assert!(first.administer("PUT /v2/apps/web?force=true", app.to_string().as_bytes()).await.status < 300);
     }
