@@ -147,7 +147,7 @@ impl Framework {
             env: Variables::default(),
             kill_grace: KILL_GRACE,
             run_time_max: None,
-            checks: Checks::default().into(),
+            checks: Checks::default(),
             executor: None,
             image: None,
             options: Default::default(),

@@ -125,7 +125,7 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
         env,
         kill_grace,
         run_time_max,
-        checks: Checks { health: health.into_iter().collect(), readiness: None }.into(),
+        checks: Checks { health: health.into_iter().collect(), readiness: None },
         executor: executor.map(Box::new),
         image: image.map(Box::new),
         options: TaskOptions {
