@@ -4,7 +4,7 @@
 use crate::app::Failures;
 use crate::ids::AgentId;
 use crate::ordered::Collect;
-use crate::sparse::Sparse;
+use crate::sparse::{Sparse, unset};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct FailuresByAgent(Sparse<BTreeMap<AgentId, Failures>>);
+
+unset!(BTreeMap<AgentId, Failures>);
 
 impl FailuresByAgent {
     /// How long a failure counts, in addition to the longest delay before the next attempt.

@@ -12,7 +12,7 @@ use crate::ownership::Ownership;
 use crate::repair::RepairTag;
 use crate::resources::{CustomResources, Scalars};
 use crate::schedule::Schedule;
-use crate::sparse::Sparse;
+use crate::sparse::{Sparse, unset};
 use crate::task::{Exit, Program, TaskState, Usage};
 use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
@@ -271,6 +271,8 @@ impl JobRecord {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct FinishedRuns(Sparse<Vec<Arc<Run>>>);
+
+unset!(BTreeMap<JobName, Timestamp>, Vec<Arc<Run>>);
 
 impl FinishedRuns {
     /// The runs, oldest first.

@@ -1,8 +1,6 @@
 //! A value that is often unset. A cluster has a hundred thousand jobs and tasks, so it takes one word while it is unset.
 
-use crate::ids::{AgentId, JobName};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -17,9 +15,10 @@ pub trait Unset: Clone + Default + Eq + 'static {
     fn unset() -> &'static Self;
 }
 
+/// Implements [`Unset`].
 macro_rules! unset {
     ($($group:ty),*) => {
-        $(impl Unset for $group {
+        $(impl $crate::sparse::Unset for $group {
             fn unset() -> &'static Self {
                 static UNSET: std::sync::LazyLock<$group> = std::sync::LazyLock::new(<$group>::default);
                 &UNSET
@@ -28,8 +27,9 @@ macro_rules! unset {
     };
 }
 
+pub(crate) use unset;
+
 unset!(crate::job_policies::Policies, crate::notifier::Notify, crate::task_options::TaskOptions, crate::health::Checks);
-unset!(BTreeMap<AgentId, crate::app::Failures>, BTreeMap<JobName, crate::time::Timestamp>, Vec<Arc<crate::job::Run>>);
 
 impl<T: Unset> From<T> for Sparse<T> {
     fn from(value: T) -> Self {
