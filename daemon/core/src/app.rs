@@ -323,7 +323,11 @@ impl App {
         if self.program != other.program || self.env != other.env || self.labels != other.labels {
             return false;
         }
-        let mut copy = other.clone();
+        self.has_config_of(other.clone())
+    }
+
+    /// [`App::same_config`] for a caller that has a copy already.
+    pub fn has_config_of(&self, mut copy: App) -> bool {
         copy.instances = self.instances;
         copy.version = self.version;
         copy.last_scaling_at = self.last_scaling_at;
@@ -373,7 +377,7 @@ impl App {
                 port.port = own.port;
             }
         }
-        self.same_config(&copy)
+        self.has_config_of(copy)
     }
 }
 

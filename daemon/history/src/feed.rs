@@ -104,26 +104,26 @@ impl Change {
                 if from != to {
                     (recorded.instances_from, recorded.instances_to) = (from, to);
                 }
-                match &records {
-                    // Scaling is frequent, and needs no comparison of JSON.
-                    [Some(before), Some(after)] if from != to && before.app.same_config(&after.app) => {
-                        (recorded.change, recorded.fields) = (Some(ChangeKind::Update), vec!["/instances".to_owned()]);
-                    }
-                    _ => compare(&mut recorded, &records, |record| lines(&v2::app::App::whole_definition(&record.app))),
+                let both = records[0].as_ref().zip(records[1].as_ref());
+                match both.and_then(|(before, after)| v2::app::simple_changes(&before.app, &after.app)) {
+                    Some(paths) => record_paths(&mut recorded, paths),
+                    None => compare(&mut recorded, &records, |record| lines(&v2::app::App::whole_definition(&record.app))),
                 }
             }
             Definitions::Job(entries) => {
                 compare(&mut recorded, &entries, |entry| lines(&chronos::job(entry, chronos::Version::Two)));
             }
-            Definitions::Compared(paths) => {
-                (recorded.change, recorded.fields) = (Some(ChangeKind::Update), paths.into_iter().map(str::to_owned).collect());
-            }
+            Definitions::Compared(paths) => record_paths(&mut recorded, paths),
             Definitions::Notifier(notifiers) => {
                 compare(&mut recorded, &notifiers, |notifier| lines(&NotifierDefinition::from(notifier)));
             }
         });
         recorded
     }
+}
+
+fn record_paths(recorded: &mut RecordedChange, paths: Vec<&str>) {
+    (recorded.change, recorded.fields) = (Some(ChangeKind::Update), paths.into_iter().map(str::to_owned).collect());
 }
 
 fn compare<T>(recorded: &mut RecordedChange, definitions: &[Option<Arc<T>>; 2], show: fn(&T) -> Vec<u8>) {
@@ -200,6 +200,8 @@ fn without(members: &[&[u8]], others: &[&[u8]]) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use drover_core::app::{App, Program};
+    use drover_core::ids::AppId;
     use drover_core::job::JobRecord;
     use drover_core::time::Timestamp;
     use serde_json::json;
@@ -250,6 +252,39 @@ mod tests {
             found.extend(paths);
         }
         assert_eq!(Vec::from_iter(found), ["/command", "/cpus", "/disk", "/gpus", "/mem"]);
+    }
+
+    #[test]
+    fn simple_changes_of_an_app_are_those_of_its_view() {
+        let changes: [fn(&mut App); 11] = [
+            |_| (),
+            |app| app.program = Program::Shell("b".into()),
+            |app| app.program = Program::Argv(vec!["b".into()]),
+            |app| app.resources.cpus_milli = 2,
+            |app| app.resources.mem_bytes = 1 << 30,
+            |app| app.resources.disk_bytes = 1 << 30,
+            |app| app.resources.gpus = 1,
+            |app| app.instances = 2,
+            |app| (app.version, app.last_scaling_at, app.last_config_change_at) = (Timestamp(1), Timestamp(2), Timestamp(3)),
+            |app| app.user = Some("web".into()),
+            |app| app.options.is_disk_enforced = true,
+        ];
+        let app = |changes: [&fn(&mut App); 2]| {
+            let mut app = App::new(AppId::parse("/web").unwrap(), Program::Shell("a".into()));
+            changes.iter().for_each(|change| change(&mut app));
+            app
+        };
+        let pairs = changes.iter().enumerate().flat_map(|(at, a)| changes[at..].iter().map(move |b| [a, b]));
+        let apps: Vec<App> = pairs.map(app).collect();
+        let view = |app| serde_json::to_value(v2::app::App::whole_definition(app)).unwrap();
+        let mut found = std::collections::BTreeSet::new();
+        for (before, after) in apps.iter().flat_map(|before| apps.iter().map(move |after| (before, after))) {
+            let Some(paths) = v2::app::simple_changes(before, after) else { continue };
+            let fields = changed_fields(&view(before), &view(after));
+            assert_eq!(paths, fields.iter().map(|field| &field.path).collect::<Vec<_>>());
+            found.extend(paths);
+        }
+        assert_eq!(Vec::from_iter(found), ["/cmd", "/cpus", "/disk", "/gpus", "/instances", "/mem"]);
     }
 
     #[test]

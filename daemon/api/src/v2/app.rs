@@ -132,6 +132,27 @@ impl<'a> App<'a> {
     }
 }
 
+/// The paths of the members that differ in the [whole definitions](App::whole_definition) of an app, if only its `cmd`, its resources and
+/// its number of instances have changed. Comparing the definitions takes nearly as long as applying the change.
+pub fn simple_changes(before: &app::App, after: &app::App) -> Option<Vec<&'static str>> {
+    let has_other_cmd = match (&before.program, &after.program) {
+        (Program::Shell(old), Program::Shell(new)) => old != new,
+        (old, new) => (old == new).then_some(false)?,
+    };
+    let (from, to) = (&before.resources, &after.resources);
+    let members = [
+        ("/cmd", has_other_cmd),
+        ("/cpus", from.cpus_milli != to.cpus_milli),
+        ("/disk", from.disk_bytes != to.disk_bytes),
+        ("/gpus", from.gpus != to.gpus),
+        ("/instances", before.instances != after.instances),
+        ("/mem", from.mem_bytes != to.mem_bytes),
+    ];
+    let rest = app::App { program: before.program.clone(), resources: from.clone(), ..after.clone() };
+    let paths = members.into_iter().filter_map(|(path, differs)| differs.then_some(path));
+    (from.custom == to.custom && before.has_config_of(rest)).then(|| paths.collect())
+}
+
 #[derive(Debug, Clone, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "MarathonAppSettings"))]
 #[serde(rename_all = "camelCase")]
