@@ -21,14 +21,17 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
     if let Some(check) = app.options.status_check.as_deref() {
         spec.checks.health.push(check.clone());
     }
+    // Changing the checks or the options allocates them, and most tasks have neither.
+    let has_checks = !spec.checks.is_empty();
     if let Some(network) = spec.image.as_mut().map(|image| &mut image.options.network) {
         network.assign(ports);
-        network.map_checks(&mut spec.checks);
+        if has_checks {
+            network.map_checks(&mut spec.checks);
+        }
     }
     let mut env = NamedValues::with_capacity(OWN_VARIABLES + app.env.len() + app.labels.len());
     let mut mappings = spec.image.as_ref().map_or(&[][..], |image| image.options.network.mappings());
     let (mut checked, mut announced) = (Cow::Borrowed(ports), Cow::Borrowed(ports));
-    // Only a task on the cluster network gets options of its own.
     if spec.options.network.is_some()
         && let Some(network) = &mut spec.options.network
     {
@@ -58,7 +61,7 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
         None => env.remove(SHARED_VARIABLE),
     };
     spec.env = env.into();
-    if !spec.checks.is_empty() {
+    if has_checks {
         *spec.checks = std::mem::take(&mut *spec.checks).of_instance(&checked);
     }
     if app.options.status_check.is_some() {

@@ -27,6 +27,7 @@ mod tests;
 pub use report::{ProbeReport, replace_output};
 pub use state::CheckState;
 
+use crate::sparse::unset;
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -51,6 +52,8 @@ pub struct Checks {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub readiness: Option<Box<ReadinessCheck>>,
 }
+
+unset!(Checks);
 
 /// A health check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

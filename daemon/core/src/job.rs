@@ -303,6 +303,7 @@ impl FinishedRuns {
     /// Removes all but the newest `count` runs, and returns them.
     pub fn keep_newest(&mut self, count: usize) -> Vec<Arc<Run>> {
         let surplus = self.len().saturating_sub(count);
+        // `drain` would copy a shared list.
         if surplus == 0 { Vec::new() } else { self.0.drain(..surplus).collect() }
     }
 }

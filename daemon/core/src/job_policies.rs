@@ -3,6 +3,7 @@
 
 use crate::ids::GroupId;
 use crate::schedule::Schedule;
+use crate::sparse::unset;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -77,6 +78,8 @@ pub struct Policies {
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub counts_elements: bool,
 }
+
+unset!(Policies);
 
 /// Which missed slots run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

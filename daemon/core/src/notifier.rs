@@ -1,6 +1,7 @@
 //! Notifiers: where the masters send [notices](crate::notice), and the fields with which apps and jobs name them.
 
 use crate::ids::{JobName, NotifierName, OwnerName, SecretName};
+use crate::sparse::unset;
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -118,6 +119,8 @@ pub struct Notify {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ping: Option<Setting>,
 }
+
+unset!(Notify);
 
 impl Notifier {
     /// The secrets that it names.

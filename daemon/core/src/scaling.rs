@@ -603,8 +603,8 @@ fn has_all_instances(state: &ClusterState, id: &AppId, is_good: impl Fn(&App, Se
     if count < desired || (count > desired && reachable.enumerate().any(|(at, one)| at == desired || one.is_being_killed())) {
         return false;
     }
-    let settling = Settling::of(state, app);
-    let is_good = |&instance: &Instance<'_>| is_current(app, instance) && is_good(app, settling, instance);
+    let (longest, settling) = (Settling::longest(app), LazyCell::new(|| Settling::of(state, app)));
+    let is_good = |&one: &Instance<'_>| is_current(app, one) && (is_good(app, longest, one) || is_good(app, *settling, one));
     let (good, other): (Vec<Instance<'_>>, Vec<Instance<'_>>) = state.instances_of_app(id).partition(is_good);
     // Other unreachable instances have been replaced, and must not block a deployment.
     good.len() == desired && other.iter().all(|instance| instance.state() == TaskState::Unreachable)

@@ -29,8 +29,6 @@ macro_rules! unset {
 
 pub(crate) use unset;
 
-unset!(crate::job_policies::Policies, crate::notifier::Notify, crate::task_options::TaskOptions, crate::health::Checks);
-
 impl<T: Unset> From<T> for Sparse<T> {
     fn from(value: T) -> Self {
         Self((value != *T::unset()).then(|| Arc::new(value)))

@@ -12,6 +12,7 @@ use crate::network::ClusterNetwork;
 use crate::resource_limits::ResourceLimits;
 use crate::secret::SecretRef;
 use crate::sidecar::{Mount, Sidecar, StepOf};
+use crate::sparse::unset;
 use crate::volume::VolumeRequest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -81,6 +82,8 @@ pub struct TaskOptions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step_of: Option<Box<StepOf>>,
 }
+
+unset!(TaskOptions);
 
 /// Why a one-off task runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

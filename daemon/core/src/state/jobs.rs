@@ -170,6 +170,7 @@ impl JobRecord {
             let kept = |parent: &JobName| if is_reset { 0 } else { old.get(parent).copied().unwrap_or(0) };
             self.parent_successes = parents.iter().map(|parent| (parent.clone(), kept(parent))).collect_map();
         }
+        // `retain` would allocate an empty map.
         if !self.parent_slots.is_empty() {
             self.parent_slots.retain(|parent, _| self.parent_successes.contains_key(parent));
         }
