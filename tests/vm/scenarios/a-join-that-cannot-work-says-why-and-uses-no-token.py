@@ -49,3 +49,9 @@ with subtest("the token still works, and the only master's machine then publishe
     n2.succeed(f"drover node join --token {token} --master n1")
     wanted = n2.succeed("getent ahostsv4 n1").split()[0]
     eventually("n1 has that address", lambda: wanted in [node.get("address") for node in ask("GET", "/drover/v1/nodes")["nodes"]])
+
+with subtest("the doctor warns of an agent on which programs cannot look up dynamic users"):
+    n2.succeed("sed 's/^passwd:.*/passwd: files/' /etc/nsswitch.conf > /run/nsswitch.conf", "mount --bind /run/nsswitch.conf /etc/nsswitch.conf")
+    diagnosed("users", "warning", "/etc/nsswitch.conf lacks systemd")
+    n2.succeed("text=$(sed 's/^passwd:.*/& systemd/' /run/nsswitch.conf) && echo \"$text\" > /run/nsswitch.conf")
+    assert "nsswitch.conf" not in n2.execute("drover doctor")[1]
