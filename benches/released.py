@@ -1,7 +1,8 @@
 """The release build of HEAD beside that of the last release: CPU time of the build, writes of jobs and of apps, and decisions.
 
 Both are built from the git history with nothing compiled yet, once for each machine. That takes an hour on two processors, so `./bench`
-runs this benchmark only by name. The rounds alternate, and each has new clusters.
+runs this benchmark only by name. The rounds of writes alternate, and each has new clusters. The decisions count CPU time, so both
+programs make them at the same time.
 """
 
 import json
@@ -10,6 +11,7 @@ import shutil
 import statistics
 import subprocess
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from lab import host, releases
@@ -19,8 +21,9 @@ from writes import Drover
 
 NEEDS_CLUSTER = False
 RELEASE = releases.COMMITS[-1]
-ROUNDS = 5
-DECIDE_ROUNDS = 2
+# Single rounds differ by a factor of two on a shared machine.
+ROUNDS = 11
+DECIDE_ROUNDS = 7
 CLIENTS = [1, 32, 256]
 KINDS = {"drover": "jobs", "drover-apps": "apps"}
 AGENTS = 10_000
@@ -76,9 +79,9 @@ def writes(programs: Path, clients: Path, directory: Path) -> dict[str, float]:
 
 
 def decisions(programs: Path) -> dict[str, float]:
-    """The times that have a goal, but not that of a snapshot: it takes a microsecond, so its ratio is noise."""
+    """The memory and the times that have a goal, but not that of a snapshot: it takes a microsecond, so its ratio is noise."""
     rows = load(programs, "decide", AGENTS)["rows"]
-    return {row["name"]: row["values"][-1] for row in rows if row["goal"] is not None and row["unit"] == "ms" and row["name"] != "snapshot"}
+    return {row["name"]: row["values"][-1] for row in rows if row["goal"] is not None and row["name"] != "snapshot"}
 
 
 def measure(enclosure: Enclosure) -> Report:
@@ -97,7 +100,11 @@ def measure(enclosure: Enclosure) -> Report:
         report.ratios.append(Ratio(f"released-{name}", statistics.median(ratios), TARGET, f"writes per second, divided by those of {RELEASE}"))
     report.tables.append(table)
 
-    times = [[decisions(programs) for programs in (old, new)] for _ in range(DECIDE_ROUNDS)]
+    with ThreadPoolExecutor(2) as pool:
+        times = [list(pool.map(decisions, (old, new))) for _ in range(DECIDE_ROUNDS)]
+    memory = [statistics.median([pair[side].pop("memory") for pair in times]) for side in (0, 1)]
+    meaning = f"memory of the state in {RELEASE}, divided by today's: {memory[0]:.0f} MiB and {memory[1]:.0f} MiB"
+    report.ratios.append(Ratio("released-memory", memory[0] / memory[1], TARGET, meaning))
     table = Table(f"Milliseconds for the decisions of `decide` with {AGENTS} agents", ["what", RELEASE, "HEAD", "speed"])
     speeds = []
     for name in times[0][0]:
