@@ -89,6 +89,8 @@ fn main() -> ExitCode {
         eprintln!("error: cannot protect the memory of this process from other processes: {error}");
         return ExitCode::FAILURE;
     }
+    // mimalloc has turned off transparent huge pages for this process, and the containers that it starts would inherit that.
+    nix::sys::prctl::set_thp_disable(false).ok();
     drover_telemetry::record_start();
     // Tests of upgrades need a newer release. Only test builds can play it.
     if cfg!(debug_assertions) && std::env::var_os("DROVER_PLAYS_NEXT_RELEASE").is_some() {

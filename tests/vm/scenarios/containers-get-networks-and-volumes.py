@@ -201,6 +201,10 @@ with subtest("parameters mean what they mean to Docker"):
     lines = output_of("/options", script, docker={"network": "BRIDGE", "parameters": given})
     assert lines == ["box", "10.9.9.9 db", "nameserver 10.9.9.53", "/etc b", "read-only", "1024", "2048", "0", "77", "started"], lines
 
+with subtest("a container may use transparent huge pages like any service, although droverd's allocator turns them off"):
+    script = "awk '/THP_enabled/ { print $2 }' /proc/self/status"
+    assert output_of("/huge", script) == node.succeed(script.replace("self", "1")).split()
+
 with subtest("an image with high ids and a closed root runs, and its volumes are writable in a read-only root"):
     master.succeed(MAKE_ODD_IMAGE)
     push("odd", "odd")
