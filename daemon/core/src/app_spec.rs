@@ -21,7 +21,7 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
     if let Some(check) = app.options.status_check.as_deref() {
         spec.checks.health.push(check.clone());
     }
-    // Changing the checks or the options allocates them, and most tasks have neither.
+    // Changing the checks allocates them, and most tasks have none.
     let has_checks = !spec.checks.is_empty();
     if let Some(network) = spec.image.as_mut().map(|image| &mut image.options.network) {
         network.assign(ports);
@@ -32,6 +32,7 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
     let mut env = NamedValues::with_capacity(OWN_VARIABLES + app.env.len() + app.labels.len());
     let mut mappings = spec.image.as_ref().map_or(&[][..], |image| image.options.network.mappings());
     let (mut checked, mut announced) = (Cow::Borrowed(ports), Cow::Borrowed(ports));
+    // The same for the options.
     if spec.options.network.is_some()
         && let Some(network) = &mut spec.options.network
     {

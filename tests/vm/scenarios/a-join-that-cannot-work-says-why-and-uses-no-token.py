@@ -54,4 +54,5 @@ with subtest("the doctor warns of an agent on which programs cannot look up dyna
     n2.succeed("sed 's/^passwd:.*/passwd: files/' /etc/nsswitch.conf > /run/nsswitch.conf", "mount --bind /run/nsswitch.conf /etc/nsswitch.conf")
     diagnosed("users", "warning", "/etc/nsswitch.conf lacks systemd")
     n2.succeed("text=$(sed 's/^passwd:.*/& systemd/' /run/nsswitch.conf) && echo \"$text\" > /run/nsswitch.conf")
-    assert "nsswitch.conf" not in n2.execute("drover doctor")[1]
+    found = json.loads(n2.execute("drover doctor --output json")[1])["findings"]
+    assert found and not [finding for finding in found if finding["check"] == "users" and finding["status"] == "warning"], found

@@ -20,6 +20,7 @@ use crate::template::secrets::ValueView;
 use drover_core::app::{self, KillSelection};
 use drover_core::ids::{AgentId, AppId, DeploymentId, Role, TaskId};
 use drover_core::instance::Instance;
+use drover_core::resources::Scalars;
 use drover_core::settling::{self, Settling};
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::task::{Program, TaskFailure, TaskState};
@@ -135,22 +136,27 @@ impl<'a> App<'a> {
 /// The paths of the members that differ in the [whole definitions](App::whole_definition) of an app, if only its `cmd`, its resources and
 /// its number of instances have changed. Comparing the definitions takes nearly as long as applying the change.
 pub fn simple_changes(before: &app::App, after: &app::App) -> Option<Vec<&'static str>> {
+    // Other frequent changes, which need no copy to be found.
+    if before.env != after.env || before.container != after.container {
+        return None;
+    }
     let has_other_cmd = match (&before.program, &after.program) {
         (Program::Shell(old), Program::Shell(new)) => old != new,
         (old, new) => (old == new).then_some(false)?,
     };
-    let (from, to) = (&before.resources, &after.resources);
+    // The view lacks custom resources.
+    let (Scalars { cpus_milli, mem_bytes, disk_bytes, gpus, custom: _ }, to) = (&before.resources, &after.resources);
     let members = [
         ("/cmd", has_other_cmd),
-        ("/cpus", from.cpus_milli != to.cpus_milli),
-        ("/disk", from.disk_bytes != to.disk_bytes),
-        ("/gpus", from.gpus != to.gpus),
+        ("/cpus", *cpus_milli != to.cpus_milli),
+        ("/disk", *disk_bytes != to.disk_bytes),
+        ("/gpus", *gpus != to.gpus),
         ("/instances", before.instances != after.instances),
-        ("/mem", from.mem_bytes != to.mem_bytes),
+        ("/mem", *mem_bytes != to.mem_bytes),
     ];
-    let rest = app::App { program: before.program.clone(), resources: from.clone(), ..after.clone() };
+    let rest = app::App { program: before.program.clone(), resources: before.resources.clone(), ..after.clone() };
     let paths = members.into_iter().filter_map(|(path, differs)| differs.then_some(path));
-    (from.custom == to.custom && before.has_config_of(rest)).then(|| paths.collect())
+    before.has_config_of(rest).then(|| paths.collect())
 }
 
 #[derive(Debug, Clone, Serialize)]

@@ -86,7 +86,7 @@ impl Dialect {
             Self::Marathon => "Could not determine the current leader",
             Self::Chronos | Self::Mesos | Self::Drover => "no master leads at the moment: a majority of the masters must be up",
         };
-        let hint = "try again in a few seconds; if it lasts: drover masters list --stale   # which are silent; \
+        let hint = "drover masters list --stale   # if this lasts longer than a few seconds: which are silent; \
                     if a majority is lost for good: drover cluster recover --help";
         self.error(StatusCode::SERVICE_UNAVAILABLE, message, hint)
     }
