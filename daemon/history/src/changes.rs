@@ -3,7 +3,7 @@
 use crate::reader::{Cursor, Reader};
 use crate::record::{CHANGES, Changes, Position, Record};
 use drover_api::drover::{ApiVersion, RecordedChange, RecordedChanges};
-use drover_core::time::Timestamp;
+use drover_core::time::{Millis, Timestamp};
 use std::ops::Range;
 
 /// Which changes are requested.
@@ -26,6 +26,9 @@ pub struct ChangeFilter {
 impl Changes {
     /// Most changes in one record.
     pub(crate) const MAX: usize = 64;
+
+    /// The changes of a record are made within this time. A busy leader collects an entry for about half as long.
+    pub(crate) const SPAN: Millis = Millis(100);
 
     /// `list` is not empty.
     pub(crate) fn new(list: &[RecordedChange]) -> serde_json::Result<Self> {
@@ -53,19 +56,24 @@ impl Reader {
             pairs.all(|(name, wanted)| wanted.as_deref().is_none_or(|wanted| wanted == name))
         };
         let (mut changes, mut last, mut next) = (Vec::new(), None, None);
-        'page: for (at, first, names) in self.scan(CHANGES.to_vec(), filter.times.clone(), filter.before.as_ref(), decode) {
+        let starts = filter.times.start - Changes::SPAN..filter.times.end;
+        'page: for (at, first, names) in self.scan(CHANGES.to_vec(), starts, filter.before.as_ref(), decode) {
             let (lines, mut list) = (names.lines().collect::<Vec<_>>(), None);
             for number in (0..lines.len()).rev().filter(|number| matches(lines[*number])) {
                 let cursor = Cursor { at, tie: Position(first.0, first.1.saturating_add(number as u32)).tie() };
                 if filter.before.as_ref().is_some_and(|before| cursor >= *before) {
                     continue;
                 }
+                let change = list.get_or_insert_with(|| self.changes_at(first).unwrap_or_default()).get(number);
+                let Some(change) = change.filter(|change| filter.times.contains(&Timestamp(change.event.at.millis()))) else {
+                    continue;
+                };
                 if changes.len() == filter.limit {
                     next = last;
                     break 'page;
                 }
                 last = Some(cursor);
-                changes.extend(list.get_or_insert_with(|| self.changes_at(first).unwrap_or_default()).get(number).cloned());
+                changes.push(change.clone());
             }
         }
         RecordedChanges {

@@ -9,6 +9,7 @@ use drover_core::event::{Event, EventKind};
 use drover_core::ids::JobName;
 use drover_core::notifier::Notifier;
 use drover_core::state::{AppRecord, ClusterState, JobEntry, Replaced};
+use drover_core::time::Timestamp;
 use serde::Serialize;
 use serde_json::Value;
 use serde_json::ser::Formatter;
@@ -89,8 +90,8 @@ pub(crate) fn facts(index: u64, before: Option<&Replaced>, after: &ClusterState,
 }
 
 impl Change {
-    pub(crate) fn at(&self) -> api::Time {
-        self.event.at
+    pub(crate) fn at(&self) -> Timestamp {
+        Timestamp(self.event.at.millis())
     }
 
     pub(crate) fn into_recorded(self) -> RecordedChange {
@@ -203,7 +204,6 @@ mod tests {
     use drover_core::app::{App, Program};
     use drover_core::ids::AppId;
     use drover_core::job::JobRecord;
-    use drover_core::time::Timestamp;
     use serde_json::json;
 
     #[test]

@@ -26,10 +26,11 @@ pub(crate) enum Record {
     Changes(Changes),
 }
 
-/// Consecutive changes of one entry with the same time. To store each on its own would cost more than to apply it. Their positions
-/// start at that of the record.
+/// Consecutive changes of one entry, made within [`Changes::SPAN`] after the first. To store each on its own would cost more than to
+/// apply it. Their positions start at that of the record.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Changes {
+    /// The time of the first.
     pub(crate) at: Timestamp,
     /// What filters need: for each change a line with its app, its job and its principal, separated by tabs.
     pub(crate) names: String,

@@ -284,6 +284,36 @@ fn a_new_command_is_recorded_by_its_path() {
 }
 
 #[test]
+fn a_range_of_time_may_begin_and_end_within_a_record_of_changes() {
+    let dir = tempdir().unwrap();
+    let mut master = Master::start(&dir, 0, &[]);
+    let kind = || EventKind::JobChanged(JobName::parse("other").unwrap());
+    let times = [0, 30, 99, 100, 150, 90, 400, 401];
+    let events: Vec<Event> =
+        times.iter().map(|at| Event { at: NOW + Millis(*at), by: Some("bob".into()), kind: kind() }).collect();
+    master.index += 1;
+    master.history.command_applied(master.index, Some(&Replaced::default()), &master.state, &events);
+    master.history.entry_applied(master.index);
+
+    for (from, to) in times.iter().flat_map(|from| times.map(|to| (*from, to))).filter(|(from, to)| from <= to) {
+        let range = NOW + Millis(from)..NOW + Millis(to);
+        let mut filter = ChangeFilter { times: range, app: None, job: None, by: Some("bob".into()), limit: 2, before: None };
+        let mut found = Vec::new();
+        loop {
+            let page = master.history.reader().changes(&filter, NOW);
+            assert!(filter.before.is_none() || !page.changes.is_empty(), "a page was announced");
+            found.extend(page.changes.iter().map(|one| Timestamp(one.event.at.millis()).since(NOW).0));
+            let Some(next) = page.next else { break };
+            filter.before = Cursor::parse(&next);
+        }
+        let mut wanted: Vec<u64> = times.into_iter().filter(|at| (from..to).contains(at)).collect();
+        wanted.sort_unstable();
+        found.sort_unstable();
+        assert_eq!(found, wanted, "{from}..{to}");
+    }
+}
+
+#[test]
 fn pages_of_changes_may_end_within_a_record() {
     let dir = tempdir().unwrap();
     let mut master = Master::start(&dir, 0, &[]);

@@ -217,11 +217,11 @@ fn add_facts(tables: &mut Tables<'_>, index: u64, facts: Vec<Fact>) -> Result<()
         match fact {
             Fact::Record(record) => tables.insert(Position(index, number), &record)?,
             Fact::Change(first) => {
-                let at = first.at();
+                let times = first.at()..first.at() + Changes::SPAN;
                 let mut list = vec![first.into_recorded()];
                 while list.len() < Changes::MAX
                     && let Some((Fact::Change(next), _)) =
-                        facts.next_if(|(next, _)| matches!(next, Fact::Change(next) if next.at() == at))
+                        facts.next_if(|(next, _)| matches!(next, Fact::Change(next) if times.contains(&next.at())))
                 {
                     list.push(next.into_recorded());
                 }
