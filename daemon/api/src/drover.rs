@@ -181,10 +181,10 @@ impl From<Timestamp> for Time {
 
 impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = Timestamp(self.millis()).to_string();
+        let time = Timestamp(self.millis());
         match self.0.rem_euclid(1000) {
-            0 => f.write_str(&text),
-            us => write!(f, "{}{us:03}Z", text.trim_end_matches('Z')),
+            0 => time.fmt(f),
+            us => write!(f, "{}{us:03}Z", time.to_string().trim_end_matches('Z')),
         }
     }
 }

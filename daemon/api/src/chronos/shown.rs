@@ -182,14 +182,15 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
 pub fn simple_changes(before: &JobEntry, after: &JobEntry) -> Option<Vec<&'static str>> {
     let (old, new) = (&before.job, &after.job);
     macro_rules! are_equal {
-        ($($field:ident)*) => {{
-            let Job { program: _, resources: _, changed_at: _, $($field),* } = old;
-            $(*$field == new.$field)&&*
+        ($($field:ident)*; $($text:ident)*) => {{
+            let Job { program: _, resources: _, changed_at: _, $($field,)* $($text),* } = old;
+            // With AVX-512, `memcmp` takes hundreds of cycles for the dangling pointer of an empty text.
+            $(*$field == new.$field &&)* $((($text.is_empty() && new.$text.is_empty()) || *$text == new.$text))&&*
         }};
     }
     let is_rest_equal = are_equal!(
         name trigger arguments retries retry_delay epsilon disabled concurrent soft_error high_priority user container env constraints
-        run_time_max properties contact contact_name description lease kill_grace notify options policies
+        run_time_max properties lease kill_grace notify options policies; contact contact_name description
     );
     let slots = |JobEntry { record, .. }: &JobEntry| (record.next, record.last_slot, record.remaining);
     let (from, to) = (&old.resources, &new.resources);

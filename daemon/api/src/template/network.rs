@@ -38,10 +38,10 @@ impl NetworkMode {
     /// in its node's network `before`: applying the same file again must not move it. Neither does a change to the longer spelling of its image.
     pub(crate) fn default_of(at: &JsonField<'_>, before: Option<Self>) -> Self {
         let has_long_image =
-            ["/container/image", "/container/docker/image"].iter().any(|path| at.value.pointer(path).is_some());
+            || ["/container/image", "/container/docker/image"].iter().any(|path| at.value.pointer(path).is_some());
         let is_for_cluster = match at.get_own("image") {
             Some(_) => at.has_cluster_network() && before != Some(Self::Host),
-            None => at.is_own() && has_long_image && before == Some(Self::Cluster),
+            None => at.is_own() && before == Some(Self::Cluster) && has_long_image(),
         };
         if is_for_cluster { Self::Cluster } else { Self::Host }
     }

@@ -132,8 +132,10 @@ impl Forwarder {
                     tokio::time::sleep(LAST_RESPONSE_TIMEOUT).await;
                 }
             };
+            // The future is large, and the leader's own requests do not need it.
+            let sent = Box::pin(self.send(&address, caller, head, client::full(body.clone()), is_streamed(route, head, body)));
             let result = tokio::select! {
-                result = self.send(&address, caller, head, client::full(body.clone()), is_streamed(route, head, body)) => Some(result),
+                result = sent => Some(result),
                 () = gives_up => None,
             };
             let (may_be_received, reason) = match result {

@@ -105,8 +105,16 @@ impl PlanningState {
 
     /// Registers a submitted change, until the result is dropped. The caller still has the predicted state, or exclusive access.
     pub(super) fn submitted(&self) -> InFlight {
-        self.in_flight.send_modify(|count| *count += 1);
+        self.change_in_flight(|count| count + 1);
         InFlight { planning: self.clone(), is_applied: false }
+    }
+
+    /// Only 0 is waited for, so other numbers wake nobody.
+    fn change_in_flight(&self, change: fn(usize) -> usize) {
+        self.in_flight.send_if_modified(|count| {
+            *count = change(*count);
+            *count == 0
+        });
     }
 
     async fn wait_for_results(&self) {
@@ -157,7 +165,7 @@ impl Drop for InFlight {
         if !self.is_applied {
             self.planning.is_wrong.store(true, Ordering::Relaxed);
         }
-        self.planning.in_flight.send_modify(|count| *count -= 1);
+        self.planning.change_in_flight(|count| count - 1);
         // Nobody needs the predicted state any more. If it is locked, the next change uses or replaces it.
         if *self.planning.in_flight.borrow() == 0
             && let Ok(mut predicted) = self.planning.predicted.try_lock()

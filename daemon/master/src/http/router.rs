@@ -69,7 +69,9 @@ impl Api {
         }
         let took = started.elapsed();
         metrics::count_request(labels, response.status(), took);
-        span.in_scope(|| debug!(%method, path, status = response.status().as_u16(), ?took, "{method} {path} is answered"));
+        if tracing::enabled!(tracing::Level::DEBUG) {
+            span.in_scope(|| debug!(%method, path, status = response.status().as_u16(), ?took, "{method} {path} is answered"));
+        }
         response.headers_mut().insert(HeaderName::from_static(REQUEST_ID_HEADER), id_value);
         // Keep pages of other sites from reading the response by loading it as a script or an image.
         response.headers_mut().insert("x-content-type-options", HeaderValue::from_static("nosniff"));
@@ -158,7 +160,8 @@ impl Api {
         let (mut head, mut body) = request.into_parts();
         if route.kind == Kind::Upload {
             let body = body::upload(&head.headers, body, self.config.limits.body_timeout);
-            return match self.forwarder.forward_upload(caller, &head, body, dialect, *origin == Origin::Master).await {
+            return match Box::pin(self.forwarder.forward_upload(caller, &head, body, dialect, *origin == Origin::Master)).await
+            {
                 ControlFlow::Break(response) => response,
                 ControlFlow::Continue(_) if self.consensus.read_index().await.is_err() => dialect.no_leader(),
                 ControlFlow::Continue(body) => Box::pin(drover::upload(&self, caller, &found.parameters, &head, body)).await,
@@ -194,12 +197,13 @@ impl Api {
         };
         let can_wait = can_wait(&head.headers);
         let (api, caller) = (Arc::clone(&self), caller.clone());
-        let compute = async move {
+        // Otherwise this large future would be a part of each write's.
+        let compute = Box::pin(async move {
             // Held until the response is computed, even if the client disconnects.
             let _permit = permit;
             let (head, body) = api.respond(&caller, &found, &head, body).await.into_parts();
             Response::from_parts(head, body.collect().await.expect("the body is in memory").to_bytes())
-        };
+        });
         let version = || self.state_version();
         self.shared_responses.get(key, can_wait, version, compute.in_current_span()).await.map(client::full)
     }
