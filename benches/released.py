@@ -1,10 +1,11 @@
 """The release build of HEAD beside that of the last release: CPU time of the build, writes of jobs and of apps, and decisions.
 
 Both are built from the git history with nothing compiled yet, once for each machine. That takes an hour on two processors, so `./bench`
-runs this benchmark only by name. The rounds of writes alternate, and each has new clusters. The decisions count CPU time, so both
-programs make them at the same time.
+runs this benchmark only by name. Each round of writes has new clusters. The decisions count CPU time, so both programs make them at
+the same time, and share the caches.
 """
 
+import itertools
 import json
 import os
 import shutil
@@ -22,7 +23,7 @@ from writes import Drover
 NEEDS_CLUSTER = False
 RELEASE = releases.COMMITS[-1]
 # Single rounds differ by a factor of two on a shared machine.
-ROUNDS = 11
+ROUNDS = 21
 DECIDE_ROUNDS = 7
 CLIENTS = [1, 32, 256]
 KINDS = {"drover": "jobs", "drover-apps": "apps"}
@@ -64,15 +65,17 @@ def load(programs: Path, *argv: object) -> dict:
     return json.loads(subprocess.run([programs / "drover-load", *map(str, argv)], capture_output=True, check=True).stdout)
 
 
-def writes(programs: Path, clients: Path, directory: Path) -> dict[str, float]:
-    """Writes per second of a new cluster of `programs`, with the load generator of `clients`."""
-    cluster = Drover(Path(tempfile.mkdtemp(dir=directory)), (programs / "droverd", programs / "drover"))
-    rates = {
-        f"{name}-{count}": load(clients, "writes", "--to", kind, "--address", cluster.leader(), "--clients", count, "--seconds", 2)["rate"]
-        for kind, name in KINDS.items()
-        for count in CLIENTS
-    }
-    for process in cluster.processes:
+def writes(both: tuple[Path, Path], first: int, directory: Path) -> list[dict[str, float]]:
+    """Writes per second of a new cluster of each. They take turns, because the speed of the machine changes within seconds."""
+    clusters = [
+        Drover(Path(tempfile.mkdtemp(dir=directory)), (programs / "droverd", programs / "drover"), port)
+        for programs, port in zip(both, (7070, 7170))
+    ]
+    rates: list[dict[str, float]] = [{}, {}]
+    for (kind, name), count, side in itertools.product(KINDS.items(), CLIENTS, (first, 1 - first)):
+        result = load(both[1], "writes", "--to", kind, "--address", clusters[side].leader(), "--clients", count, "--seconds", 2)
+        rates[side][f"{name}-{count}"] = result["rate"]
+    for process in [process for cluster in clusters for process in cluster.processes]:
         process.kill()
         process.wait()
     return rates
@@ -92,7 +95,7 @@ def measure(enclosure: Enclosure) -> Report:
     meaning = f"CPU time of the build, divided by that of {RELEASE}: {seconds[1]:.0f} s and {seconds[0]:.0f} s"
     report.ratios.append(Ratio("released-build", seconds[1] / seconds[0], 0.5, meaning, True))
 
-    rates = [[writes(programs, new, enclosure.directory) for programs in (old, new)] for _ in range(ROUNDS)]
+    rates = [writes((old, new), each % 2, enclosure.directory) for each in range(ROUNDS)]
     table = Table("Writes per second: median of the rounds (minimum–maximum)", ["of, and clients", RELEASE, "HEAD", "ratio"])
     for name in rates[0][0]:
         ratios = [after[name] / before[name] for before, after in rates]

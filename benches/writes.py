@@ -30,42 +30,43 @@ def prepare() -> list:
 
 
 class Drover(Daemons):
-    def __init__(self, directory: Path, programs: tuple[Path, Path] | None = None):
+    def __init__(self, directory: Path, programs: tuple[Path, Path] | None = None, port: int = 7070):
         super().__init__("drover", directory)
+        self.port = port
         droverd, drover = programs or host.binaries()
 
         def home(at: int) -> Path:
             home = self.directory / f"m{at}"
             home.mkdir()
             (home / "drover.toml").write_text(
-                f'name = "m{at}"\ndata_dir = "{home}/data"\n[master]\napi_listen = "127.0.0.1:{7070 + at * 10}"\n'
-                f'cluster_listen = "127.0.0.1:{7071 + at * 10}"\nadvertise = "127.0.0.1:{7071 + at * 10}"\n'
+                f'name = "m{at}"\ndata_dir = "{home}/data"\n[master]\napi_listen = "127.0.0.1:{port + at * 10}"\n'
+                f'cluster_listen = "127.0.0.1:{port + 1 + at * 10}"\nadvertise = "127.0.0.1:{port + 1 + at * 10}"\n'
                 # Several masters on one machine cannot share a socket.
                 f'api_socket = "off"\napi.anonymous = "admin"\n'
             )
             return home
 
         first = home(0)
-        host.run(str(drover), "cluster", "init", "--data-dir", f"{first}/data", "--name", "m0", "--advertise", "127.0.0.1:7071")
+        host.run(str(drover), "cluster", "init", "--data-dir", f"{first}/data", "--name", "m0", "--advertise", f"127.0.0.1:{port + 1}")
         self.start([droverd, "--config", first / "drover.toml", "master"])
-        self.wait("the first master is the leader", lambda: ask(7070, "GET", "/drover/v1/status")["leader"])
+        self.wait("the first master is the leader", lambda: ask(self.port, "GET", "/drover/v1/status")["leader"])
         for at in (1, 2):
             data = home(at)
-            output = host.run(str(drover), "--addr", "http://127.0.0.1:7070", "token", "create", "--role", "master")
+            output = host.run(str(drover), "--addr", f"http://127.0.0.1:{port}", "token", "create", "--role", "master")
             token = next(word for word in output.split() if word.startswith("drover1."))
             host.run(
-                str(drover), "node", "join", "--token", token, "--master", "127.0.0.1:7071", "--role", "master",
-                "--data-dir", f"{data}/data", "--name", f"m{at}", "--advertise", f"127.0.0.1:{7071 + at * 10}",
+                str(drover), "node", "join", "--token", token, "--master", f"127.0.0.1:{port + 1}", "--role", "master",
+                "--data-dir", f"{data}/data", "--name", f"m{at}", "--advertise", f"127.0.0.1:{port + 1 + at * 10}",
             )  # fmt: skip
             self.start([droverd, "--config", data / "drover.toml", "master"])
         self.wait("all three masters are voters", self._is_whole)
 
     def _is_whole(self) -> bool:
-        masters = ask(7070, "GET", "/drover/v1/masters")["masters"]
+        masters = ask(self.port, "GET", "/drover/v1/masters")["masters"]
         return sorted(master["role"] for master in masters) == ["follower", "follower", "leader"]
 
     def leader(self) -> str:
-        leader = ask(7070, "GET", "/drover/v1/status")["leader"]["address"]
+        leader = ask(self.port, "GET", "/drover/v1/status")["leader"]["address"]
         return f"127.0.0.1:{int(leader.rpartition(':')[2]) - 1}"
 
     def add_jobs(self, count: int) -> None:
