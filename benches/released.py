@@ -18,7 +18,7 @@ from pathlib import Path
 from lab import host, releases
 from lab.enclosure import Enclosure
 from report import Ratio, Report, Table, spread
-from writes import Drover
+from writes import Drover, ask
 
 NEEDS_CLUSTER = False
 RELEASE = releases.COMMITS[-1]
@@ -75,6 +75,9 @@ def writes(both: tuple[Path, Path], first: int, directory: Path) -> list[dict[st
     for (kind, name), count, side in itertools.product(KINDS.items(), CLIENTS, (first, 1 - first)):
         result = load(both[1], "writes", "--to", kind, "--address", clusters[side].leader(), "--clients", count, "--seconds", 2)
         rates[side][f"{name}-{count}"] = result["rate"]
+        # This waits until each master has written its history, which would otherwise take time from the other cluster.
+        for at in range(3):
+            ask(clusters[side].port + at * 10, "GET", "/drover/v1/changes?limit=1")
     for process in [process for cluster in clusters for process in cluster.processes]:
         process.kill()
         process.wait()

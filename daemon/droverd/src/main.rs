@@ -89,14 +89,16 @@ fn main() -> ExitCode {
         eprintln!("error: cannot protect the memory of this process from other processes: {error}");
         return ExitCode::FAILURE;
     }
-    // mimalloc has turned off transparent huge pages for this process, and the containers that it starts would inherit that.
-    nix::sys::prctl::set_thp_disable(false).ok();
     drover_telemetry::record_start();
     // Tests of upgrades need a newer release. Only test builds can play it.
     if cfg!(debug_assertions) && std::env::var_os("DROVER_PLAYS_NEXT_RELEASE").is_some() {
         drover_core::state::play_next_release();
     }
     let arguments = Arguments::parse();
+    // mimalloc has turned off transparent huge pages for this process, and the programs of users would inherit that.
+    if let Some(RoleCommand::Image(_) | RoleCommand::Exec(_)) = arguments.command {
+        nix::sys::prctl::set_thp_disable(false).ok();
+    }
     match arguments.command {
         Some(RoleCommand::Image(options)) => return image::main(options),
         Some(RoleCommand::Download(options)) => return download::main(options),

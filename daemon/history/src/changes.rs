@@ -27,7 +27,8 @@ impl Changes {
     /// Most changes in one record.
     pub(crate) const MAX: usize = 64;
 
-    /// The changes of a record are made within this time. A busy leader collects an entry for about half as long.
+    /// The changes of a record are made within this time, as are usually all those of an entry. It is part of the format: a search by time
+    /// starts this much earlier, and cursors need the same records on each master.
     pub(crate) const SPAN: Millis = Millis(100);
 
     /// `list` is not empty.

@@ -306,9 +306,8 @@ fn a_range_of_time_may_begin_and_end_within_a_record_of_changes() {
             let Some(next) = page.next else { break };
             filter.before = Cursor::parse(&next);
         }
-        let mut wanted: Vec<u64> = times.into_iter().filter(|at| (from..to).contains(at)).collect();
-        wanted.sort_unstable();
-        found.sort_unstable();
+        // By the start of their records: 400, 100, 90 and 0.
+        let wanted: Vec<u64> = [401, 400, 150, 100, 90, 99, 30, 0].into_iter().filter(|at| (from..to).contains(at)).collect();
         assert_eq!(found, wanted, "{from}..{to}");
     }
 }

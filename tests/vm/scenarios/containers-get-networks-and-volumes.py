@@ -203,7 +203,8 @@ with subtest("parameters mean what they mean to Docker"):
 
 with subtest("a container may use transparent huge pages like any service, although droverd's allocator turns them off"):
     script = "awk '/THP_enabled/ { print $2 }' /proc/self/status"
-    assert output_of("/huge", script) == node.succeed(script.replace("self", "1")).split()
+    [of_systemd] = node.succeed(script.replace("self", "1")).split()
+    assert output_of("/huge", script) == [of_systemd]
 
 with subtest("an image with high ids and a closed root runs, and its volumes are writable in a read-only root"):
     master.succeed(MAKE_ODD_IMAGE)

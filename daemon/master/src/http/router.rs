@@ -69,6 +69,7 @@ impl Api {
         }
         let took = started.elapsed();
         metrics::count_request(labels, response.status(), took);
+        // Entering the span takes time, even if nothing is logged.
         if tracing::enabled!(tracing::Level::DEBUG) {
             span.in_scope(|| debug!(%method, path, status = response.status().as_u16(), ?took, "{method} {path} is answered"));
         }
