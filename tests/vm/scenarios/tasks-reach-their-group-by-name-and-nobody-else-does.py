@@ -92,7 +92,7 @@ with subtest("the same holds for tasks in their node's network"):
 
 with subtest("a connection lasts through a restart of the agents and a reload of the firewall"):
     talk = "while sleep 0.1; do echo line; done | nc db 7"
-    right.succeed(f"systemd-run --unit=talk --setenv=PATH=/bin --property=StandardOutput=file:/root/talk $(command -v nsenter) --target={pid} --mount --net /bin/sh -c '{talk}'")
+    right.succeed(f"systemd-run --unit=talk --service-type=exec --setenv=PATH=/bin --property=StandardOutput=file:/root/talk $(command -v nsenter) --target={pid} --mount --net /bin/sh -c '{talk}'")
 
     def talks():
         before = int(right.succeed("wc -l < /root/talk"))
