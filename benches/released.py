@@ -1,4 +1,4 @@
-"""The release build of HEAD beside that of the last release: CPU time of the build, writes of jobs and of apps, and decisions.
+"""The release build of HEAD beside that of the last release: CPU time of the build, writes of jobs and of apps, decisions and memory.
 
 Both are built from the git history with nothing compiled yet, once for each machine. That takes an hour on two processors, so `./bench`
 runs this benchmark only by name. Each round of writes has new clusters. The decisions count CPU time, so both programs make them at

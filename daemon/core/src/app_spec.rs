@@ -32,7 +32,7 @@ pub fn task_spec(app: &App, task: &TaskId, ports: &[u16], host: &str) -> TaskSpe
     let mut env = NamedValues::with_capacity(OWN_VARIABLES + app.env.len() + app.labels.len());
     let mut mappings = spec.image.as_ref().map_or(&[][..], |image| image.options.network.mappings());
     let (mut checked, mut announced) = (Cow::Borrowed(ports), Cow::Borrowed(ports));
-    // The same for the options.
+    // Borrowing the options mutably would allocate them, and most tasks have none.
     if spec.options.network.is_some()
         && let Some(network) = &mut spec.options.network
     {

@@ -10,42 +10,38 @@
 //! exceptions. Ports that apps have released recently are reused last, and only after the wait for the edges. Agents that
 //! probably have the Nix store paths of a task are preferred.
 
-use crate::alarms;
 use crate::allocator::Shares;
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, Role, TaskId};
 use crate::job::StopReason;
 use crate::json::json_bytes;
 use crate::liveness::{self, Expunge, contact_deadline};
 use crate::network::NetworkSettings;
-use crate::one_off_steps;
 use crate::outbox;
 use crate::released_ports::{PortRelease, ReleasedPorts};
 use crate::repairs;
 use crate::resources::Scalars;
-use crate::rollout_steps;
-use crate::runs::{self, RunDecision};
-use crate::scaling::{self, Scaling, Unhealthy};
-use crate::state::{AppRecord, ClusterState, Command};
+use crate::scaling::Unhealthy;
+use crate::state::{ClusterState, Command};
 use crate::table::Table;
 use crate::time::{Millis, Now, Timestamp};
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use borrowers::Borrowers;
 use capacities::AgentCapacities;
-use changes::{Baseline, ChangedApp, Changes, ProposedLaunch, WorkloadId};
+use changes::{Baseline, Changes, ProposedLaunch, WorkloadId};
 use drains::Drains;
 use edges::{Edges, WAIT_MAX};
 use fetch_locations::{FetchLocations, Fetched};
 use frameworks::{FrameworkEvent, Frameworks};
 use launch::has_ports;
-use queue::{QueuePosition, QueueState};
+use queue::QueueState;
 use quotas::Quotas;
 use silences::Silences;
 use subnets::Subnets;
 use timers::Timers;
+use workloads::Checked;
 
 pub use launch::{LaunchKey, recent_failures, role_of_app, role_of_jobs};
 pub use queue::{LaunchQueue, QueuedLaunch};
@@ -76,6 +72,7 @@ mod silences;
 mod subnets;
 mod timers;
 pub mod upgrades;
+mod workloads;
 
 #[cfg(test)]
 mod tests;
@@ -308,7 +305,7 @@ impl Scheduler {
         let mut changes = self.changes(state, now);
         self.decided_at = now;
         let mut agents_to_retry = self.update_agents(state, &changes, &last_contact, now);
-        let mut apps = changes.apps_in(state);
+        let apps = changes.apps_in(state);
         agents_to_retry.extend(self.hold_room(state, &apps));
         self.update_quotas(state);
 
@@ -327,31 +324,9 @@ impl Scheduler {
         let (expunged, expunge_at) = self.expunge(state, &changes, &last_contact, now);
         commands.extend(expunged);
         commands.extend(self.drains.kill_unmoved_tasks(state, &changes, now.time));
-        let (resized, resized_apps) = self.resize_instances(state, &changes, &apps, &agents_to_retry, now.time);
+        let Checked { resized, scaling, runs, alarms, rollouts } =
+            self.check_workloads(state, &mut changes, apps, &agents_to_retry, now, new_id);
         commands.extend(resized);
-        if !resized_apps.is_subset(&changes.apps) {
-            changes.apps.extend(resized_apps.iter().cloned());
-            apps = changes.apps_in(state);
-        }
-        let records: Vec<&AppRecord> = apps.iter().filter_map(|(_, record)| *record).collect();
-        let scaled_apps = apps.iter().filter(|(id, _)| !resized_apps.contains(id)).map(|(id, record)| (id, *record));
-        let mut scaling =
-            scaling::decide(state, scaled_apps, &changes.deployments, &mut self.unfinished, self.restart_pause, now.time);
-        let mut runs = runs::decide(state, &changes.jobs, now.time);
-        let alarms = alarms::decide(state, &changes.apps, &changes.jobs, now.time);
-        let ago = |at: Duration| Millis(u64::try_from(now.monotonic.saturating_sub(at).as_millis()).unwrap_or(u64::MAX));
-        let informed_at = now.time - ago(leading_since) + self.agent_timeout;
-        let clock = rollout_steps::Clock { now: now.time, informed_at, set_at: self.clock_set_at.map(|at| now.time - ago(at)) };
-        let rollouts = rollout_steps::decide(state, &records, clock, new_id);
-        let one_offs = one_off_steps::decide(state, &records, now.time);
-        scaling.commands.extend(one_offs.commands);
-        self.dependents.extend(one_offs.dependents);
-        scaling.wakes.extend(rollouts.wakes.into_iter().chain(one_offs.wakes));
-        scaling.wakes.extend(alarms.app_wakes);
-        runs.wakes.extend(alarms.job_wakes);
-        self.update_timers(&changes, &scaling, &runs);
-        self.update_usage(state, &changes, &apps);
-        self.enqueue(state, &changes, &scaling, &runs, one_offs.due, now.time);
         let launched = self.launch(state, &agents_to_retry, now.time, new_id);
         let replaced = self.kill_replaceable_instances(state, &changes, scaling.outdated, &agents_to_retry, now.time);
         self.drains.set_moves(&changes, scaling.moves);
@@ -371,7 +346,7 @@ impl Scheduler {
         };
         commands.extend(self.unhealthy.iter().flat_map(|(app, unhealthy)| unhealthy.kills(unplaced(app), now.time)));
         commands.extend(self.drains.kill_immovable_instances(state, &commands, now.time));
-        commands.extend(alarms.commands);
+        commands.extend(alarms);
         // A run that is due now gets an assignment of its own, which does not wait for the burst.
         let has_start = runs.commands.iter().any(|command| matches!(command, Command::StartRun { .. }));
         commands.extend(runs.commands);
@@ -385,10 +360,10 @@ impl Scheduler {
         commands.extend(repairs::decide(state, now.time));
         let (notifying_runs, notifying_run_at) = outbox::start_runs(state, now.time);
         commands.extend(notifying_runs);
-        let bytes_max = commands.iter().chain(&rollouts.commands).map(bytes_in_proposal).sum::<u64>() + launched.bytes_max;
+        let bytes_max = commands.iter().chain(&rollouts).map(bytes_in_proposal).sum::<u64>() + launched.bytes_max;
         commands.extend(launched.commands);
         // After the launches, which would be rejected once their rollout has failed.
-        commands.extend(rollouts.commands);
+        commands.extend(rollouts);
         commands.retain(|command| state.supports(command));
         commands.iter().for_each(|command| self.recheck.add_command(state, command));
         // The rest is decided again, because of `recheck`.
@@ -448,14 +423,17 @@ impl Scheduler {
 
     /// Everything that this decision must check.
     fn changes(&mut self, state: &ClusterState, now: Now) -> Changes {
-        let before = std::mem::replace(&mut self.last_state, Baseline::of(state));
         let mut changes = std::mem::take(&mut self.recheck);
-        changes.add_since(&before, state, std::mem::take(&mut self.proposed_launches));
+        let has_other_limits = self.last_state.has_other_limits(state);
+        if has_other_limits || !self.last_state.has_tables_of(state) || !self.proposed_launches.is_empty() {
+            let before = std::mem::replace(&mut self.last_state, Baseline::of(state));
+            changes.add_since(&before, state, std::mem::take(&mut self.proposed_launches));
+        }
         let passed = now.monotonic.saturating_sub(self.decided_at.monotonic).as_millis();
         let expected = self.decided_at.time + Millis(u64::try_from(passed).unwrap_or(u64::MAX));
         let was_clock_changed = now.time.since(expected).max(expected.since(now.time)) > CLOCK_DRIFT_MAX;
         self.clock_set_at = was_clock_changed.then_some(now.monotonic).or(self.clock_set_at);
-        if was_clock_changed || before.limits != self.last_state.limits || before.notifiers != state.notifiers {
+        if was_clock_changed || has_other_limits {
             changes.add_all(state);
         }
         if changes.has_lost_host {
@@ -553,132 +531,6 @@ impl Scheduler {
             }
         }
         (commands, next)
-    }
-
-    /// Sets when to check the changed apps and jobs again.
-    fn update_timers(&mut self, changes: &Changes, scaling: &Scaling, runs: &RunDecision<'_>) {
-        let apps = scaling.wakes.iter().map(|(at, app)| (WorkloadId::App(app.clone()), *at));
-        let jobs = runs.wakes.iter().map(|(at, job)| (WorkloadId::Job(job.clone()), *at));
-        // In the same order as the changes. A new leader checks all jobs, which may be a hundred thousand.
-        let mut wakes: Vec<(WorkloadId, Timestamp)> = apps.chain(jobs).collect();
-        wakes.sort_unstable();
-        let mut wakes = wakes.into_iter().peekable();
-        let (apps, jobs) = (changes.apps.iter().cloned(), changes.jobs.iter().cloned());
-        for workload in apps.map(WorkloadId::App).chain(jobs.map(WorkloadId::Job)) {
-            while wakes.next_if(|(other, _)| *other < workload).is_some() {}
-            let earliest = wakes.peek().filter(|(other, _)| *other == workload).map(|(_, at)| *at);
-            self.timers.set(&workload, earliest);
-        }
-    }
-
-    /// Updates what the tasks of apps, jobs and frameworks use.
-    fn update_usage(&mut self, state: &ClusterState, changes: &Changes, apps: &[ChangedApp<'_>]) {
-        let role_in = |record: Option<&AppRecord>| record.map_or_else(Role::apps, |record| role_of_app(&record.app));
-        let role_of = |workload: &WorkloadId| match workload {
-            WorkloadId::App(id) => role_in(state.apps.get(id)),
-            WorkloadId::Job(_) => role_of_jobs(),
-            WorkloadId::Framework(_, role) => role.clone(),
-        };
-        for (workload, (added, removed)) in &changes.usage {
-            self.change_usage(workload.clone(), &role_of(workload), added, removed);
-        }
-        // An app may have got another role.
-        for (app, record) in apps {
-            self.change_usage(WorkloadId::App(app.clone()), &role_in(*record), &Scalars::ZERO, &Scalars::ZERO);
-        }
-    }
-
-    /// The tasks of `workload` belong to `role`, use `added` in addition, and no longer use `removed`.
-    fn change_usage(&mut self, workload: WorkloadId, role: &Role, added: &Scalars, removed: &Scalars) {
-        let Some((known_role, used)) = self.used.get_mut(&workload) else {
-            let used = added.minus(removed);
-            if !used.is_zero() {
-                self.shares.add(role, &used);
-                self.used.insert(workload, (role.clone(), used));
-            }
-            return;
-        };
-        let after = used.plus(added).minus(removed);
-        if *known_role == *role {
-            self.shares.replace(role, used, &after);
-        } else {
-            self.shares.remove(known_role, used);
-            self.shares.add(role, &after);
-            known_role.clone_from(role);
-        }
-        *used = after;
-        if used.is_zero() {
-            self.used.remove(&workload);
-        }
-    }
-
-    /// Puts into the queue what changed apps and jobs want to launch.
-    fn enqueue(
-        &mut self,
-        state: &ClusterState,
-        changes: &Changes,
-        scaling: &Scaling,
-        runs: &RunDecision<'_>,
-        one_offs: Vec<(AppId, TaskId)>,
-        now: Timestamp,
-    ) {
-        let mut outdated: BTreeSet<LaunchKey> = BTreeSet::new();
-        if !self.queue_state.entries.is_empty() {
-            outdated.extend(changes.apps.iter().cloned().map(LaunchKey::App));
-            changes.apps.iter().for_each(|app| outdated.extend(self.queue_state.one_offs_of(app).cloned()));
-            changes.jobs.iter().for_each(|job| outdated.extend(self.queue_state.runs_of(job).cloned()));
-        }
-        if !self.due_nodes.is_empty() {
-            changes.apps.iter().for_each(|app| _ = self.due_nodes.remove(app));
-        }
-        scaling.due_nodes.iter().for_each(|(app, nodes)| _ = self.due_nodes.insert(app.clone(), nodes.clone()));
-        let entry = |count, job, delayed_until| QueuedLaunch {
-            since: now,
-            count,
-            job,
-            delayed_until,
-            is_blocked: false,
-            fits_nowhere: false,
-        };
-        let mut put = |key: LaunchKey, entry: QueuedLaunch, position: Option<(Role, QueuePosition)>| {
-            outdated.remove(&key);
-            self.queue_state.put(key, entry, position);
-        };
-        for (id, missing) in &scaling.missing {
-            let key = LaunchKey::App(id.clone());
-            let app = &state.apps[id].app;
-            let instances = app.instances.saturating_sub(*missing);
-            let position =
-                QueuePosition { is_high_priority: Reverse(false), instances, queued_at: Timestamp(0), key: key.clone() };
-            put(key, entry(*missing, None, None), Some((role_of_app(app), position)));
-        }
-        for (id, (count, until)) in &scaling.delayed {
-            put(LaunchKey::App(id.clone()), entry(*count, None, Some(*until)), None);
-        }
-        for (app, task) in one_offs {
-            let (role, key) = (role_of_app(&state.apps[&app].app), LaunchKey::OneOff(app, task));
-            let position =
-                QueuePosition { is_high_priority: Reverse(false), instances: 0, queued_at: Timestamp(0), key: key.clone() };
-            put(key, entry(1, None, None), Some((role, position)));
-        }
-        for request in &runs.requests {
-            let (job, run) = (request.job, request.run);
-            let key = LaunchKey::Run(run.id.clone());
-            let position = QueuePosition {
-                is_high_priority: Reverse(job.high_priority),
-                instances: 0,
-                queued_at: run.queued_at,
-                key: key.clone(),
-            };
-            put(key, entry(1, Some(job.name.clone()), None), Some((role_of_jobs(), position)));
-        }
-        for (run, job, until) in &runs.delayed {
-            put(LaunchKey::Run(run.clone()), entry(1, Some(job.clone()), Some(*until)), None);
-        }
-        for (run, job) in &runs.blocked {
-            put(LaunchKey::Run(run.clone()), QueuedLaunch { is_blocked: true, ..entry(1, Some(job.clone()), None) }, None);
-        }
-        outdated.iter().for_each(|key| _ = self.queue_state.remove(key));
     }
 }
 

@@ -593,8 +593,8 @@ fn is_never_replaced(app: &App, instance: Instance<'_>) -> bool {
 }
 
 /// Whether an app has the desired number of instances, all of them satisfy `is_good` and have the current configuration, and no
-/// others exist. `is_good` must be false for instances with a kill request.
-/// An instance that `is_good` with a settling time must also be with a shorter one.
+/// others exist. `is_good` must be false for instances with a kill request. If it is true with one settling time, it must be true with
+/// every shorter one.
 fn has_all_instances(state: &ClusterState, id: &AppId, is_good: impl Fn(&App, Settling, Instance<'_>) -> bool) -> bool {
     let Some(record) = state.apps.get(id) else { return true };
     let app = &record.app;

@@ -149,6 +149,11 @@ impl<K: Key, V: Any + Send + Sync> Table<K, V> {
         found.map(entry::<K, V> as fn(_) -> _)
     }
 
+    /// Whether one is a copy of the other, and neither was written since. Unlike `==`, it reads no record.
+    pub(crate) fn is_copy_of(&self, other: &Self) -> bool {
+        self.0.ptr_eq(&other.0)
+    }
+
     /// The differences to an older copy: key, old record, new record. If both come from the same table, the time depends on the
     /// number of differences and not on the size of the table.
     pub fn changes_since<'a>(
@@ -236,7 +241,7 @@ impl<K: Key, V> Default for Table<K, V> {
 
 impl<K: Key, V: Any + Send + Sync + PartialEq> PartialEq for Table<K, V> {
     fn eq(&self, other: &Self) -> bool {
-        self.0.ptr_eq(&other.0) || (self.len() == other.len() && self.iter().eq(other.iter()))
+        self.is_copy_of(other) || (self.len() == other.len() && self.iter().eq(other.iter()))
     }
 }
 

@@ -18,7 +18,7 @@ pub(crate) fn start() {
         Some(journal) => journal.with_field_prefix(Some("DROVER".to_owned())).boxed(),
         None => fmt::layer().with_writer(stderr).with_ansi(is_coloured()).with_target(false).boxed(),
     };
-    tracing_subscriber::registry().with(layer.with_filter(filter)).init();
+    tracing_subscriber::registry().with(layer).with(filter).init();
 }
 
 /// Whether to use colours: only on a terminal. Formatting them takes time for each request, not only for each line.

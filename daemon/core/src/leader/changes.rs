@@ -47,10 +47,8 @@ pub(super) type ChangedApp<'a> = (AppId, Option<&'a AppRecord>);
 /// the state would have to copy their nodes, too.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Baseline {
-    /// If one of these values changes, all jobs must be checked again.
-    pub(super) limits: (ClusterVersion, Bounds, bool, bool, Option<NetworkSettings>),
-    /// The same for these, because they decide whether the owner of a job gets notices.
-    pub(super) notifiers: Table<NotifierName, Notifier>,
+    limits: Limits,
+    notifiers: Table<NotifierName, Notifier>,
     alarms: Table<String, Alarm>,
     agents: Table<AgentId, Agent>,
     apps: Table<AppId, AppRecord>,
@@ -61,10 +59,16 @@ pub(super) struct Baseline {
     volumes: Table<VolumeId, Volume>,
 }
 
+type Limits = (ClusterVersion, Bounds, bool, bool, Option<NetworkSettings>);
+
+fn limits(state: &ClusterState) -> Limits {
+    (state.version, state.bounds, state.is_full(), state.volumes.len() >= VOLUMES_MAX, state.network)
+}
+
 impl Baseline {
     pub(super) fn of(state: &ClusterState) -> Self {
         Self {
-            limits: (state.version, state.bounds, state.is_full(), state.volumes.len() >= VOLUMES_MAX, state.network),
+            limits: limits(state),
             notifiers: state.notifiers.clone(),
             alarms: state.alarms.clone(),
             agents: state.agents.clone(),
@@ -75,6 +79,22 @@ impl Baseline {
             runs: state.runs.clone(),
             volumes: state.volumes.clone(),
         }
+    }
+
+    /// Whether all apps and jobs must be checked again. The notifiers decide whether the owner of a job gets notices.
+    pub(super) fn has_other_limits(&self, state: &ClusterState) -> bool {
+        self.limits != limits(state) || self.notifiers != state.notifiers
+    }
+
+    /// Whether nothing was written to its tables since.
+    pub(super) fn has_tables_of(&self, state: &ClusterState) -> bool {
+        macro_rules! are_copies {
+            ($($table:ident)*) => {{
+                let Self { limits: _, $($table),* } = self;
+                $($table.is_copy_of(&state.$table))&&*
+            }};
+        }
+        are_copies!(tasks jobs apps agents runs deployments volumes alarms notifiers)
     }
 }
 
@@ -221,6 +241,11 @@ impl Changes {
         }
         // They are nearly in order, so this takes a fraction of the time for inserting each.
         self.apps.append(&mut apps.into_iter().cloned().collect());
+    }
+
+    /// Whether an app, a job or a deployment must be checked, or the tasks of a framework use other resources.
+    pub(super) fn has_workloads(&self) -> bool {
+        !(self.apps.is_empty() && self.jobs.is_empty() && self.deployments.is_empty() && self.usage.is_empty())
     }
 
     pub(super) fn apps_in<'a>(&self, state: &'a ClusterState) -> Vec<ChangedApp<'a>> {

@@ -101,7 +101,7 @@ fn check_launch_timeout(define: impl Fn(&mut crate::app::App)) {
     ] {
         let task = sim.state.tasks.get_mut(&id).unwrap();
         (task.state, task.seq, task.staged_at) = (state, seq, sim.now);
-        let decision = scaling::decide(
+        let decision = crate::scaling::decide(
             &sim.state,
             sim.state.apps.iter().map(|(id, record)| (id, Some(record))),
             &BTreeSet::new(),
