@@ -218,7 +218,9 @@ impl EventPrinter<'_> {
                 .code(own_code::INVALID_RESPONSE)
         })?;
         self.print_changes_before(event.index)?;
-        match self.changes.pop_front_if(|change| change.event == event) {
+        // The changes of one entry are listed by their times, which may differ from the order of their events.
+        let of_entry = self.changes.iter().take_while(|change| change.event.index == event.index);
+        match of_entry.map(|change| &change.event).position(|other| *other == event).and_then(|at| self.changes.remove(at)) {
             Some(change) => self.print_change(change)?,
             None => self.print_event(&event, &raw.name, &raw.data)?,
         }
