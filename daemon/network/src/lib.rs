@@ -21,6 +21,7 @@ mod plan;
 mod programs;
 mod rules;
 mod service;
+mod shortcut;
 mod surroundings;
 mod table;
 mod task_links;

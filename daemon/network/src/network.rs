@@ -146,6 +146,16 @@ impl Network {
         }
     }
 
+    /// See [`Shortcut::open`](crate::shortcut::Shortcut::open).
+    pub(crate) fn open_shortcut(&mut self) -> Result<(), Error> {
+        self.tasks.shortcut.open(&self.router)
+    }
+
+    /// See [`Tunnel::greet`].
+    pub(crate) fn greet(&mut self) -> Result<(), Error> {
+        self.tunnel.greet(&self.router)
+    }
+
     /// See [`attach`](crate::attach). The plan has been applied.
     pub(crate) fn attach(&mut self, plan: &Plan, task: &str, pid: u32) -> Result<(), Error> {
         self.tasks.attach(&self.router, plan, self.surroundings.mtu(plan, &self.paths), task, pid)
@@ -214,6 +224,7 @@ impl Network {
         );
         self.router.enter(&mut || ip(&commands).map(drop))?;
         if plan.transport == Transport::Routes {
+            self.tasks.shortcut.close(&self.router)?;
             self.tunnel.remove(&self.router)?;
         }
         self.uplink = Some((mtu, plan.transport));
@@ -263,10 +274,11 @@ impl Network {
         if self.public_key.is_none() {
             self.public_key = Some(public_key(&self.key_file)?);
         }
-        match plan.transport {
-            Transport::Wireguard { port } => self.tunnel.apply(&self.router, plan, port, mtu),
-            Transport::Routes => Ok(()),
+        let Transport::Wireguard { port } = plan.transport else { return Ok(()) };
+        if !self.tunnel.is_set_up() {
+            self.tasks.shortcut.close(&self.router)?;
         }
+        self.tunnel.apply(&self.router, plan, port, mtu)
     }
 }
 

@@ -107,6 +107,16 @@ pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<St
     ];
     add_chain(&mut table, "translate", Some("type nat hook postrouting priority 100"), translate);
 
+    // Tracking the tunnel's packets costs a fortieth of a round trip. But a node that forwards for others may have to translate such packets.
+    if let Transport::Wireguard { port } = plan.transport
+        && !opened.is_empty()
+    {
+        let untracked = format!("udp sport {port} udp dport {port} notrack");
+        let received = format!("iifname != \"{NODE_LINK}\" {untracked}");
+        add_chain(&mut table, "tunnel_in", Some("type filter hook prerouting priority -300"), vec![received]);
+        add_chain(&mut table, "tunnel_out", Some("type filter hook output priority -300"), vec![untracked]);
+    }
+
     let mut forward = vec![format!("oifname \"{NODE_LINK}\" accept")];
     for (link, is_bridge) in opened {
         // With br_netfilter, the frames between the ports of a bridge pass this chain too.

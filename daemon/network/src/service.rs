@@ -4,6 +4,7 @@ use crate::client::{Request, SOCKET, Status};
 use crate::error::{Error, cannot};
 use crate::network::{self, Network};
 use crate::plan::{DIRECTORY, Plan};
+use crate::tunnel::Tunnel;
 use std::convert::Infallible;
 use std::fs::{self, DirBuilder, File};
 use std::io::{BufRead, BufReader, Read, Write};
@@ -58,8 +59,14 @@ pub fn serve(plan_file: &Path, key_file: &Path) -> Result<Infallible, Error> {
             let took = service.inspect();
             due = Instant::now() + (took * INSPECTION_SPACING).clamp(INSPECTION_INTERVAL, INSPECTION_INTERVAL_MAX);
         }
-        let is_waiting = service.network.as_ref().is_some_and(|network| network.tunnel.is_waiting());
-        match clients.recv_timeout(if is_waiting { TUNNEL_INTERVAL } else { due.saturating_duration_since(Instant::now()) }) {
+        if let Some(Err(error)) = service.network.as_mut().map(Network::greet) {
+            eprintln!("the first packets to new peers may be late: {error}");
+        }
+        let tunnel = service.network.as_ref().map(|network| &network.tunnel);
+        let wake_at = tunnel.and_then(Tunnel::next_greeting).map_or(due, |at| at.min(due));
+        let is_waiting = tunnel.is_some_and(Tunnel::is_waiting);
+        match clients.recv_timeout(if is_waiting { TUNNEL_INTERVAL } else { wake_at.saturating_duration_since(Instant::now()) })
+        {
             Ok(client) => service.respond(&client).unwrap_or_else(|error| eprintln!("ignoring a client: {error}")),
             Err(RecvTimeoutError::Timeout) => service.update(false),
             Err(RecvTimeoutError::Disconnected) => return Err(Error::Problem(format!("{SOCKET} accepts no more connections"))),
@@ -125,6 +132,9 @@ impl Service<'_> {
         let has_changed = self.plan.as_ref().zip(self.network.as_mut()).is_some_and(|(plan, network)| network.inspect(plan));
         let took = started_at.elapsed();
         self.update(is_new || has_changed || self.status.problem.is_some() || !self.status.failed_tasks.is_empty());
+        if let Some(Err(error)) = self.network.as_mut().map(Network::open_shortcut) {
+            eprintln!("packets to and from other nodes take the long way through the router: {error}");
+        }
         took
     }
 

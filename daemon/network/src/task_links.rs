@@ -5,6 +5,7 @@ use crate::error::{Error, cannot};
 use crate::namespace::{Namespace, OWN};
 use crate::plan::{Plan, ROUTER_NAMESPACE, TASK_NAMESPACES};
 use crate::programs::{ip, ip_where_possible, remove_connections};
+use crate::shortcut::Shortcut;
 use crate::surroundings::read_links;
 use ipnet::Ipv4Net;
 use std::collections::BTreeMap;
@@ -20,19 +21,19 @@ const DELETED_GROUP: u32 = 1;
 /// A task has its ports to itself, so it needs no privilege for low ones, nor for ping.
 const SETTINGS: [(&str, &str); 2] = [("ipv4/ip_unprivileged_port_start", "0"), ("ipv4/ping_group_range", "0 2147483647")];
 
-/// The name of the task that has or had a link, by its address. The link of a container goes with its last process.
 #[derive(Debug)]
-pub(crate) struct TaskLinks(BTreeMap<Ipv4Addr, String>);
+pub(crate) struct TaskLinks {
+    /// The name of the task that has or had a link, by its address. The link of a container goes with its last process.
+    names: BTreeMap<Ipv4Addr, String>,
+    pub(crate) shortcut: Shortcut,
+}
 
 impl TaskLinks {
     /// Finds the links, and removes the namespaces that have none.
     pub(crate) fn read(router: &Namespace) -> Result<Self, Error> {
         let mut names = BTreeMap::new();
         router.enter(&mut || {
-            for link in read_links()? {
-                let address = link.ifname.strip_prefix(PREFIX).and_then(|digits| u32::from_str_radix(digits, 16).ok());
-                names.extend(address.map(|address| (Ipv4Addr::from_bits(address), link.ifalias)));
-            }
+            names.extend(read_links()?.into_iter().filter_map(|link| Some((address_of(&link.ifname)?, link.ifalias))));
             Ok(())
         })?;
         fs::create_dir_all(TASK_NAMESPACES).map_err(cannot(&format!("create {TASK_NAMESPACES}")))?;
@@ -41,13 +42,13 @@ impl TaskLinks {
                 Namespace::remove(&entry.path())?;
             }
         }
-        Ok(Self(names))
+        Ok(Self { names, shortcut: Shortcut::new() })
     }
 
     /// Disconnects the tasks that are not in the plan, or all.
     pub(crate) fn remove_unplanned(&mut self, router: &Namespace, plan: Option<&Plan>) -> Result<(), Error> {
         let planned_address = |name| plan?.tasks.get(name).map(|task| task.address);
-        let unplanned = self.0.iter().filter(|(address, name)| planned_address(*name) != Some(**address));
+        let unplanned = self.names.iter().filter(|(address, name)| planned_address(*name) != Some(**address));
         self.remove(router, &unplanned.map(|(address, _)| *address).collect::<Vec<_>>())
     }
 
@@ -65,7 +66,7 @@ impl TaskLinks {
     }
 
     pub(crate) fn has(&self, name: &str, address: Ipv4Addr) -> bool {
-        self.0.get(&address).is_some_and(|holder| holder == name)
+        self.names.get(&address).is_some_and(|holder| holder == name)
     }
 
     /// Connects the container `name`, whose first process is `pid`.
@@ -82,11 +83,11 @@ impl TaskLinks {
 
     fn connect(&mut self, router: &Namespace, plan: &Plan, mtu: u16, name: &str, namespace: &Namespace) -> Result<(), Error> {
         let address = plan.tasks[name].address;
-        if self.0.contains_key(&address) {
+        if self.names.contains_key(&address) {
             self.remove(router, &[address])?;
         }
         // Until the alias is set, the link belongs to no task, and is removed like any other that is not planned.
-        self.0.insert(address, String::new());
+        self.names.insert(address, String::new());
         let (link, gateway) = (link_name(address), plan.subnet.router());
         let ends = format!("mtu {mtu} numtxqueues 1 numrxqueues 1");
         let in_task = format!(
@@ -100,7 +101,8 @@ impl TaskLinks {
         let in_router =
             format!("link set {link} up\nroute replace {address} dev {link} src {gateway}\nlink set {link} alias {name}\n");
         router.enter(&mut || ip(&in_router).map(drop))?;
-        self.0.insert(address, name.to_owned());
+        self.names.insert(address, name.to_owned());
+        self.shortcut.is_due = true;
         Ok(())
     }
 
@@ -108,6 +110,7 @@ impl TaskLinks {
         if addresses.is_empty() {
             return Ok(());
         }
+        self.shortcut.close(router)?;
         let marks = addresses.iter().map(|address| format!("link set {} group {DELETED_GROUP}\n", link_name(*address)));
         let commands: String = marks.chain([format!("link delete group {DELETED_GROUP}\n")]).collect();
         // The next task with the address must not inherit connections. Each filter takes a pass over all of them, so neighbours share one.
@@ -116,9 +119,14 @@ impl TaskLinks {
             blocks.iter().flat_map(|block| [format!("--orig-src {block}"), format!("--orig-dst {block}")]).collect();
         router.enter(&mut || ip_where_possible(&commands).and_then(|_| remove_connections(&filters)))?;
         remove_connections(&filters)?;
-        let mut names = addresses.iter().filter_map(|address| self.0.remove(address)).filter(|name| !name.is_empty());
+        let mut names = addresses.iter().filter_map(|address| self.names.remove(address)).filter(|name| !name.is_empty());
         names.try_for_each(|name| Namespace::remove(&Path::new(TASK_NAMESPACES).join(name)))
     }
+}
+
+/// The address of the task that has this link.
+pub(crate) fn address_of(link: &str) -> Option<Ipv4Addr> {
+    u32::from_str_radix(link.strip_prefix(PREFIX)?, 16).ok().map(Ipv4Addr::from_bits)
 }
 
 fn link_name(address: Ipv4Addr) -> String {

@@ -10,9 +10,14 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 /// Keeps the command line of `wg` far below the kernel's limit.
 const PEERS_PER_CALL: usize = 500;
+
+/// How long after it has added a peer the node [greets](Tunnel::greet) it, if the peer's subnet is the higher one, and if it is the lower
+/// one. Both learn of each other at about the same time, and two handshakes that cross are both lost.
+const GREETING_DELAYS: [Duration; 2] = [Duration::from_millis(250), Duration::from_millis(750)];
 
 #[derive(Debug)]
 pub(crate) struct Tunnel {
@@ -21,6 +26,8 @@ pub(crate) struct Tunnel {
     pub(crate) needs_wireguard_go: bool,
     /// `None`: unknown.
     applied: Option<Applied>,
+    /// When to greet each new peer.
+    greetings: BTreeMap<String, Instant>,
 }
 
 /// What the link has been given.
@@ -36,7 +43,7 @@ type Peers = BTreeMap<String, String>;
 
 impl Tunnel {
     pub(crate) fn new(key_file: &Path) -> Self {
-        Self { key_file: key_file.to_owned(), needs_wireguard_go: false, applied: None }
+        Self { key_file: key_file.to_owned(), needs_wireguard_go: false, applied: None, greetings: BTreeMap::new() }
     }
 
     /// Whether wireguard-go has made a link that is not in the router yet.
@@ -44,9 +51,14 @@ impl Tunnel {
         self.needs_wireguard_go && has_link(TUNNEL_LINK)
     }
 
+    /// Whether it has a link, and knows that.
+    pub(crate) fn is_set_up(&self) -> bool {
+        self.applied.is_some()
+    }
+
     /// Whether wireguard-go has not made its link yet.
     pub(crate) fn is_waiting(&self) -> bool {
-        self.needs_wireguard_go && self.applied.is_none()
+        self.needs_wireguard_go && !self.is_set_up()
     }
 
     /// Notices that the link has gone, as it does when wireguard-go stops.
@@ -63,13 +75,28 @@ impl Tunnel {
             _ => self.set_up(router, plan, port, mtu)?,
         };
         let peers = wanted_peers(plan);
-        for changes in changes(&before, &peers).chunks(PEERS_PER_CALL) {
-            let arguments: Vec<&str> =
-                ["set", TUNNEL_LINK].into_iter().chain(changes.iter().flat_map(|peer| peer.split(' '))).collect();
-            router.enter(&mut || run("wg", &arguments, "").map(drop))?;
+        set_peers(router, &changes(&before, &peers))?;
+        for (subnet, peer) in plan.usable_peers() {
+            if let Some(key) = peer.public_key.as_ref().filter(|key| !before.contains_key(*key)) {
+                self.greetings.insert(key.clone(), Instant::now() + GREETING_DELAYS[usize::from(*subnet < plan.subnet)]);
+            }
         }
         self.applied = Some(Applied { port, mtu, peers });
         Ok(())
+    }
+
+    pub(crate) fn next_greeting(&self) -> Option<Instant> {
+        self.greetings.values().min().copied()
+    }
+
+    /// Starts a handshake with the new peers that are due. One that was quicker to learn of this node may have sent its own in vain, and
+    /// would repeat it only after 5 s. WireGuard sends a packet when its keepalives are turned on.
+    pub(crate) fn greet(&mut self, router: &Namespace) -> Result<(), Error> {
+        let now = Instant::now();
+        let due = self.greetings.extract_if(.., |_, at| *at <= now).map(|(key, _)| key);
+        let peers = due.filter(|key| self.applied.as_ref().is_some_and(|applied| applied.peers.contains_key(key)));
+        let greetings = peers.map(|key| format!("peer {key} persistent-keepalive 25 peer {key} persistent-keepalive off"));
+        set_peers(router, &greetings.collect::<Vec<_>>())
     }
 
     pub(crate) fn remove(&mut self, router: &Namespace) -> Result<(), Error> {
@@ -129,6 +156,15 @@ impl Tunnel {
             None => "the kernel has no WireGuard: load its module, or install wireguard-go".to_owned(),
         }))
     }
+}
+
+/// `peers`: the arguments of `wg set` for each.
+fn set_peers(router: &Namespace, peers: &[String]) -> Result<(), Error> {
+    peers.chunks(PEERS_PER_CALL).try_for_each(|peers| {
+        let arguments: Vec<&str> =
+            ["set", TUNNEL_LINK].into_iter().chain(peers.iter().flat_map(|peer| peer.split(' '))).collect();
+        router.enter(&mut || run("wg", &arguments, "").map(drop))
+    })
 }
 
 pub(crate) fn remove_link(router: &Namespace) -> Result<(), Error> {

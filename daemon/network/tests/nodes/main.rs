@@ -4,7 +4,7 @@ mod lab;
 
 use drover_network::{Peer, Protocol, PublishedPort, ROUTER_NAMESPACE, Task, Transport, attach, refresh};
 use lab::{KEY, Node, PLAN, Place, echoes, subnet, task, wait_until};
-use std::io::Write;
+use std::io::{Read, Write};
 use std::net::UdpSocket;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -86,6 +86,87 @@ fn tasks_reach_what_they_may_through_wireguard() {
 #[ignore = "needs root"]
 fn tasks_reach_what_they_may_by_plain_routes() {
     check_who_reaches_whom(Transport::Routes);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn open_connections_take_the_shortcut_and_stay_tracked() {
+    let switch = Place::switch();
+    let [mut one, mut two] = pair(&switch, WIREGUARD);
+    let (web, other) = (one.add("web", task("10.208.1.3", "shop")), one.add("other", task("10.208.1.4", "none")));
+    // It may only reply.
+    two.add("db", task("10.208.2.3", "none"));
+    let routers = [&one, &two].map(|node| node.place.at(ROUTER_NAMESPACE));
+    let open_shortcut = || {
+        let connection = web.reaches("10.208.2.3:80", "10.208.1.3");
+        let forwarded =
+            || routers.each_ref().map(|router| router.sh("awk '/^Ip: [0-9]/ { print $7 }' /proc/thread-self/net/snmp"));
+        wait_until("the routers forward nothing", || {
+            let before = forwarded();
+            echoes(&connection);
+            forwarded() == before
+        });
+        connection
+    };
+    let connection = open_shortcut();
+    assert_eq!(one.place.sh("conntrack -L -p udp"), "", "the tunnel's packets are tracked");
+
+    // Another task cannot send a segment of this connection.
+    let port = connection.local_addr().unwrap().port();
+    let segment = format!("struct.pack('!HHIIBBHHH', {port}, 80, 1, 1, 80, 16, 1, 0, 0)");
+    let send = format!("s = socket.socket(2, 3, 6); s.bind(('10.208.1.3', 0)); s.sendto({segment}, ('10.208.2.3', 0))");
+    routers[0].sh("nft 'add table netdev t; add chain netdev t c { type filter hook egress device drover-wg priority 0; }; add rule netdev t c tcp sequence 1 counter'");
+    other.sh("ip address add 10.208.1.3/32 dev eth0");
+    echoes(&connection);
+    for sender in [&other, &web] {
+        sender.sh(&format!("python3 -c \"import socket, struct; {send}\""));
+    }
+    assert!(routers[0].sh("nft list table netdev t").contains("packets 1 "));
+
+    // Without the shortcut, the rules know the connection, although they have missed most of it.
+    (0..100).for_each(|_| echoes(&connection));
+    one.plan.reachable.clear();
+    one.apply();
+    for router in &routers {
+        wait_until("the shortcut is closed", || !router.sh("nft list set netdev drover open").contains("elements"));
+        let seconds = router.sh("conntrack -L -p tcp --state ESTABLISHED | awk '{ print $3 }'");
+        assert!(seconds.parse::<u32>().unwrap() > 86_400, "{seconds}");
+    }
+    (&connection).write_all(b"x").and_then(|()| (&connection).read_exact(&mut [0])).unwrap();
+    drop(connection);
+    wait_until("its end is tracked", || {
+        routers.iter().all(|router| router.sh("conntrack -L -p tcp --state ESTABLISHED").is_empty())
+    });
+
+    // It follows a new link with the same name.
+    one.plan.reachable.insert("shop".to_owned(), [[10, 208, 2, 3].into()].into());
+    one.wireguard_go = None;
+    one.apply();
+    two.plan.tasks.clear();
+    two.add("next", task("10.208.2.3", "none"));
+    assert_eq!(routers[1].sh("nft list ruleset | grep '10.208.2.3 : [0-9]' || true"), "", "it names a deleted link");
+    open_shortcut();
+}
+
+#[test]
+#[ignore = "needs root"]
+fn the_node_that_learns_of_the_other_last_starts_a_handshake() {
+    let switch = Place::switch();
+    for [early, late] in [[0, 1], [1, 0]] {
+        let mut nodes = pair(&switch, WIREGUARD);
+        let show =
+            |node: &Node, what: &str| node.place.at(ROUTER_NAMESPACE).sh(&format!("wg show drover-wg {what} | cut -f 2-"));
+        nodes[early].apply();
+        wait_until("a handshake is lost", || show(&nodes[early], "transfer") != "0\t0");
+        // Only the other node can start one now.
+        nodes[early]
+            .place
+            .sh("nft 'add table t; add chain t c { type filter hook output priority 0; }; add rule t c @th,64,8 1 drop'");
+        nodes[late].apply();
+        wait_until("they have a session", || nodes.iter().all(|node| show(node, "latest-handshakes") != "0"));
+        assert_eq!(nodes.each_ref().map(|node| show(node, "persistent-keepalive")), ["off", "off"]);
+        switch.sh("ip link delete port1; ip link delete port2");
+    }
 }
 
 #[test]
