@@ -18,7 +18,8 @@ from images import ratio
 from report import Ratio, Report, Table, number, spread
 
 TUNNEL_TARGET, START_TARGET = 0.95, 1.3
-TUNNEL_ROUNDS, START_ROUNDS = 21, 25
+# Single rounds differ by a fifth on a shared machine.
+TUNNEL_ROUNDS, START_ROUNDS = 61, 25
 PACKAGES = ("iperf3",)
 
 ECHO = """

@@ -111,7 +111,8 @@ fn open_connections_take_the_shortcut_and_stay_tracked() {
     let connection = open_shortcut();
     assert_eq!(one.place.sh("conntrack -L -p udp"), "", "the tunnel's packets are tracked");
 
-    // Another task cannot send a segment of this connection.
+    // Another task cannot send a segment of this connection, even if it knows the router's hardware address.
+    other.does_not_reach("10.208.2.3:80");
     let port = connection.local_addr().unwrap().port();
     let segment = format!("struct.pack('!HHIIBBHHH', {port}, 80, 1, 1, 80, 16, 1, 0, 0)");
     let send = format!("s = socket.socket(2, 3, 6); s.bind(('10.208.1.3', 0)); s.sendto({segment}, ('10.208.2.3', 0))");
