@@ -61,6 +61,8 @@ pub(crate) struct Network {
     node_table_handle: Option<u64>,
     groups: Vec<ControlGroup>,
     opened: BTreeMap<String, bool>,
+    /// See [`Firewall::has_others`].
+    has_firewall: bool,
     udp_ports: BTreeSet<(u16, Ipv4Addr)>,
     /// The error of the last inspection.
     inspection: Option<String>,
@@ -95,6 +97,7 @@ impl Network {
             node_table_handle: None,
             groups: Vec::new(),
             opened: BTreeMap::new(),
+            has_firewall: true,
             udp_ports: BTreeSet::new(),
             inspection: None,
         };
@@ -121,6 +124,7 @@ impl Network {
 
     /// Applies as much of the plan as it can.
     pub(crate) fn apply(&mut self, plan: &Plan) -> Status {
+        self.tasks.shortcut.is_outdated = true;
         let paths = update_paths(&mut self.paths, plan);
         let mtu = self.surroundings.mtu(plan, &self.paths);
         let router = self.apply_router(plan, mtu).map_err(|error| error.to_string());
@@ -146,9 +150,9 @@ impl Network {
         }
     }
 
-    /// See [`Shortcut::open`](crate::shortcut::Shortcut::open).
-    pub(crate) fn open_shortcut(&mut self) -> Result<(), Error> {
-        self.tasks.shortcut.open(&self.router)
+    /// See [`Shortcut::update`](crate::shortcut::Shortcut::update).
+    pub(crate) fn update_shortcut(&mut self, plan: &Plan) -> Result<(), Error> {
+        self.tasks.shortcut.update(&self.router, plan)
     }
 
     /// See [`Tunnel::greet`].
@@ -182,7 +186,8 @@ impl Network {
         self.opened = opened;
         let firewall = Firewall::read()?;
         self.node_table.take_if(|table| firewall.own != self.node_table_handle.map(|handle| (handle, table.rule_count())));
-        has_changed |= self.node_table.is_none();
+        has_changed |= self.node_table.is_none() || firewall.has_others != self.has_firewall;
+        self.has_firewall = firewall.has_others;
         if !has_changed {
             forwarding::turn_on(&self.opened)?;
         }
@@ -224,7 +229,7 @@ impl Network {
         );
         self.router.enter(&mut || ip(&commands).map(drop))?;
         if plan.transport == Transport::Routes {
-            self.tasks.shortcut.close(&self.router)?;
+            self.tasks.shortcut.remove(&self.router)?;
             self.tunnel.remove(&self.router)?;
         }
         self.uplink = Some((mtu, plan.transport));
@@ -246,7 +251,7 @@ impl Network {
     fn apply_node_rules(&mut self, plan: &Plan) -> Result<(), Error> {
         let mut load = || {
             self.groups = control_groups(plan);
-            rules::of_node(plan, &self.groups, &self.opened).load(&mut self.node_table)
+            rules::of_node(plan, &self.groups, &self.opened, self.has_firewall).load(&mut self.node_table)
         };
         // systemd may remove a control group before nft has found it.
         let is_replaced = load().or_else(|_| load()).or_else(|_| load())?;
@@ -275,8 +280,8 @@ impl Network {
             self.public_key = Some(public_key(&self.key_file)?);
         }
         let Transport::Wireguard { port } = plan.transport else { return Ok(()) };
-        if !self.tunnel.is_set_up() {
-            self.tasks.shortcut.close(&self.router)?;
+        if !self.tunnel.is_set_up(port, mtu) {
+            self.tasks.shortcut.remove(&self.router)?;
         }
         self.tunnel.apply(&self.router, plan, port, mtu)
     }

@@ -41,6 +41,9 @@ pub struct Plan {
     pub transport: Transport,
     /// The largest packet between tasks. `None`: it follows from the routes to the peers.
     pub mtu: Option<u16>,
+    /// Whether the peers reach its WireGuard at another address or port than its own.
+    #[serde(default)]
+    pub is_behind_nat: bool,
     /// The other nodes, by their subnets.
     pub peers: BTreeMap<Subnet, Peer>,
     /// The node's tasks that have an address, by a name of letters, digits and `_.-+@`. Tasks that leave the plan are disconnected.

@@ -2,10 +2,11 @@
 //!
 //! Who may reach whom is decided where a connection is opened: in the router by the source address, which the reverse path filter keeps
 //! tasks from forging, and on the node by the control group. What is not allowed is dropped and not rejected. So a client that is quicker
-//! than the plan succeeds when it repeats its first packet.
+//! than the plan succeeds when it repeats its first packet. The [shortcut](crate::shortcut) relies on the router accepting all that the
+//! tunnel delivers.
 
 use crate::plan::{NODE_LINK, Plan, TUNNEL_LINK, Transport};
-use crate::table::{Chain, Set, Table};
+use crate::table::{Set, TABLE, Table};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
@@ -20,9 +21,10 @@ pub(crate) const NODE_TTL: u8 = 255;
 /// The kernel counts levels from its own root, which a node in a container does not see. So all levels up to this one are tried.
 const CONTROL_GROUP_LEVELS: u8 = 20;
 
-/// Only TCP keeps a permission that has been withdrawn. A flow of UDP might never end, and would reach the next task with that address.
+/// Only an open connection of TCP keeps a permission that has been withdrawn. A flow of UDP might never end, and would reach the next task
+/// with that address. So would a new connection with the ports of one whose end the tracking has missed.
 const KNOWN: [&str; 3] =
-    ["ct direction reply accept", "meta l4proto tcp ct state established accept", "ct state related accept"];
+    ["ct direction reply accept", "tcp flags & syn == 0 ct state established accept", "ct state related accept"];
 
 /// A control group of the plan that exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,7 +38,7 @@ pub(crate) struct ControlGroup {
 
 pub(crate) fn of_router(plan: &Plan) -> Table {
     let (range, subnet, node) = (plan.range, plan.subnet, plan.subnet.node());
-    let mut table = Table::default();
+    let mut table = Table::new(TABLE);
     let mut tasks = Set { element_type: "ipv4_addr : verdict", ..Set::default() };
     let mut published = Set { element_type: "ipv4_addr . inet_proto . inet_service", ..Set::default() };
     for task in plan.tasks.values() {
@@ -62,21 +64,22 @@ pub(crate) fn of_router(plan: &Plan) -> Table {
         format!("ip daddr {node} accept"),
         "ip saddr vmap @tasks".to_owned(),
     ]);
-    add_chain(&mut table, "forward", Some("type filter hook forward priority 0; policy drop"), forward);
+    table.add_chain("forward", Some("type filter hook forward priority 0; policy drop"), forward);
     // Other nodes only probe the router. Its name server is for this node.
     let input = vec![
         format!("ip saddr {node} ip ttl != {NODE_TTL} meta l4proto {{ tcp, udp }} drop"),
         format!("ip saddr != {subnet} meta l4proto {{ tcp, udp }} th dport 53 drop"),
         format!("ip saddr {range} accept"),
     ];
-    add_chain(&mut table, "input", Some("type filter hook input priority 0; policy drop"), input);
+    table.add_chain("input", Some("type filter hook input priority 0; policy drop"), input);
     table
 }
 
-/// `opened`: the links that forward packets only for the cluster network, and whether each is a bridge.
-pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<String, bool>) -> Table {
+/// `opened`: the links that forward packets only for the cluster network, and whether each is a bridge. `has_firewall`: whether the
+/// node has other rules than these.
+pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<String, bool>, has_firewall: bool) -> Table {
     let (range, subnet, node) = (plan.range, plan.subnet, plan.subnet.node());
-    let mut table = Table::default();
+    let mut table = Table::new(TABLE);
     let mut by_group = Set { element_type: "cgroupsv2 : verdict", ..Set::default() };
     for group in groups {
         by_group.elements.insert(format!("\"{}\" : goto {}", group.path, add_permissions(&mut table, plan, &group.audiences)));
@@ -95,26 +98,24 @@ pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<St
     let mut output = vec![format!("ip daddr != {range} accept"), format!("ip daddr {{ {}, {node} }} accept", subnet.router())];
     output.extend(KNOWN.map(str::to_owned));
     output.extend((1..=CONTROL_GROUP_LEVELS).rev().map(|level| format!("socket cgroupv2 level {level} vmap @tasks")));
-    add_chain(&mut table, "output", Some("type filter hook output priority -110"), output);
+    table.add_chain("output", Some("type filter hook output priority -110"), output);
 
     let publish = || vec!["fib daddr type local dnat ip to meta l4proto . th dport map @published".to_owned()];
-    add_chain(&mut table, "publish", Some("type nat hook prerouting priority -100"), publish());
-    add_chain(&mut table, "publish_to_node", Some("type nat hook output priority -100"), publish());
+    table.add_chain("publish", Some("type nat hook prerouting priority -100"), publish());
+    table.add_chain("publish_to_node", Some("type nat hook output priority -100"), publish());
     let translate = vec![
         format!("ip saddr {subnet} ip daddr != {range} oifname != \"lo\" masquerade"),
         // Otherwise the replies to these clients would not return to the node.
         format!("oifname \"{NODE_LINK}\" ct status dnat ip saddr {{ 127.0.0.0/8, {range} }} snat to {node}"),
     ];
-    add_chain(&mut table, "translate", Some("type nat hook postrouting priority 100"), translate);
+    table.add_chain("translate", Some("type nat hook postrouting priority 100"), translate);
 
-    // Tracking the tunnel's packets costs a fortieth of a round trip. But a node that forwards for others may have to translate such packets.
-    if let Transport::Wireguard { port } = plan.transport
-        && !opened.is_empty()
-    {
+    // The translation turns on the tracking of all packets. Only the rules of others may need it for those of the tunnel.
+    if let (Transport::Wireguard { port }, false) = (plan.transport, has_firewall) {
         let untracked = format!("udp sport {port} udp dport {port} notrack");
         let received = format!("iifname != \"{NODE_LINK}\" {untracked}");
-        add_chain(&mut table, "tunnel_in", Some("type filter hook prerouting priority -300"), vec![received]);
-        add_chain(&mut table, "tunnel_out", Some("type filter hook output priority -300"), vec![untracked]);
+        table.add_chain("tunnel_in", Some("type filter hook prerouting priority -300"), vec![received]);
+        table.add_chain("tunnel_out", Some("type filter hook output priority -300"), vec![untracked]);
     }
 
     let mut forward = vec![format!("oifname \"{NODE_LINK}\" accept")];
@@ -123,7 +124,7 @@ pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<St
         let others = if *is_bridge { format!(" oifname != \"{link}\"") } else { String::new() };
         forward.push(format!("iifname \"{link}\"{others} drop"));
     }
-    add_chain(&mut table, "forward", Some("type filter hook forward priority 0"), forward);
+    table.add_chain("forward", Some("type filter hook forward priority 0"), forward);
     table
 }
 
@@ -133,22 +134,17 @@ fn add_permissions(table: &mut Table, plan: &Plan, audiences: &BTreeSet<String>)
     for (audience, addresses) in audiences.iter().filter_map(|audience| plan.reachable.get_key_value(audience)) {
         let name = identifier("for", &[audience]);
         rules.push(format!("ip daddr @{name} accept"));
-        let elements = || addresses.iter().map(ToString::to_string).collect();
-        table.sets.entry(name).or_insert_with(|| Set { element_type: "ipv4_addr", elements: elements(), resolved: Vec::new() });
+        table.sets.entry(name).or_insert_with(|| Set::of_addresses(addresses));
         names.push(audience.as_str());
     }
     rules.push("drop".to_owned());
     let name = identifier("from", &names);
-    add_chain(table, &name, None, rules);
+    table.add_chain(&name, None, rules);
     name
 }
 
-fn add_chain(table: &mut Table, name: &str, hook: Option<&'static str>, rules: Vec<String>) {
-    table.chains.insert(name.to_owned(), Chain { hook, rules });
-}
-
 /// A name that operators recognise. Users choose the audiences, so the hash has a secret key. Each process loads its tables in full first.
-fn identifier(prefix: &str, audiences: &[&str]) -> String {
+pub(crate) fn identifier(prefix: &str, audiences: &[&str]) -> String {
     static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
     let readable = audiences.join("_").replace(|character: char| !character.is_ascii_alphanumeric(), "_");
     format!("{prefix}_{readable:.40}_{:016x}", HASHER.hash_one(audiences))

@@ -1,96 +1,100 @@
-//! A shortcut between the tunnel and the tasks for the packets of open TCP connections. It saves their routing, tracking and filtering in
-//! the router, as a flowtable would, which not every kernel has.
+//! A shortcut for TCP between the tunnel and the tasks. It saves the routing, tracking and filtering in the router, as a flowtable would,
+//! which not every kernel has. Without it, packets are only slower.
 //!
-//! It allows nothing that the [rules](crate::rules) forbid: they accept all that the tunnel delivers, and the replies. So a packet from the
-//! tunnel opens the shortcut for its connection, in both directions. Without the shortcut, packets are only slower.
+//! It is for the packets between a task and the addresses on other nodes that the task may reach. The [rules](crate::rules) accept these
+//! in both directions whatever the tracking knows. The start and the end of a connection take the long way, so the shortcut may lag
+//! behind the plan without permitting a new one.
 
 use crate::error::Error;
 use crate::namespace::{Namespace, set};
-use crate::plan::TUNNEL_LINK;
-use crate::programs::{attempt, nft};
-use crate::surroundings::read_links;
-use crate::task_links::address_of;
+use crate::plan::{Plan, TUNNEL_LINK};
+use crate::programs::attempt;
+use crate::rules::identifier;
+use crate::surroundings::{Link, read_links};
+use crate::table::{Set, Table};
+use crate::task_links::link_name;
+use std::collections::BTreeMap;
 use std::mem::take;
-use std::net::Ipv4Addr;
+use std::time::Instant;
 
 const TABLE: &str = "netdev drover";
 
-/// The tracking sees the start and the end of a connection, but of the rest only a packet every few seconds. It must not take them for
-/// invalid or unacknowledged, and forget an idle connection after five minutes instead of five days.
-const TRACKING: [(&str, &str); 4] =
-    [("be_liberal", "1"), ("ignore_invalid_rst", "1"), ("timeout_unacknowledged", "432000"), ("timeout_max_retrans", "432000")];
+/// The other fragments of a packet have no TCP header, and would wait for the first in vain.
+const IS_ORDINARY: &str = "tcp flags & (syn | fin | rst) == 0 ip frag-off & 0x3fff == 0";
 
-/// The table refers to the links by their indexes, so it is closed before one of them is replaced. Opening it waits for the next
-/// inspection, and so delays no start.
+/// The pause after an update, as a multiple of the time that it took.
+const SPACING: u32 = 20;
+
+/// The table refers to the links by their indexes, so it is removed before one of them is. It returns with the next inspection.
 #[derive(Debug)]
 pub(crate) struct Shortcut {
-    may_be_open: bool,
-    /// Whether the links have changed since it was opened.
-    pub(crate) is_due: bool,
+    loaded: Option<Table>,
+    /// Also true if an earlier process may have left the table.
+    may_exist: bool,
+    /// Whether the plan or the links have changed since the last update.
+    pub(crate) is_outdated: bool,
+    pause_end: Instant,
 }
 
 impl Shortcut {
-    /// An earlier process may have left it open.
     pub(crate) fn new() -> Self {
-        Self { may_be_open: true, is_due: true }
+        Self { loaded: None, may_exist: true, is_outdated: true, pause_end: Instant::now() }
     }
 
-    pub(crate) fn close(&mut self, router: &Namespace) -> Result<(), Error> {
-        self.is_due = true;
-        if self.may_be_open {
+    pub(crate) fn remove(&mut self, router: &Namespace) -> Result<(), Error> {
+        if self.may_exist {
+            // It fails if there is no such table, or the kernel has no such family.
             router.enter(&mut || attempt("nft", &["delete", "table", TABLE], "").map(drop))?;
         }
-        self.may_be_open = false;
+        (self.loaded, self.may_exist, self.is_outdated) = (None, false, true);
         Ok(())
     }
 
-    /// Opens it for the links that exist, if that is due. After an error, only another change of the links makes it due.
-    pub(crate) fn open(&mut self, router: &Namespace) -> Result<(), Error> {
-        if !take(&mut self.is_due) {
+    /// After an error, it waits for the next change.
+    pub(crate) fn update(&mut self, router: &Namespace, plan: &Plan) -> Result<(), Error> {
+        let started_at = Instant::now();
+        if started_at < self.pause_end || !take(&mut self.is_outdated) {
             return Ok(());
         }
-        self.may_be_open = true;
-        router.enter(&mut || {
-            let links = read_links()?;
-            let tasks: Vec<_> = links.iter().filter_map(|link| Some((&*link.ifname, address_of(&link.ifname)?))).collect();
-            if tasks.is_empty() || links.iter().all(|link| link.ifname != TUNNEL_LINK) {
-                return Ok(());
-            }
-            TRACKING.iter().try_for_each(|(name, value)| set(&format!("netfilter/nf_conntrack_tcp_{name}"), value))?;
-            nft(&table(&tasks))
-        })
+        let result = router.enter(&mut || {
+            let Some(table) = table(plan, &read_links()?) else { return Ok(()) };
+            // Otherwise the tracking would ignore the end of a connection whose middle it has missed.
+            set("netfilter/nf_conntrack_tcp_be_liberal", "1")?;
+            self.may_exist = true;
+            table.load(&mut self.loaded).map(drop)
+        });
+        self.pause_end = Instant::now() + started_at.elapsed() * SPACING;
+        result
     }
 }
 
-/// `tasks`: the name of each link, and the only address from which its task may send.
-fn table(tasks: &[(&str, Ipv4Addr)]) -> String {
-    const IS_ORDINARY: &str = "tcp flags & (syn | fin | rst) == 0 ip frag-off & 0x3fff == 0";
-    const INWARD: &str = "ip saddr . tcp sport . ip daddr . tcp dport";
-    const OUTWARD: &str = "ip daddr . tcp dport . ip saddr . tcp sport";
-    let links: Vec<String> = tasks.iter().map(|(link, address)| format!("{address} : \"{link}\"")).collect();
-    let chains = tasks.iter().map(|(link, address)| {
-        format!(
-            "chain {link} {{
-                type filter hook ingress device \"{link}\" priority 0
-                ip saddr {address} {IS_ORDINARY} {OUTWARD} @open fwd ip to ip daddr device \"{TUNNEL_LINK}\"
-            }}\n"
-        )
-    });
-    format!(
-        "add table {TABLE}
-        delete table {TABLE}
-        table {TABLE} {{
-            set open {{ typeof {INWARD}; flags dynamic, timeout; timeout 5s; size 65536; }}
-            map links {{ typeof ip daddr : meta iif; elements = {{ {} }}; }}
-            chain tunnel {{
-                type filter hook ingress device \"{TUNNEL_LINK}\" priority 0
-                {IS_ORDINARY} {INWARD} @open fwd ip to ip daddr device ip daddr map @links
-                {IS_ORDINARY} add @open {{ {INWARD} }}
-                tcp flags syn delete @open {{ {INWARD} }}
-            }}
-            {}
-        }}\n",
-        links.join(", "),
-        chains.collect::<String>()
-    )
+/// `None`: there is no tunnel.
+fn table(plan: &Plan, links: &[Link]) -> Option<Table> {
+    let mtus: BTreeMap<&str, u32> = links.iter().map(|link| (link.ifname.as_str(), link.mtu)).collect();
+    let mtu = mtus.get(TUNNEL_LINK)?;
+    let hook = |link: &str| format!("type filter hook ingress device \"{link}\" priority 0");
+    let forward = |link: &str| format!("fwd ip to ip daddr device \"{link}\"");
+    let mut table = Table::new(TABLE);
+    let mut tasks = Set { element_type: "ipv4_addr : verdict", ..Set::default() };
+    for task in plan.tasks.values() {
+        let (address, link) = (task.address, link_name(task.address));
+        // Only the long way tells a sender that its packet is too large.
+        if mtus.get(link.as_str()) != Some(mtu) {
+            continue;
+        }
+        let (mut outward, mut inward) = (Vec::new(), Vec::new());
+        for (audience, addresses) in task.audiences.iter().filter_map(|audience| plan.reachable.get_key_value(audience)) {
+            let name = identifier("for", &[audience]);
+            outward.push(format!("ip saddr {address} {IS_ORDINARY} ip daddr @{name} {}", forward(TUNNEL_LINK)));
+            inward.push(format!("ip saddr @{name} {}", forward(&link)));
+            let remote = addresses.iter().filter(|address| !plan.subnet.0.contains(*address));
+            table.sets.entry(name).or_insert_with(|| Set::of_addresses(remote));
+        }
+        table.add_chain(&format!("from_{link}"), Some(&hook(&link)), outward);
+        table.add_chain(&format!("to_{link}"), None, inward);
+        tasks.elements.insert(format!("{address} : goto to_{link}"));
+    }
+    table.sets.insert("tasks".to_owned(), tasks);
+    table.add_chain("from_tunnel", Some(&hook(TUNNEL_LINK)), vec![format!("{IS_ORDINARY} ip daddr vmap @tasks")]);
+    Some(table)
 }

@@ -33,7 +33,10 @@ impl TaskLinks {
     pub(crate) fn read(router: &Namespace) -> Result<Self, Error> {
         let mut names = BTreeMap::new();
         router.enter(&mut || {
-            names.extend(read_links()?.into_iter().filter_map(|link| Some((address_of(&link.ifname)?, link.ifalias))));
+            for link in read_links()? {
+                let address = link.ifname.strip_prefix(PREFIX).and_then(|digits| u32::from_str_radix(digits, 16).ok());
+                names.extend(address.map(|address| (Ipv4Addr::from_bits(address), link.ifalias)));
+            }
             Ok(())
         })?;
         fs::create_dir_all(TASK_NAMESPACES).map_err(cannot(&format!("create {TASK_NAMESPACES}")))?;
@@ -102,7 +105,7 @@ impl TaskLinks {
             format!("link set {link} up\nroute replace {address} dev {link} src {gateway}\nlink set {link} alias {name}\n");
         router.enter(&mut || ip(&in_router).map(drop))?;
         self.names.insert(address, name.to_owned());
-        self.shortcut.is_due = true;
+        self.shortcut.is_outdated = true;
         Ok(())
     }
 
@@ -110,7 +113,7 @@ impl TaskLinks {
         if addresses.is_empty() {
             return Ok(());
         }
-        self.shortcut.close(router)?;
+        self.shortcut.remove(router)?;
         let marks = addresses.iter().map(|address| format!("link set {} group {DELETED_GROUP}\n", link_name(*address)));
         let commands: String = marks.chain([format!("link delete group {DELETED_GROUP}\n")]).collect();
         // The next task with the address must not inherit connections. Each filter takes a pass over all of them, so neighbours share one.
@@ -124,11 +127,6 @@ impl TaskLinks {
     }
 }
 
-/// The address of the task that has this link.
-pub(crate) fn address_of(link: &str) -> Option<Ipv4Addr> {
-    u32::from_str_radix(link.strip_prefix(PREFIX)?, 16).ok().map(Ipv4Addr::from_bits)
-}
-
-fn link_name(address: Ipv4Addr) -> String {
+pub(crate) fn link_name(address: Ipv4Addr) -> String {
     format!("{PREFIX}{:08x}", address.to_bits())
 }

@@ -51,14 +51,14 @@ impl Tunnel {
         self.needs_wireguard_go && has_link(TUNNEL_LINK)
     }
 
-    /// Whether it has a link, and knows that.
-    pub(crate) fn is_set_up(&self) -> bool {
-        self.applied.is_some()
+    /// Otherwise [`Self::apply`] may replace its link.
+    pub(crate) fn is_set_up(&self, port: u16, mtu: u16) -> bool {
+        self.applied.as_ref().is_some_and(|applied| (applied.port, applied.mtu) == (port, mtu))
     }
 
     /// Whether wireguard-go has not made its link yet.
     pub(crate) fn is_waiting(&self) -> bool {
-        self.needs_wireguard_go && !self.is_set_up()
+        self.needs_wireguard_go && self.applied.is_none()
     }
 
     /// Notices that the link has gone, as it does when wireguard-go stops.
@@ -70,8 +70,9 @@ impl Tunnel {
     }
 
     pub(crate) fn apply(&mut self, router: &Namespace, plan: &Plan, port: u16, mtu: u16) -> Result<(), Error> {
+        let is_set_up = self.is_set_up(port, mtu);
         let before = match self.applied.take() {
-            Some(applied) if (applied.port, applied.mtu) == (port, mtu) => applied.peers,
+            Some(applied) if is_set_up => applied.peers,
             _ => self.set_up(router, plan, port, mtu)?,
         };
         let peers = wanted_peers(plan);
@@ -81,6 +82,8 @@ impl Tunnel {
                 self.greetings.insert(key.clone(), Instant::now() + GREETING_DELAYS[usize::from(*subnet < plan.subnet)]);
             }
         }
+        // Keepalives start handshakes too, and a greeting would turn them off.
+        self.greetings.retain(|key, _| peers.contains_key(key) && !plan.is_behind_nat);
         self.applied = Some(Applied { port, mtu, peers });
         Ok(())
     }
@@ -93,9 +96,8 @@ impl Tunnel {
     /// would repeat it only after 5 s. WireGuard sends a packet when its keepalives are turned on.
     pub(crate) fn greet(&mut self, router: &Namespace) -> Result<(), Error> {
         let now = Instant::now();
-        let due = self.greetings.extract_if(.., |_, at| *at <= now).map(|(key, _)| key);
-        let peers = due.filter(|key| self.applied.as_ref().is_some_and(|applied| applied.peers.contains_key(key)));
-        let greetings = peers.map(|key| format!("peer {key} persistent-keepalive 25 peer {key} persistent-keepalive off"));
+        let due = self.greetings.extract_if(.., |_, at| *at <= now).filter(|_| self.applied.is_some());
+        let greetings = due.map(|(key, _)| format!("peer {key} persistent-keepalive 25 peer {key} persistent-keepalive off"));
         set_peers(router, &greetings.collect::<Vec<_>>())
     }
 
@@ -189,9 +191,11 @@ pub(crate) fn public_key(file: &Path) -> Result<String, Error> {
 }
 
 fn wanted_peers(plan: &Plan) -> Peers {
+    // Peers send to the address and port from which they last got a packet, so its translation must not expire.
+    let keepalive = if plan.is_behind_nat { "25" } else { "off" };
     let peers = plan.usable_peers().filter_map(|(subnet, peer)| {
         let key = peer.public_key.clone().filter(|key| is_key(key))?;
-        Some((key, format!("endpoint {} allowed-ips {subnet}", peer.endpoint)))
+        Some((key, format!("endpoint {} allowed-ips {subnet} persistent-keepalive {keepalive}", peer.endpoint)))
     });
     peers.collect()
 }

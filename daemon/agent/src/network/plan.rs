@@ -49,6 +49,7 @@ pub(super) fn plan(
             network::Transport::Routes => Transport::Routes,
         },
         mtu: settings.mtu,
+        is_behind_nat: services.nodes.get(own).and_then(|node| node.peer.as_ref()?.endpoint).is_some(),
         peers: peers.collect_map(),
         tasks: BTreeMap::new(),
         control_groups: [(control_group(task_slice), BTreeSet::new())].into(),
@@ -177,7 +178,11 @@ mod tests {
                 ServiceNode { name: name.into(), address: [192, 0, 2, 1].into(), is_edge: false, is_down: false, peer },
             )
         });
-        let plan = planned(&Services { nodes: Arc::new(nodes.collect()), ..services() }, &Tasks::new(), None);
+        let services = Services { nodes: Arc::new(nodes.collect()), ..services() };
+        let is_behind_nat =
+            |own| plan(&services, &AgentId::new(own), &Tasks::new(), "drover.slice", None).unwrap().is_behind_nat;
+        assert_eq!(["own", "b"].map(is_behind_nat), [false, true]);
+        let plan = planned(&services, &Tasks::new(), None);
         let reached: Vec<String> = plan.peers.values().map(|peer| peer.endpoint.to_string()).collect();
         assert_eq!(reached, ["192.0.2.1:7072", "203.0.113.7:7072", "203.0.113.7:9"]);
     }

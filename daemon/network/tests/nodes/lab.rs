@@ -131,6 +131,7 @@ impl Node {
             subnet: subnet(number),
             transport,
             mtu: None,
+            is_behind_nat: false,
             peers: BTreeMap::new(),
             tasks: BTreeMap::new(),
             control_groups: BTreeMap::new(),

@@ -4,7 +4,7 @@ mod lab;
 
 use drover_network::{Peer, Protocol, PublishedPort, ROUTER_NAMESPACE, Task, Transport, attach, refresh};
 use lab::{KEY, Node, PLAN, Place, echoes, subnet, task, wait_until};
-use std::io::{Read, Write};
+use std::io::Write;
 use std::net::UdpSocket;
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -90,63 +90,82 @@ fn tasks_reach_what_they_may_by_plain_routes() {
 
 #[test]
 #[ignore = "needs root"]
-fn open_connections_take_the_shortcut_and_stay_tracked() {
+fn only_permitted_connections_take_the_shortcut() {
     let switch = Place::switch();
     let [mut one, mut two] = pair(&switch, WIREGUARD);
     let (web, other) = (one.add("web", task("10.208.1.3", "shop")), one.add("other", task("10.208.1.4", "none")));
-    // It may only reply.
-    two.add("db", task("10.208.2.3", "none"));
+    two.add("db", task("10.208.2.3", "shop"));
     let routers = [&one, &two].map(|node| node.place.at(ROUTER_NAMESPACE));
-    let open_shortcut = || {
+    let connect = |expected: [bool; 2]| {
         let connection = web.reaches("10.208.2.3:80", "10.208.1.3");
         let forwarded =
             || routers.each_ref().map(|router| router.sh("awk '/^Ip: [0-9]/ { print $7 }' /proc/thread-self/net/snmp"));
-        wait_until("the routers forward nothing", || {
+        wait_until(&format!("the routers take the shortcut: {expected:?}"), || {
             let before = forwarded();
             echoes(&connection);
-            forwarded() == before
+            [0, 1].map(|at| forwarded()[at] == before[at]) == expected
         });
         connection
     };
-    let connection = open_shortcut();
-    assert_eq!(one.place.sh("conntrack -L -p udp"), "", "the tunnel's packets are tracked");
+    let connection = connect([true, true]);
+    (0..100).for_each(|_| echoes(&connection));
 
-    // Another task cannot send a segment of this connection, even if it knows the router's hardware address.
+    // Another task gets no segment through, with its own address or with a forged one.
     other.does_not_reach("10.208.2.3:80");
-    let port = connection.local_addr().unwrap().port();
-    let segment = format!("struct.pack('!HHIIBBHHH', {port}, 80, 1, 1, 80, 16, 1, 0, 0)");
-    let send = format!("s = socket.socket(2, 3, 6); s.bind(('10.208.1.3', 0)); s.sendto({segment}, ('10.208.2.3', 0))");
-    routers[0].sh("nft 'add table netdev t; add chain netdev t c { type filter hook egress device drover-wg priority 0; }; add rule netdev t c tcp sequence 1 counter'");
     other.sh("ip address add 10.208.1.3/32 dev eth0");
-    echoes(&connection);
-    for sender in [&other, &web] {
-        sender.sh(&format!("python3 -c \"import socket, struct; {send}\""));
+    routers[0].sh("nft 'add table netdev t; add chain netdev t c { type filter hook egress device drover-wg priority 0; }; add rule netdev t c tcp sport 1 counter'");
+    let send = |sender: &Place, from: &str| {
+        let segment = "struct.pack('!HHIIBBHHH', 1, 80, 1, 1, 80, 16, 1, 0, 0)";
+        let code = format!("s = socket.socket(2, 3, 6); s.bind(('{from}', 0)); s.sendto({segment}, ('10.208.2.3', 0))");
+        sender.sh(&format!("python3 -c \"import socket, struct; {code}\""));
+    };
+    for (sender, from) in [(&other, "10.208.1.4"), (&other, "10.208.1.3"), (&web, "10.208.1.3")] {
+        send(sender, from);
     }
     assert!(routers[0].sh("nft list table netdev t").contains("packets 1 "));
 
-    // Without the shortcut, the rules know the connection, although they have missed most of it.
-    (0..100).for_each(|_| echoes(&connection));
-    one.plan.reachable.clear();
-    one.apply();
-    for router in &routers {
-        wait_until("the shortcut is closed", || !router.sh("nft list set netdev drover open").contains("elements"));
-        let seconds = router.sh("conntrack -L -p tcp --state ESTABLISHED | awk '{ print $3 }'");
-        assert!(seconds.parse::<u32>().unwrap() > 86_400, "{seconds}");
-    }
-    (&connection).write_all(b"x").and_then(|()| (&connection).read_exact(&mut [0])).unwrap();
+    // The tracking has missed its middle, but not its end.
+    let port = connection.local_addr().unwrap().port();
+    web.sh("echo 0 >/proc/sys/net/ipv4/tcp_max_tw_buckets");
     drop(connection);
-    wait_until("its end is tracked", || {
-        routers.iter().all(|router| router.sh("conntrack -L -p tcp --state ESTABLISHED").is_empty())
-    });
+    let states = |router: &Place| router.sh(&format!("conntrack -L -p tcp --sport {port}"));
+    wait_until("its end is tracked", || routers.iter().all(|router| !states(router).contains("ESTABLISHED")));
 
-    // It follows a new link with the same name.
-    one.plan.reachable.insert("shop".to_owned(), [[10, 208, 2, 3].into()].into());
-    one.wireguard_go = None;
+    // Its ports do not keep a permission that is withdrawn.
+    let permissions = std::mem::take(&mut one.plan.reachable);
     one.apply();
+    assert!(states(&routers[0]).contains("10.208.2.3"));
+    let again = format!("import socket; socket.create_connection(('10.208.2.3', 80), 0.5, ('', {port}))");
+    assert!(web.sh(&format!("python3 -c \"{again}\" 2>&1 || true")).ends_with("timed out"));
+    one.plan.reachable = permissions;
+
+    // The next task has a new link with the same name. It may only reply, so its router must track the connection.
     two.plan.tasks.clear();
     two.add("next", task("10.208.2.3", "none"));
-    assert_eq!(routers[1].sh("nft list ruleset | grep '10.208.2.3 : [0-9]' || true"), "", "it names a deleted link");
-    open_shortcut();
+    assert_eq!(routers[1].sh("nft list ruleset | grep 'fwd .* device [0-9]' || true"), "", "it names a deleted link");
+    // wireguard-go makes a new link too.
+    one.wireguard_go = None;
+    one.apply();
+    connect([true, false]);
+
+    // The task keeps its MTU.
+    one.plan.mtu = Some(1300);
+    one.apply();
+    wait_until("the shortcut is back", || routers[0].sh("nft list tables").contains("netdev drover"));
+    connect([false, false]);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn only_a_node_with_a_firewall_tracks_the_packets_of_the_tunnel() {
+    let switch = Place::switch();
+    let [mut one, mut two] = pair(&switch, WIREGUARD);
+    let web = one.add("web", task("10.208.1.3", "shop"));
+    two.add("db", task("10.208.2.3", "shop"));
+    let connection = web.reaches("10.208.2.3:80", "10.208.1.3");
+    assert_eq!(two.place.sh("conntrack -L -p udp"), "");
+    two.place.sh("nft 'add table inet f; add chain inet f c { type filter hook input priority 0; policy drop; }; add rule inet f c ct state new,established accept'");
+    echoes(&connection);
 }
 
 #[test]
@@ -166,6 +185,9 @@ fn the_node_that_learns_of_the_other_last_starts_a_handshake() {
         nodes[late].apply();
         wait_until("they have a session", || nodes.iter().all(|node| show(node, "latest-handshakes") != "0"));
         assert_eq!(nodes.each_ref().map(|node| show(node, "persistent-keepalive")), ["off", "off"]);
+        nodes[late].plan.is_behind_nat = true;
+        nodes[late].apply();
+        assert_eq!(show(&nodes[late], "persistent-keepalive"), "25");
         switch.sh("ip link delete port1; ip link delete port2");
     }
 }
