@@ -165,6 +165,7 @@ fn only_a_node_with_a_firewall_tracks_the_packets_of_the_tunnel() {
     let connection = web.reaches("10.208.2.3:80", "10.208.1.3");
     assert_eq!(two.place.sh("conntrack -L -p udp"), "");
     two.place.sh("nft 'add table inet f; add chain inet f c { type filter hook input priority 0; policy drop; }; add rule inet f c ct state new,established accept'");
+    wait_until("it has noticed the firewall", || !two.place.sh("nft list ruleset").contains("notrack"));
     echoes(&connection);
 }
 
