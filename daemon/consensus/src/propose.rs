@@ -34,6 +34,12 @@ const ENTRY_BYTES: usize = 1 << 20;
 /// Number of entries in flight.
 const IN_FLIGHT: usize = 2;
 
+/// After an entry with the groups of this many callers, the next one [waits to be filled](ProposalBatcher::wait_for_more).
+const BUSY_GROUPS: usize = 16;
+
+/// How often it then lets the other tasks run.
+const YIELDS_MAX: usize = 8;
+
 /// Length of the queue. When it is full, callers get [`ProposeError::TooBusy`].
 const QUEUE_MAX: usize = 4096;
 
@@ -241,6 +247,7 @@ struct ProposalBatcher {
 
 impl ProposalBatcher {
     async fn run(mut self, replies: TaskTracker) {
+        let mut last_groups = 0;
         loop {
             if self.deferred.is_none() {
                 let Some(first) = self.queue.recv().await else { return };
@@ -248,11 +255,15 @@ impl ProposalBatcher {
             }
             // Whatever is proposed until a permit is free goes into the same entry.
             let permit = self.in_flight.clone().acquire_owned().await.expect("the semaphore is never closed");
+            if last_groups >= BUSY_GROUPS {
+                self.wait_for_more(last_groups).await;
+            }
             self.wait_for_lease().await;
             let groups = self.next_groups();
             if groups.is_empty() {
                 continue;
             }
+            last_groups = groups.len();
             let mut batch = Batch::default();
             let mut callers = Vec::with_capacity(groups.len());
             for group in groups {
@@ -270,6 +281,22 @@ impl ProposalBatcher {
                 drop(permit);
                 reply(callers, result);
             });
+        }
+    }
+
+    /// Under load the processors are the limit, and small entries would take a twentieth of them. So the requests that have arrived are
+    /// handled first, and an entry that would be smaller than the last waits until that has its result.
+    async fn wait_for_more(&self, last_groups: usize) {
+        for _ in 0..YIELDS_MAX {
+            let before = self.queue.len();
+            tokio::task::yield_now().await;
+            if self.queue.len() == before {
+                break;
+            }
+        }
+        // The first group is deferred, and the caller has the other permit.
+        if self.queue.len() + 1 < last_groups {
+            drop(self.in_flight.acquire().await);
         }
     }
 
