@@ -16,7 +16,7 @@ pub(crate) struct Firewall {
     /// The handle of drover's table, which the kernel never uses again, and the number of its rules.
     pub(crate) own: Option<(u64, usize)>,
     /// Whether the node has other tables than drover's.
-    pub(crate) has_others: bool,
+    pub(crate) has_other_tables: bool,
     /// The family, table and name of each chain that drops forwarded packets by default.
     dropping: Vec<String>,
     /// The chain and the handle of each rule with the [`COMMENT`].
@@ -27,7 +27,7 @@ impl Firewall {
     pub(crate) fn read() -> Result<Self, Error> {
         // Not as JSON, which nft 1.0 cannot write for all rules of iptables.
         let found = Self::parse(&run("nft", &["--terse", "--stateless", "--handle", "list", "ruleset"], "")?);
-        Ok(Self { has_others: found.has_others || !legacy_tables().is_empty(), ..found })
+        Ok(Self { has_other_tables: found.has_other_tables || !legacy_tables().is_empty(), ..found })
     }
 
     /// Adds the rules for the router's link where they are missing.
@@ -54,7 +54,7 @@ impl Firewall {
             let handle = handle.split(' ').next().and_then(|number| number.parse().ok());
             if let Some(name) = text.strip_prefix("table ") {
                 table = name.split(" {").next().unwrap_or_default();
-                found.has_others |= table != TABLE;
+                found.has_other_tables |= table != TABLE;
                 found.own = found.own.or(handle.filter(|_| table == TABLE).map(|handle| (handle, 0)));
             } else if let Some(name) = text.strip_prefix("\tchain ") {
                 let name = format!("{table} {}", name.trim_end_matches(" {"));

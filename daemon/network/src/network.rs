@@ -61,8 +61,7 @@ pub(crate) struct Network {
     node_table_handle: Option<u64>,
     groups: Vec<ControlGroup>,
     opened: BTreeMap<String, bool>,
-    /// See [`Firewall::has_others`].
-    has_firewall: bool,
+    has_other_tables: bool,
     udp_ports: BTreeSet<(u16, Ipv4Addr)>,
     /// The error of the last inspection.
     inspection: Option<String>,
@@ -97,7 +96,7 @@ impl Network {
             node_table_handle: None,
             groups: Vec::new(),
             opened: BTreeMap::new(),
-            has_firewall: true,
+            has_other_tables: true,
             udp_ports: BTreeSet::new(),
             inspection: None,
         };
@@ -186,8 +185,8 @@ impl Network {
         self.opened = opened;
         let firewall = Firewall::read()?;
         self.node_table.take_if(|table| firewall.own != self.node_table_handle.map(|handle| (handle, table.rule_count())));
-        has_changed |= self.node_table.is_none() || firewall.has_others != self.has_firewall;
-        self.has_firewall = firewall.has_others;
+        has_changed |= self.node_table.is_none() || firewall.has_other_tables != self.has_other_tables;
+        self.has_other_tables = firewall.has_other_tables;
         if !has_changed {
             forwarding::turn_on(&self.opened)?;
         }
@@ -251,7 +250,7 @@ impl Network {
     fn apply_node_rules(&mut self, plan: &Plan) -> Result<(), Error> {
         let mut load = || {
             self.groups = control_groups(plan);
-            rules::of_node(plan, &self.groups, &self.opened, self.has_firewall).load(&mut self.node_table)
+            rules::of_node(plan, &self.groups, &self.opened, self.has_other_tables).load(&mut self.node_table)
         };
         // systemd may remove a control group before nft has found it.
         let is_replaced = load().or_else(|_| load()).or_else(|_| load())?;

@@ -21,8 +21,8 @@ pub(crate) const NODE_TTL: u8 = 255;
 /// The kernel counts levels from its own root, which a node in a container does not see. So all levels up to this one are tried.
 const CONTROL_GROUP_LEVELS: u8 = 20;
 
-/// Only an open connection of TCP keeps a permission that has been withdrawn. A flow of UDP might never end, and would reach the next task
-/// with that address. So would a new connection with the ports of one whose end the tracking has missed.
+/// Only an open connection of TCP may keep a permission that has been withdrawn. A flow of UDP might never end, and would reach the next
+/// task with that address. So would a new connection with the ports of one whose end the tracking has missed.
 const KNOWN: [&str; 3] =
     ["ct direction reply accept", "tcp flags & syn == 0 ct state established accept", "ct state related accept"];
 
@@ -75,9 +75,9 @@ pub(crate) fn of_router(plan: &Plan) -> Table {
     table
 }
 
-/// `opened`: the links that forward packets only for the cluster network, and whether each is a bridge. `has_firewall`: whether the
-/// node has other rules than these.
-pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<String, bool>, has_firewall: bool) -> Table {
+/// `opened`: the links that forward packets only for the cluster network, and whether each is a bridge. `has_other_tables`:
+/// whether the node has other rules than these.
+pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<String, bool>, has_other_tables: bool) -> Table {
     let (range, subnet, node) = (plan.range, plan.subnet, plan.subnet.node());
     let mut table = Table::new(TABLE);
     let mut by_group = Set { element_type: "cgroupsv2 : verdict", ..Set::default() };
@@ -111,7 +111,7 @@ pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<St
     table.add_chain("translate", Some("type nat hook postrouting priority 100"), translate);
 
     // The translation turns on the tracking of all packets. Only the rules of others may need it for those of the tunnel.
-    if let (Transport::Wireguard { port }, false) = (plan.transport, has_firewall) {
+    if let (Transport::Wireguard { port }, false) = (plan.transport, has_other_tables) {
         let untracked = format!("udp sport {port} udp dport {port} notrack");
         let received = format!("iifname != \"{NODE_LINK}\" {untracked}");
         table.add_chain("tunnel_in", Some("type filter hook prerouting priority -300"), vec![received]);

@@ -2,8 +2,8 @@
 //! which not every kernel has. Without it, packets are only slower.
 //!
 //! It is for the packets between a task and the addresses on other nodes that the task may reach. The [rules](crate::rules) accept these
-//! in both directions whatever the tracking knows. The start and the end of a connection take the long way, so the shortcut may lag
-//! behind the plan without permitting a new one.
+//! in both directions whatever the tracking knows, so it does no harm that the tracking forgets such a connection after a minute. Packets
+//! with SYN, FIN or RST take the long way, so the shortcut may lag behind the plan without permitting a new connection.
 
 use crate::error::Error;
 use crate::namespace::{Namespace, set};
@@ -14,7 +14,7 @@ use crate::surroundings::{Link, read_links};
 use crate::table::{Set, Table};
 use crate::task_links::link_name;
 use std::collections::BTreeMap;
-use std::mem::take;
+use std::mem::{replace, take};
 use std::time::Instant;
 
 const TABLE: &str = "netdev drover";
@@ -25,7 +25,7 @@ const IS_ORDINARY: &str = "tcp flags & (syn | fin | rst) == 0 ip frag-off & 0x3f
 /// The pause after an update, as a multiple of the time that it took.
 const SPACING: u32 = 20;
 
-/// The table refers to the links by their indexes, so it is removed before one of them is. It returns with the next inspection.
+/// The table refers to the links by their indexes, so it is removed before one of them can be replaced. An inspection brings it back.
 #[derive(Debug)]
 pub(crate) struct Shortcut {
     loaded: Option<Table>,
@@ -34,11 +34,12 @@ pub(crate) struct Shortcut {
     /// Whether the plan or the links have changed since the last update.
     pub(crate) is_outdated: bool,
     pause_end: Instant,
+    has_failed: bool,
 }
 
 impl Shortcut {
     pub(crate) fn new() -> Self {
-        Self { loaded: None, may_exist: true, is_outdated: true, pause_end: Instant::now() }
+        Self { loaded: None, may_exist: true, is_outdated: true, pause_end: Instant::now(), has_failed: false }
     }
 
     pub(crate) fn remove(&mut self, router: &Namespace) -> Result<(), Error> {
@@ -50,7 +51,7 @@ impl Shortcut {
         Ok(())
     }
 
-    /// After an error, it waits for the next change.
+    /// After an error, it waits for the next change. Of several errors in a row, it returns the first.
     pub(crate) fn update(&mut self, router: &Namespace, plan: &Plan) -> Result<(), Error> {
         let started_at = Instant::now();
         if started_at < self.pause_end || !take(&mut self.is_outdated) {
@@ -64,7 +65,7 @@ impl Shortcut {
             table.load(&mut self.loaded).map(drop)
         });
         self.pause_end = Instant::now() + started_at.elapsed() * SPACING;
-        result
+        if replace(&mut self.has_failed, result.is_err()) { Ok(()) } else { result }
     }
 }
 

@@ -15,9 +15,12 @@ use std::time::{Duration, Instant};
 /// Keeps the command line of `wg` far below the kernel's limit.
 const PEERS_PER_CALL: usize = 500;
 
-/// How long after it has added a peer the node [greets](Tunnel::greet) it, if the peer's subnet is the higher one, and if it is the lower
-/// one. Both learn of each other at about the same time, and two handshakes that cross are both lost.
-const GREETING_DELAYS: [Duration; 2] = [Duration::from_millis(250), Duration::from_millis(750)];
+/// How long after it has added a peer the node [greets](Tunnel::greet) it.
+const GREETING_DELAY: Duration = Duration::from_millis(250);
+
+/// The same for the one of two nodes that has the higher subnet. Both learn of each other at about the same time, and two handshakes that
+/// cross are both lost.
+const LATE_GREETING_DELAY: Duration = Duration::from_millis(750);
 
 #[derive(Debug)]
 pub(crate) struct Tunnel {
@@ -79,7 +82,8 @@ impl Tunnel {
         set_peers(router, &changes(&before, &peers))?;
         for (subnet, peer) in plan.usable_peers() {
             if let Some(key) = peer.public_key.as_ref().filter(|key| !before.contains_key(*key)) {
-                self.greetings.insert(key.clone(), Instant::now() + GREETING_DELAYS[usize::from(*subnet < plan.subnet)]);
+                let delay = if plan.subnet > *subnet { LATE_GREETING_DELAY } else { GREETING_DELAY };
+                self.greetings.insert(key.clone(), Instant::now() + delay);
             }
         }
         // Keepalives start handshakes too, and a greeting would turn them off.

@@ -5,7 +5,7 @@ mod lab;
 use drover_network::{Peer, Protocol, PublishedPort, ROUTER_NAMESPACE, Task, Transport, attach, refresh};
 use lab::{KEY, Node, PLAN, Place, echoes, subnet, task, wait_until};
 use std::io::Write;
-use std::net::UdpSocket;
+use std::net::{TcpStream, UdpSocket};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -96,18 +96,30 @@ fn only_permitted_connections_take_the_shortcut() {
     let (web, other) = (one.add("web", task("10.208.1.3", "shop")), one.add("other", task("10.208.1.4", "none")));
     two.add("db", task("10.208.2.3", "shop"));
     let routers = [&one, &two].map(|node| node.place.at(ROUTER_NAMESPACE));
-    let connect = |expected: [bool; 2]| {
-        let connection = web.reaches("10.208.2.3:80", "10.208.1.3");
+    let connect = || web.reaches("10.208.2.3:80", "10.208.1.3");
+    let wait_for_shortcut = |connection: &TcpStream, expected: [bool; 2]| {
         let forwarded =
             || routers.each_ref().map(|router| router.sh("awk '/^Ip: [0-9]/ { print $7 }' /proc/thread-self/net/snmp"));
         wait_until(&format!("the routers take the shortcut: {expected:?}"), || {
             let before = forwarded();
-            echoes(&connection);
+            echoes(connection);
             [0, 1].map(|at| forwarded()[at] == before[at]) == expected
         });
-        connection
     };
-    let connection = connect([true, true]);
+
+    // A connection outlasts the shortcut, even if the tracking has forgotten it.
+    let earlier = connect();
+    wait_for_shortcut(&earlier, [true, true]);
+    (one.service, two.service) = (None, None);
+    routers.iter().for_each(|router| _ = router.sh("nft delete table netdev drover; conntrack -F"));
+    echoes(&earlier);
+
+    let connection = connect();
+    for node in [&mut one, &mut two] {
+        node.start();
+        node.apply();
+    }
+    wait_for_shortcut(&connection, [true, true]);
     (0..100).for_each(|_| echoes(&connection));
 
     // Another task gets no segment through, with its own address or with a forged one.
@@ -126,12 +138,14 @@ fn only_permitted_connections_take_the_shortcut() {
 
     // The tracking has missed its middle, but not its end.
     let port = connection.local_addr().unwrap().port();
+    let states = |router: &Place| router.sh(&format!("conntrack -L -p tcp --sport {port}"));
+    assert!(routers.iter().all(|router| states(router).contains("ESTABLISHED")));
     web.sh("echo 0 >/proc/sys/net/ipv4/tcp_max_tw_buckets");
     drop(connection);
-    let states = |router: &Place| router.sh(&format!("conntrack -L -p tcp --sport {port}"));
     wait_until("its end is tracked", || routers.iter().all(|router| !states(router).contains("ESTABLISHED")));
 
     // Its ports do not keep a permission that is withdrawn.
+    wait_until("the port is free", || web.sh(&format!("ss -Htan sport = {port}")).is_empty());
     let permissions = std::mem::take(&mut one.plan.reachable);
     one.apply();
     assert!(states(&routers[0]).contains("10.208.2.3"));
@@ -146,13 +160,13 @@ fn only_permitted_connections_take_the_shortcut() {
     // wireguard-go makes a new link too.
     one.wireguard_go = None;
     one.apply();
-    connect([true, false]);
+    wait_for_shortcut(&connect(), [true, false]);
 
     // The task keeps its MTU.
     one.plan.mtu = Some(1300);
     one.apply();
     wait_until("the shortcut is back", || routers[0].sh("nft list tables").contains("netdev drover"));
-    connect([false, false]);
+    wait_for_shortcut(&connect(), [false, false]);
 }
 
 #[test]
