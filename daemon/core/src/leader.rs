@@ -41,7 +41,6 @@ use quotas::Quotas;
 use silences::Silences;
 use subnets::Subnets;
 use timers::Timers;
-use workloads::Checked;
 
 pub use launch::{LaunchKey, recent_failures, role_of_app, role_of_jobs};
 pub use queue::{LaunchQueue, QueuedLaunch};
@@ -324,9 +323,9 @@ impl Scheduler {
         let (expunged, expunge_at) = self.expunge(state, &changes, &last_contact, now);
         commands.extend(expunged);
         commands.extend(self.drains.kill_unmoved_tasks(state, &changes, now.time));
-        let Checked { resized, scaling, runs, alarms, rollouts } =
-            self.check_workloads(state, &mut changes, apps, &agents_to_retry, now, new_id);
-        commands.extend(resized);
+        let checked = self.check_workloads(state, &mut changes, apps, &agents_to_retry, now, new_id);
+        let (scaling, runs, rollouts) = (checked.scaling, checked.runs, checked.rollouts);
+        commands.extend(checked.resized);
         let launched = self.launch(state, &agents_to_retry, now.time, new_id);
         let replaced = self.kill_replaceable_instances(state, &changes, scaling.outdated, &agents_to_retry, now.time);
         self.drains.set_moves(&changes, scaling.moves);
@@ -346,7 +345,7 @@ impl Scheduler {
         };
         commands.extend(self.unhealthy.iter().flat_map(|(app, unhealthy)| unhealthy.kills(unplaced(app), now.time)));
         commands.extend(self.drains.kill_immovable_instances(state, &commands, now.time));
-        commands.extend(alarms);
+        commands.extend(checked.alarms);
         // A run that is due now gets an assignment of its own, which does not wait for the burst.
         let has_start = runs.commands.iter().any(|command| matches!(command, Command::StartRun { .. }));
         commands.extend(runs.commands);
