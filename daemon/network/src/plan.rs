@@ -24,6 +24,8 @@ pub const NODE_LINK: &str = "drover-node";
 /// The WireGuard link. It is made in the node's namespace, where its socket stays, and moved into the router.
 pub const TUNNEL_LINK: &str = "drover-wg";
 
+pub(crate) const TASK_LINK_PREFIX: &str = "task-";
+
 /// A plan with a million addresses has about 16 MB.
 const PLAN_BYTES_MAX: u64 = 64 << 20;
 
@@ -227,6 +229,11 @@ impl Protocol {
             Self::Udp => "udp",
         }
     }
+}
+
+/// The router's link to the task with this address.
+pub(crate) fn link_name(address: Ipv4Addr) -> String {
+    format!("{TASK_LINK_PREFIX}{:08x}", address.to_bits())
 }
 
 /// Whether `text` can name a file, and has only letters, digits and `others`.

@@ -7,12 +7,11 @@
 
 use crate::error::Error;
 use crate::namespace::{Namespace, set};
-use crate::plan::{Plan, TUNNEL_LINK};
+use crate::plan::{Plan, TUNNEL_LINK, link_name};
 use crate::programs::attempt;
 use crate::rules::identifier;
 use crate::surroundings::{Link, read_links};
 use crate::table::{Set, Table};
-use crate::task_links::link_name;
 use std::collections::BTreeMap;
 use std::mem::{replace, take};
 use std::time::Instant;

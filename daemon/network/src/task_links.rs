@@ -3,7 +3,7 @@
 
 use crate::error::{Error, cannot};
 use crate::namespace::{Namespace, OWN};
-use crate::plan::{Plan, ROUTER_NAMESPACE, TASK_NAMESPACES};
+use crate::plan::{Plan, ROUTER_NAMESPACE, TASK_LINK_PREFIX, TASK_NAMESPACES, link_name};
 use crate::programs::{ip, ip_where_possible, remove_connections};
 use crate::shortcut::Shortcut;
 use crate::surroundings::read_links;
@@ -12,8 +12,6 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;
-
-const PREFIX: &str = "task-";
 
 /// The kernel waits once for all links of a group that it deletes.
 const DELETED_GROUP: u32 = 1;
@@ -34,7 +32,8 @@ impl TaskLinks {
         let mut names = BTreeMap::new();
         router.enter(&mut || {
             for link in read_links()? {
-                let address = link.ifname.strip_prefix(PREFIX).and_then(|digits| u32::from_str_radix(digits, 16).ok());
+                let address =
+                    link.ifname.strip_prefix(TASK_LINK_PREFIX).and_then(|digits| u32::from_str_radix(digits, 16).ok());
                 names.extend(address.map(|address| (Ipv4Addr::from_bits(address), link.ifalias)));
             }
             Ok(())
@@ -125,8 +124,4 @@ impl TaskLinks {
         let mut names = addresses.iter().filter_map(|address| self.names.remove(address)).filter(|name| !name.is_empty());
         names.try_for_each(|name| Namespace::remove(&Path::new(TASK_NAMESPACES).join(name)))
     }
-}
-
-pub(crate) fn link_name(address: Ipv4Addr) -> String {
-    format!("{PREFIX}{:08x}", address.to_bits())
 }
