@@ -1,6 +1,6 @@
 //! Batches the proposals of many callers into few log entries.
 //!
-//! Each entry costs a sync, messages and a wake-up of whatever watches the state. So one task keeps two entries in flight, and meanwhile
+//! Each entry costs a sync, messages and a wake-up of whatever watches the state. So one task keeps up to two entries in flight, and meanwhile
 //! collects the next proposals into one entry. Commands keep the order in which they were proposed. Those proposed together are in the same entry.
 
 use drover_core::feature::Feature;
@@ -37,8 +37,11 @@ const IN_FLIGHT: usize = 2;
 /// After an entry with the groups of this many callers, the next one [waits to be filled](ProposalBatcher::wait_for_more).
 const BUSY_GROUPS: usize = 16;
 
-/// How often it then lets the other tasks run.
+/// Most times that it then lets the other tasks run.
 const YIELDS_MAX: usize = 8;
+
+/// Longest time that it then waits for the last entry. The links may be slow, or the majority lost.
+const FILL_TIMEOUT: Duration = Duration::from_millis(50);
 
 /// Length of the queue. When it is full, callers get [`ProposeError::TooBusy`].
 const QUEUE_MAX: usize = 4096;
@@ -284,8 +287,8 @@ impl ProposalBatcher {
         }
     }
 
-    /// Under load the processors are the limit, and small entries would take a twentieth of them. So the requests that have arrived are
-    /// handled first, and an entry that would be smaller than the last waits until that has its result.
+    /// Many small entries would take the processors from the requests. So those that have arrived are handled first, and an entry with
+    /// fewer callers than the last waits for the result of that.
     async fn wait_for_more(&self, last_groups: usize) {
         for _ in 0..YIELDS_MAX {
             let before = self.queue.len();
@@ -294,9 +297,10 @@ impl ProposalBatcher {
                 break;
             }
         }
-        // The first group is deferred, and the caller has the other permit.
+        const { assert!(IN_FLIGHT == 2, "the next entry has one permit, and the last entry the other") };
+        // The first group is deferred.
         if self.queue.len() + 1 < last_groups {
-            drop(self.in_flight.acquire().await);
+            drop(tokio::time::timeout(FILL_TIMEOUT, self.in_flight.acquire()).await);
         }
     }
 
