@@ -21,7 +21,7 @@ pub const FIRST: Millis = Millis::from_secs(1);
 
 /// The current settling time of an app's instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Settling(Millis);
+pub struct Settling(pub(crate) Millis);
 
 impl Settling {
     /// The settling time of the app's definition, or the default.

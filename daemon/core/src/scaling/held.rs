@@ -6,7 +6,7 @@ use crate::app::App;
 use crate::instance::Instance;
 use crate::ordered::Order;
 use crate::rollout::Held;
-use crate::settling::is_current;
+use crate::settling::{Settling, is_current};
 use crate::state::{AppRecord, ClusterState};
 use crate::time::{Millis, Timestamp};
 
@@ -24,9 +24,11 @@ impl Scaling {
     ) {
         let (id, launches_old) = (&record.app.id, state.launches_old(record));
         let healthy = record.healthy_version();
+        // The rollout waits for the end of this time, so it must be the one after which the app is checked again.
+        let settling = Some(Settling::of(state, &record.app).0);
         for (is_old, count) in [(false, held.new), (true, held.old)] {
             // Every instance of the group counts as current.
-            let whole = App { last_config_change_at: Timestamp(i64::MIN), ..record.app.clone() };
+            let whole = App { last_config_change_at: Timestamp(i64::MIN), settling, ..record.app.clone() };
             let mut members = state.instances_of_app(id).filter(|&instance| is_current(&record.app, instance) != is_old);
             let mut instances = Instances::among(state, &whole, &mut members, now);
             let is_healthy = |it: Instance<'_>| healthy.is_some_and(|app| it.version() <= Some(app.version));
