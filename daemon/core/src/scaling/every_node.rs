@@ -98,11 +98,11 @@ impl Scaling {
         };
         let replaces = !misplaced_old.is_empty() || nodes.kept.iter().any(needs_replacement);
         let mut examined = nodes.kept.clone();
-        // A deployment waits for the settling time of instances whose nodes are not open.
-        if replaces || state.deployments_of(&app.id).next().is_some() {
+        // A deployment waits for the settling time of instances whose nodes are not open, and so does a rollout that has outlived one.
+        if replaces || record.rollout.is_some() || state.deployments_of(&app.id).next().is_some() {
             let open: BTreeSet<&AgentId> = state.open_nodes(&app.id).map(|agent| &agent.info.id).collect();
-            let is_up = |id: &AgentId| state.agents.get(id).is_some_and(Agent::is_up);
-            examined.extend(state.instances_of_app(&app.id).filter(|it| !open.contains(it.agent()) && is_up(it.agent())));
+            let runs = |id: &AgentId| state.agents.get(id).is_some_and(Agent::tasks_count_as_running);
+            examined.extend(state.instances_of_app(&app.id).filter(|it| !open.contains(it.agent()) && runs(it.agent())));
         }
         let instances = Instances::among(state, app, &mut examined.iter().copied(), now);
         self.wakes.extend(instances.wake_at.map(|at| (at, app.id.clone())));

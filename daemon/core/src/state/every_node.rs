@@ -118,7 +118,7 @@ impl ClusterState {
         self.count_nodes(app);
     }
 
-    fn update_open(&mut self, id: &AppId, agent: &AgentId) {
+    pub(super) fn update_open(&mut self, id: &AppId, agent: &AgentId) {
         let Some((coverage, record)) = self.index.coverage.get(id).zip(self.apps.get(id)) else { return };
         let is_open = match self.instances_on(agent, id)[..] {
             [] => coverage.nodes.contains(agent),

@@ -181,6 +181,30 @@ fn each_wave_waits_for_the_settling_time() {
 }
 
 #[test]
+fn a_rollout_ends_after_the_settling_time_if_its_deployment_is_cancelled() {
+    let mut sim = Sim::with_exporter(&["a1"], |app| app.settling = Some(Millis(2000)));
+    let id = sim.state.deployments.keys().next().unwrap().clone();
+    assert_eq!(sim.apply(Command::CancelDeployment { id, at: sim.now }).result, Ok(()));
+    for has_rollout in [true, false] {
+        sim.pass_with_decisions(1);
+        assert_eq!(sim.state.apps[&exporter()].rollout.is_some(), has_rollout);
+    }
+}
+
+#[test]
+fn a_deployment_ends_after_the_settling_time_of_an_instance_whose_agent_restarts() {
+    let mut sim = Sim::with_exporter(&["a1"], |app| app.settling = Some(Millis(3000)));
+    sim.pass_with_decisions(1);
+    let absent = Command::MarkAgentAbsent { agent: AgentId::new("a1"), absence: Some(HOUR), at: sim.now };
+    assert_eq!(sim.apply(absent).result, Ok(()));
+    sim.new_leader();
+    for deployments in [1, 0] {
+        sim.pass_with_decisions(1);
+        assert_eq!(sim.state.deployments.len(), deployments);
+    }
+}
+
+#[test]
 fn a_deployment_leaves_out_an_unreachable_node_until_it_is_back() {
     let mut sim = Sim::with_exporter(&["a1", "b1", "c1"], |_| {});
     sim.cut.insert(AgentId::new("b1"));
