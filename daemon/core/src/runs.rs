@@ -26,7 +26,7 @@ use crate::job::{Cause, Job, LEASE_DEFAULT, Run, RunState};
 use crate::job_policies::NODE_WAIT_MAX;
 use crate::ordered::Order;
 use crate::state::{ClusterState, Command};
-use crate::time::{Millis, Timestamp, clock_was_set_back};
+use crate::time::{CLOCK_DIFFERENCE_MAX, Millis, Timestamp, clock_was_set_back};
 use starts::Starts;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -158,6 +158,10 @@ impl<'a> RunDecision<'a> {
                 self.wakes.push((not_before, job.name.clone()));
             } else {
                 self.requests.push(RunRequest { job, run, lease });
+                if not_before > now {
+                    // If it is still queued then, its time is near enough to wait for.
+                    self.wakes.push((not_before - CLOCK_DIFFERENCE_MAX - job.retry_delay_after(run.attempt), job.name.clone()));
+                }
                 if run.node.is_some() {
                     let limit = not_before + NODE_WAIT_MAX;
                     self.overdue.extend((limit <= now).then(|| run.id.clone()));

@@ -67,7 +67,7 @@ impl Timestamp {
 }
 
 /// Difference between the clocks of two machines that is considered normal.
-const CLOCK_DIFFERENCE_MAX: Millis = Millis::from_secs(60);
+pub(crate) const CLOCK_DIFFERENCE_MAX: Millis = Millis::from_secs(60);
 
 /// Whether a recorded time shows that the clock has been set back since. A delay that starts at such a time would last until
 /// the clock has reached it again.
