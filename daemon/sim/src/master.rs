@@ -198,6 +198,10 @@ impl Master {
 }
 
 impl Proc {
+    pub(crate) fn has_proposals(&self) -> bool {
+        !self.proposals.is_empty()
+    }
+
     fn new(master: &Master, now: Ms, seed: u64) -> Self {
         let (state, applied) = match master.disk.snapshot() {
             Some(snapshot) => (decode(snapshot), snapshot.index),

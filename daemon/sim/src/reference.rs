@@ -136,6 +136,9 @@ impl Reference {
                 expected.push(self.commit(command)?);
             }
             self.entries.push((entry.proposal, Rc::new(expected)));
+            if index.is_multiple_of(COMPARED_EVERY) {
+                indexes_follow_from_the_state(&self.state, index)?;
+            }
             no_acknowledged_write_is_lost(self.acknowledged.get(&index), entry.proposal, index)?;
         }
         let Some((proposal, expected)) = self.entries.get(index as usize - 1) else {
@@ -512,6 +515,13 @@ fn no_role_exceeds_its_limit(state: &ClusterState, task: &TaskId) -> Result<(), 
         return Err(("no role exceeds its limit", format!("{role} uses {used:?}, and its quota is {quota:?}")));
     }
     Ok(())
+}
+
+/// Otherwise a master that has read a snapshot would decide differently.
+fn indexes_follow_from_the_state(state: &ClusterState, index: u64) -> Result<(), Violation> {
+    let mut rebuilt = state.clone();
+    rebuilt.rebuild_indexes();
+    if rebuilt == *state { Ok(()) } else { Err(("the indexes follow from the state", format!("at {index}"))) }
 }
 
 fn a_rejected_command_changes_nothing(

@@ -20,7 +20,7 @@ pub(crate) fn tasks_on<'a>(state: &'a ClusterState, app: &App, agent: &Agent) ->
 }
 
 /// The reachable agents that lack an instance.
-pub(super) fn vacant_nodes<'a>(state: &'a ClusterState, app: &'a App) -> impl Iterator<Item = &'a Agent> {
+pub(crate) fn vacant_nodes<'a>(state: &'a ClusterState, app: &'a App) -> impl Iterator<Item = &'a Agent> {
     nodes(state).filter(|agent| agent.is_up() && tasks_on(state, app, agent).is_empty())
 }
 

@@ -122,7 +122,9 @@ impl World {
             },
             Stage::CleaningUp { since } => {
                 let problem = self.recovery_problem().or_else(|| self.leftover()).or_else(|| self.framework_problem());
-                match problem.or_else(|| self.notice_problem()) {
+                // A framework counts a task as soon as it has accepted the offer.
+                let proposal = || self.leader()?.has_proposals().then(|| "the leader waits for a commit".to_owned());
+                match problem.or_else(|| self.notice_problem()).or_else(proposal) {
                     None => {
                         self.check(self.reference.notices.each_failure_is_notified());
                         self.recovery.stage = Stage::Idle { since: self.now, index: self.reference.index() };
@@ -169,9 +171,11 @@ impl World {
         };
         let state = &leader.state;
         let fits = |key: &LaunchKey| match key {
-            LaunchKey::App(id) | LaunchKey::OneOff(id, _) => {
-                state.apps.get(id).is_some_and(|record| fits_one_more(state, &record.app))
-            }
+            LaunchKey::App(id) => state.apps.get(id).map(|record| &record.app).is_some_and(|app| {
+                let has_room = |agent| has_capacity(state, agent, id.as_str(), &app.resources);
+                fits_one_more(state, app) && (!app.every_node || every_node::vacant_nodes(state, app).any(has_room))
+            }),
+            LaunchKey::OneOff(id, _) => state.apps.get(id).is_some_and(|record| fits_one_more(state, &record.app)),
             LaunchKey::Run(id) => state.runs.get(id).is_some_and(|run| fits_a_run(state, run)),
         };
         let queue = leader.launch_queue.iter();
