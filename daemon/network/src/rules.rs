@@ -112,8 +112,9 @@ pub(crate) fn of_node(plan: &Plan, groups: &[ControlGroup], opened: &BTreeMap<St
 
     // The translation turns on the tracking of all packets. Only the rules of others may need it for those of the tunnel.
     if let (Transport::Wireguard { port }, false) = (plan.transport, has_other_tables) {
-        let untracked = format!("udp sport {port} udp dport {port} notrack");
-        let received = format!("iifname != \"{NODE_LINK}\" {untracked}");
+        // Only fields of the headers: the kernel compares them faster than the link, or the protocol that `udp` implies.
+        let untracked = format!("ip protocol udp udp sport {port} udp dport {port} notrack");
+        let received = format!("ip saddr != {subnet} {untracked}");
         table.add_chain("tunnel_in", Some("type filter hook prerouting priority -300"), vec![received]);
         table.add_chain("tunnel_out", Some("type filter hook output priority -300"), vec![untracked]);
     }

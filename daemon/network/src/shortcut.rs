@@ -18,8 +18,9 @@ use std::time::Instant;
 
 const TABLE: &str = "netdev drover";
 
-/// The other fragments of a packet have no TCP header, and would wait for the first in vain.
-const IS_ORDINARY: &str = "tcp flags & (syn | fin | rst) == 0 ip frag-off & 0x3fff == 0";
+/// The other fragments of a packet have no TCP header, and would wait for the first in vain. `ip protocol` is faster than the test that
+/// `tcp` implies.
+const IS_ORDINARY: &str = "ip protocol tcp tcp flags & (syn | fin | rst) == 0 ip frag-off & 0x3fff == 0";
 
 /// The pause after an update, as a multiple of the time that it took.
 const SPACING: u32 = 20;
@@ -43,7 +44,7 @@ impl Shortcut {
 
     pub(crate) fn remove(&mut self, router: &Namespace) -> Result<(), Error> {
         if self.may_exist {
-            // It fails if there is no such table, or the kernel has no such family.
+            // It fails if there is no such table, or the kernel has no such family. The next update replaces a table that stays.
             router.enter(&mut || attempt("nft", &["delete", "table", TABLE], "").map(drop))?;
         }
         (self.loaded, self.may_exist, self.is_outdated) = (None, false, true);
