@@ -116,11 +116,10 @@ impl Service<'_> {
         let is_new = self.read_plan()?;
         self.update(is_new || !self.status.has_router);
         let Request::Attach { task, pid } = request else { return Ok(()) };
-        match (&self.plan, &mut self.network) {
-            (Some(plan), Some(network)) if self.status.has_router => network.attach(plan, &task, pid),
-            _ => {
-                Err(Error::Problem(self.status.problem.clone().unwrap_or_else(|| "the node's network has no plan".to_owned())))
-            }
+        // The agent has not waited for this plan, and the program must not run with a part of it.
+        match (&self.status.problem, self.plan.as_ref().zip(self.network.as_mut())) {
+            (None, Some((plan, network))) => network.attach(plan, &task, pid),
+            (problem, _) => Err(Error::Problem(problem.clone().unwrap_or_else(|| "the node's network has no plan".to_owned()))),
         }
     }
 

@@ -370,6 +370,8 @@ fn a_node_whose_rules_cannot_be_loaded_gets_no_route_to_tasks() {
     owner.0.stdin.as_mut().unwrap().write_all(b"add table ip drover { flags owner; }\n").unwrap();
     wait_until("the table exists", || node.place.sh("nft list tables").contains("drover"));
     assert!(node.apply().problem.unwrap().contains("nft"));
+    let refusal = node.place.run(|| attach("box", 1)).unwrap_err().to_string();
+    assert!(refusal.contains("nft"), "a container would lack its published ports: {refusal}");
     let has_route = || node.place.sh("ip route").contains("10.208.1.0/24");
     assert!(!has_route());
     drop(owner);
