@@ -103,11 +103,16 @@ impl MachineArgs {
         let and_agent = if with_agent { " and agent" } else { "" };
         let new = if identity.bootstrap { "the new " } else { "" };
         let what = format!("is {}{and_agent} of {new}cluster {}", identity.role, identity.cluster);
-        print_identity(context, identity, &directory::pki_dir(&self.data_dir, identity.role), &what)?;
+        let print = || print_identity(context, identity, &directory::pki_dir(&self.data_dir, identity.role), &what);
+        // Only its daemon can tell whether the cluster still accepts an identity that was there before.
+        let is_in_doubt = before.of(identity.role).is_some() && !self.no_start && self.data_dir == Path::new(DATA_DIR);
+        if !is_in_doubt {
+            print()?;
+        }
         for identity in [identity].into_iter().chain(&agent) {
             self.start(context, identity, before.of(identity.role)).await?;
         }
-        Ok(())
+        if is_in_doubt { print() } else { Ok(()) }
     }
 
     /// Starts the daemon of this identity, unless `--no-start` is set.
