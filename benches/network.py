@@ -18,8 +18,10 @@ from images import ratio
 from report import Ratio, Report, Table, number, spread
 
 TUNNEL_TARGET, START_TARGET = 0.95, 1.3
-# Single rounds differ by a fifth on a shared machine.
-TUNNEL_ROUNDS, START_ROUNDS = 61, 25
+# On a shared machine, the ratio of a round has a standard deviation of a tenth. That of the median is then a hundredth.
+TUNNEL_ROUNDS, START_ROUNDS = 160, 41
+# The tunnel from node to node has no target, and is measured once in this many rounds.
+BARE_EVERY = 9
 PACKAGES = ("iperf3",)
 
 ECHO = """
@@ -36,7 +38,7 @@ PING = """
 import socket, statistics, sys, time
 server, times = socket.create_connection((sys.argv[1], 7), 20), []
 server.settimeout(None)
-for _ in range(2000):
+for _ in range(1000):
     sent_at = time.perf_counter()
     server.send(b"x")
     server.recv(1)
@@ -105,7 +107,8 @@ def compare_tunnels(nodes: Any, report: Report) -> None:
     for name, unit, what, work in measures:
         results: list[list[float]] = [[] for _ in pairs]
         for each in range(TUNNEL_ROUNDS):
-            for at in sorted(range(len(pairs)), reverse=each % 2 == 1):
+            order = [each % 2, 1 - each % 2]
+            for at in [*order, 2] if each % BARE_EVERY == 0 else order:
                 results[at].append(work(*pairs[at]))
         ours, theirs, bare = results
         rounds = [one / other for one, other in zip(ours, theirs)]
@@ -135,7 +138,7 @@ def compare_starts(nodes: Any, report: Report) -> None:
 
 def start(nodes: Any, agent: Any, app: str, **more: str) -> tuple[str, float]:
     """Returns the task's unit, and the milliseconds until its program runs. The nodes have the clock of this machine."""
-    definition = {"id": app, "cmd": "echo runs; exec sleep infinity", "cpus": 0.5, "mem": 32, "portDefinitions": [], **more}
+    definition = {"id": app, "cmd": "echo runs; exec sleep infinity", "cpus": 0.25, "mem": 32, "portDefinitions": [], **more}
     asked_at = time.time()
     nodes.ask("POST", "/drover/v1/apply", {"apps": [{**definition, "constraints": [["hostname", "IS", agent.name]]}]})
     [task] = nodes.wait(f"{app} runs", lambda: nodes.running(app), 120)
