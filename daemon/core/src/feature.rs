@@ -156,6 +156,8 @@ pub enum Feature {
     Terminals,
     /// Certificates from an ACME authority.
     Certificates,
+    /// A status that its agent has sent before it was marked unreachable does not make the task reachable.
+    LateStatuses,
 }
 
 impl Feature {
@@ -180,7 +182,7 @@ impl Feature {
             WholeStatuses | ExecutorImages | SharedDirectories => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
             Resizes | Restarts | Rollouts | OneOffs => 12,
-            Sidecars => 12,
+            Sidecars | LateStatuses => 12,
             EveryNode | Groups | Rebalancing | Pods => 12,
             Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Bursts | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets

@@ -1,6 +1,7 @@
 //! Commands about tasks.
 
 use super::{ClusterState, EventSink, Rejection};
+use crate::agent::{Agent, Reachability};
 use crate::app::UnreachableStrategy;
 use crate::event::EventKind;
 use crate::feature::Feature;
@@ -248,6 +249,12 @@ impl ClusterState {
         status: &TaskStatus,
         events: &mut EventSink,
     ) -> Result<(), Rejection> {
+        // Nothing would mark the task again. The rejection closes the session, and the agent repeats the status when it is admitted again.
+        let is_unreachable = |agent: &Agent| matches!(agent.reachability, Reachability::Unreachable(_));
+        if !status.state.is_terminal() && self.has(Feature::LateStatuses) && self.agents.get(agent).is_some_and(is_unreachable)
+        {
+            return Err(Rejection::Stale(format!("agent {agent}")));
+        }
         let has_task_times = self.has(Feature::TaskTimes);
         self.release_lost_addresses(agent, status, events.at);
         // A status of an unknown task, with an old number or from the wrong agent has no effect. It still counts as applied, so

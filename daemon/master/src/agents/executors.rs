@@ -32,19 +32,16 @@ impl ExecutorEvent {
         Some(Self { framework: framework.clone(), event })
     }
 
-    /// The ends of executors that these commands record.
-    pub(super) fn ends(commands: &[Command], state: &ClusterState) -> Vec<Self> {
-        let end = |command: &Command| {
-            let Command::RecordStatus { status, .. } = command else { return None };
-            let task = state.tasks.get(&status.task).filter(|task| task.spec.is_executor() && status.state.is_terminal())?;
-            let Workload::Framework { framework, task: name, .. } = &task.spec.workload else { return None };
-            let status = status.exit.as_ref().map(|exit| match exit {
-                Exit::Code(code) => (code & 0xff) << 8,
-                Exit::Signal(signal) => signal & 0x7f,
-            });
-            Some(Self { framework: framework.clone(), event: Event::executor_terminated(&task.agent, name, status) })
-        };
-        commands.iter().filter_map(end).collect()
+    /// The end of an executor that this command records.
+    pub(super) fn end(command: &Command, state: &ClusterState) -> Option<Self> {
+        let Command::RecordStatus { status, .. } = command else { return None };
+        let task = state.tasks.get(&status.task).filter(|task| task.spec.is_executor() && status.state.is_terminal())?;
+        let Workload::Framework { framework, task: name, .. } = &task.spec.workload else { return None };
+        let status = status.exit.as_ref().map(|exit| match exit {
+            Exit::Code(code) => (code & 0xff) << 8,
+            Exit::Signal(signal) => signal & 0x7f,
+        });
+        Some(Self { framework: framework.clone(), event: Event::executor_terminated(&task.agent, name, status) })
     }
 
     /// Adds the event to the stream of the framework.
@@ -121,8 +118,8 @@ mod tests {
             let status =
                 json!({ "task": task, "seq": 4, "state": name, "reason": "normal", "message": "", "at": 0, "exit": exit });
             let status = Box::new(serde_json::from_value(status).unwrap());
-            let commands = [Command::RecordStatus { agent: AgentId::new("a1"), status, at: Timestamp(0) }];
-            let failure: Option<Failure> = ExecutorEvent::ends(&commands, &state).pop().and_then(|end| end.event.failure);
+            let command = Command::RecordStatus { agent: AgentId::new("a1"), status, at: Timestamp(0) };
+            let failure: Option<Failure> = ExecutorEvent::end(&command, &state).and_then(|end| end.event.failure);
             failure.and_then(|failure| failure.status)
         };
         for (found, expected) in [

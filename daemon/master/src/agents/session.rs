@@ -492,9 +492,12 @@ impl Session {
         let messages = match effect {
             SessionEffect::Send(messages) => messages,
             SessionEffect::Propose(commands) => {
-                let ends = self.consensus.read(|state| ExecutorEvent::ends(&commands, state));
-                let is_applied = self.propose(commands).await;
-                ends.into_iter().filter(|_| is_applied).for_each(|end| end.send(&self.frameworks));
+                let ends: Vec<_> =
+                    self.consensus.read(|state| commands.iter().map(|it| ExecutorEvent::end(it, state)).collect());
+                let applied = self.propose(commands).await;
+                let recorded = ends.into_iter().zip(&applied).filter_map(|(end, is_applied)| end.filter(|_| *is_applied));
+                recorded.for_each(|end| end.send(&self.frameworks));
+                let is_applied = !applied.contains(&false);
                 self.with_state(|logic, state| logic.proposed(is_applied, state))?
             }
         };
@@ -540,14 +543,14 @@ impl Session {
         Ok(())
     }
 
-    /// Proposes commands. Returns whether all of them were applied.
-    async fn propose(&self, commands: Vec<Command>) -> bool {
+    /// Proposes commands. Returns whether each of them was applied.
+    async fn propose(&self, commands: Vec<Command>) -> Vec<bool> {
         if let [Command::AdmitAgent { info, .. }] = &commands[..] {
             info!(host = %info.host, "agent connected");
         }
         let statuses: Vec<_> = commands.iter().map(status_in).collect();
         let results = self.consensus.propose_all(commands).await;
-        let mut is_applied = true;
+        let applied = results.iter().map(Result::is_ok).collect();
         for (status, result) in statuses.into_iter().zip(results) {
             match (status, result) {
                 (Some((task, state)), Ok(index)) => {
@@ -558,11 +561,10 @@ impl Session {
                 (status, Err(error)) => {
                     let task = status.map(|(task, _)| task.to_string());
                     debug!(task_id = task, %error, "a message of the agent was not committed");
-                    is_applied = false;
                 }
             }
         }
-        is_applied
+        applied
     }
 }
 

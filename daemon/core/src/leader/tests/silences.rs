@@ -107,3 +107,17 @@ fn a_configured_timeout_is_the_only_one() {
     let marked = check(None, &[(2000, Step::Late("a")), (4500, Step::Late("b"))]);
     assert_eq!(marked, [("a".to_owned(), 15_000), ("b".to_owned(), 15_000)]);
 }
+
+#[test]
+fn a_status_that_arrives_after_the_loss_of_its_agent_leaves_the_task_unreachable() {
+    let mut sim = Sim::new(&["a"]);
+    sim.put(|app| app.instances = 1);
+    sim.settle();
+    let task = sim.state.tasks.values().next().unwrap().clone();
+    assert_eq!(sim.apply(Command::MarkAgentUnreachable { agent: task.agent.clone(), at: sim.now }).result, Ok(()));
+    let status = Box::new(sim.status(&task.id, task.seq + 1, TaskState::Running));
+    assert!(sim.apply(Command::RecordStatus { agent: task.agent.clone(), status, at: sim.now }).result.is_err());
+    assert_eq!(sim.state.tasks[&task.id].state, TaskState::Unreachable);
+    sim.report(&task.agent, &task.id, task.seq + 1, TaskState::Failed);
+    assert!(!sim.state.tasks.contains_key(&task.id));
+}
