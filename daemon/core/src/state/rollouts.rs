@@ -74,13 +74,18 @@ impl AppRecord {
         self.rollout.is_some() && (!crate::is_default(&self.app.rollout) || self.held().is_some())
     }
 
-    /// The healthy version, if the app has returned to its configuration and no restart of it was requested since.
+    /// The healthy version, if the app has returned to its configuration and no restart of it was requested since, except one that was rolled back.
     fn equal_version(&self) -> Option<Timestamp> {
         let is_equal = |app: &App| app.can_keep_instances(&self.app);
         let healthy = self.healthy_version().filter(|app| app.version < self.app.last_config_change_at && is_equal(app))?;
         let since = || self.versions.values().filter(|app| app.version >= healthy.version);
         let is_restart = |(before, after): (&App, &App)| {
-            before.last_config_change_at < after.last_config_change_at && before.same_config(after) && is_equal(after)
+            let is_undone =
+                |later: &App| later.version > after.version && later.last_config_change_at <= before.last_config_change_at;
+            before.last_config_change_at < after.last_config_change_at
+                && before.same_config(after)
+                && is_equal(after)
+                && !since().any(is_undone)
         };
         (!since().zip(since().skip(1)).any(is_restart)).then_some(healthy.version)
     }
