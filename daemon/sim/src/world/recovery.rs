@@ -9,12 +9,13 @@ use drover_core::agent::Agent;
 use drover_core::alarms::{self, AlarmDecision};
 use drover_core::app::App;
 use drover_core::data_nodes::DataNodes;
-use drover_core::ids::{AppId, Role, TaskId};
+use drover_core::ids::{AppId, Role, RunId, TaskId};
 use drover_core::instance::Instance;
 use drover_core::job::{Run, RunState, Trigger};
 use drover_core::leader::holds::held_for_others;
 use drover_core::leader::{LaunchKey, role_of_app, role_of_jobs};
 use drover_core::resources::{Ports, Scalars};
+use drover_core::runs::{Wait, wait_of};
 use drover_core::settling::{self, Settling};
 use drover_core::state::{ClusterState, RoleRecord};
 use drover_core::task::{Program, Task, Workload};
@@ -321,10 +322,20 @@ impl World {
             }
         }
         let latest = now + RETRY_DELAY_MAX;
-        // A run may wait longer if no agent has enough resources for it.
+        // A clock that was set back prolongs the wait for a callback, and so that of the runs behind it.
+        let is_prolonged = |id: &RunId| {
+            let run = &state.runs[id];
+            run.awaits_callback() && matches!(run.state, RunState::AttemptEnded { at, .. } if at > now)
+        };
+        let is_behind = |run: &Run| match wait_of(state, run) {
+            Some(Wait::Run(first)) => is_prolonged(&first),
+            Some(Wait::Pool { holders, .. }) => holders.iter().any(is_prolonged),
+            _ => false,
+        };
+        // A run may also wait longer if no agent has enough resources for it.
         let waits_too_long = |run: &&Run| {
             let is_delayed = matches!(run.state, RunState::Queued { not_before } if not_before > latest);
-            is_delayed && fits_a_run(state, run)
+            is_delayed && fits_a_run(state, run) && !is_behind(run)
         };
         if let Some(run) = state.runs.values().find(waits_too_long) {
             return Some(format!("run {} waits for a time that a wrong clock has set", run.id));
