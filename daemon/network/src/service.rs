@@ -116,10 +116,15 @@ impl Service<'_> {
         let is_new = self.read_plan()?;
         self.update(is_new || !self.status.has_router);
         let Request::Attach { task, pid } = request else { return Ok(()) };
-        // The agent has not waited for this plan, and the program must not run with a part of it.
-        match (&self.status.problem, self.plan.as_ref().zip(self.network.as_mut())) {
-            (None, Some((plan, network))) => network.attach(plan, &task, pid),
-            (problem, _) => Err(Error::Problem(problem.clone().unwrap_or_else(|| "the node's network has no plan".to_owned()))),
+        let (Some(plan), Some(network), true) = (&self.plan, &mut self.network, self.status.has_router) else {
+            return Err(Error::Problem(
+                self.status.problem.clone().unwrap_or_else(|| "the node's network has no plan".to_owned()),
+            ));
+        };
+        match &self.status.problem {
+            // The agent has not waited for the plan of a new container, which must not run with a part of it. A restart goes ahead.
+            Some(problem) if !network.was_attached(plan, &task) => Err(Error::Problem(problem.clone())),
+            _ => network.attach(plan, &task, pid),
         }
     }
 

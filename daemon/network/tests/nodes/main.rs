@@ -311,10 +311,18 @@ fn a_container_is_attached_and_the_next_holder_of_its_address_inherits_nothing()
     let process = node.place.spawn(Command::new("unshare").args(["--user", "--net", "sleep", "infinity"]));
     let (pid, of_node) = (process.0.id(), node.service.as_ref().unwrap().0.id());
     wait_until("it has its namespace", || node.place.sh(&format!("cat /proc/{pid}/comm")) == "sleep");
-    let attached = |name, pid| node.place.run(|| attach(name, pid)).map_err(|error| error.to_string());
-    assert_eq!(attached("db", pid), Err("the plan of the network has no container \"db\"".to_owned()));
-    assert_eq!(attached("box", of_node), Err(format!("the process {of_node} has no network namespace of its own")));
-    assert_eq!([attached("box", pid), attached("box", pid)], [Ok(()), Ok(())]);
+    let attached = |node: &Node, name, pid| node.place.run(|| attach(name, pid)).map_err(|error| error.to_string());
+    assert_eq!(attached(&node, "db", pid), Err("the plan of the network has no container \"db\"".to_owned()));
+    assert_eq!(attached(&node, "box", of_node), Err(format!("the process {of_node} has no network namespace of its own")));
+    // A problem of the network only stops the first start.
+    for is_restart in [false, true] {
+        node.place.sh("ip route add 10.0.0.0/8 via 192.0.2.9");
+        wait_until("it has a problem", || node.apply().problem.is_some());
+        assert_eq!(attached(&node, "box", pid).is_ok(), is_restart);
+        node.place.sh("ip route delete 10.0.0.0/8");
+        wait_until("the problem is gone", || node.apply().problem.is_none());
+        assert_eq!(attached(&node, "box", pid), Ok(()));
+    }
     let _open = node.place.at(&format!("/proc/{pid}/ns/net")).reaches("10.208.1.3:80", "10.208.1.4");
 
     node.add("neighbour", task("10.208.1.5", "shop"));
@@ -370,8 +378,6 @@ fn a_node_whose_rules_cannot_be_loaded_gets_no_route_to_tasks() {
     owner.0.stdin.as_mut().unwrap().write_all(b"add table ip drover { flags owner; }\n").unwrap();
     wait_until("the table exists", || node.place.sh("nft list tables").contains("drover"));
     assert!(node.apply().problem.unwrap().contains("nft"));
-    let refusal = node.place.run(|| attach("box", 1)).unwrap_err().to_string();
-    assert!(refusal.contains("nft"), "a container would lack its published ports: {refusal}");
     let has_route = || node.place.sh("ip route").contains("10.208.1.0/24");
     assert!(!has_route());
     drop(owner);
