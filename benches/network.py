@@ -1,7 +1,8 @@
 """Costs of the cluster network: throughput and latency compared with WireGuard set up by hand, and a start compared with the node's network.
 
 Two nodes have a task each. Two others run no agent and have no rules: there the same WireGuard, with the same MTU, connects two network
-namespaces, and the nodes themselves. A start lasts from the request until the journal has the program's first line.
+namespaces. A second such tunnel has the timer slack that drover gives wireguard-go, so that the cost of drover's rules can be seen. A start
+lasts from the request until the journal has the program's first line.
 """
 
 import json
@@ -20,8 +21,8 @@ from report import Ratio, Report, Table, number, spread
 TUNNEL_TARGET, START_TARGET = 0.95, 1.3
 # On a shared machine, the ratio of a round has a standard deviation of a tenth. That of the median is then a hundredth.
 TUNNEL_ROUNDS, START_ROUNDS = 160, 41
-# The tunnel from node to node has no target, and is measured once in this many rounds.
-BARE_EVERY = 9
+# The second tunnel has no target, and is measured once in this many rounds.
+TUNED_EVERY = 3
 PACKAGES = ("iperf3",)
 
 ECHO = """
@@ -47,12 +48,13 @@ print(statistics.median(times) * 1e6)
 """
 
 BY_HAND = """
-ip link add wg0 type wireguard || systemd-run --property=Type=forking wireguard-go wg0
-wg set wg0 private-key /root/key listen-port 7072 peer {key} endpoint {endpoint}:7072 allowed-ips 10.99.{other}.0/24
-ip netns add task && ip link add task mtu {mtu} type veth peer name eth0 mtu {mtu} netns task
-ip address add 10.99.{own}.1/24 dev task && ip link set task up && echo 1 > /proc/sys/net/ipv4/ip_forward
-ip link set wg0 mtu {mtu} up && ip route add 10.99.{other}.0/24 dev wg0 src 10.99.{own}.1
-nsenter --net=/run/netns/task sh -ec 'ip address add 10.99.{own}.2/24 dev eth0; ip link set eth0 up; ip route add default via 10.99.{own}.1'
+ip link add wg{n} type wireguard || systemd-run --property=Type=forking {properties} wireguard-go wg{n}
+wg set wg{n} private-key /root/key listen-port {port} peer {key} endpoint {endpoint}:{port} allowed-ips 10.9{n}.{other}.0/24
+ip netns add task{n} && ip link add task{n} mtu {mtu} type veth peer name eth0 mtu {mtu} netns task{n}
+ip address add 10.9{n}.{own}.1/24 dev task{n} && ip link set task{n} up && echo 1 > /proc/sys/net/ipv4/ip_forward
+ip link set wg{n} mtu {mtu} up && ip route add 10.9{n}.{other}.0/24 dev wg{n} src 10.9{n}.{own}.1
+ip -netns task{n} address add 10.9{n}.{own}.2/24 dev eth0 && ip -netns task{n} link set eth0 up
+ip -netns task{n} route add default via 10.9{n}.{own}.1
 """
 
 
@@ -94,11 +96,13 @@ def measure(enclosure: Any) -> Report:
 def compare_tunnels(nodes: Any, report: Report) -> None:
     tasks = [start_task(nodes, agent) for agent in nodes.agents[:2]]
     mtu = json.loads(tasks[0].run("ip -json link show eth0"))[0]["mtu"]
-    pairs = [tasks, *connect_by_hand(nodes.agents[2:], mtu)]
+    slack = nodes.agents[0].get_unit_property("droverd-wireguard.service", "TimerSlackNSec")
+    tuning = ["", f"--property=TimerSlackNSec={slack}"]
+    pairs = [tasks, *(connect_by_hand(nodes.agents[2:], mtu, n, properties) for n, properties in enumerate(tuning))]
     for client, server in pairs:
         server.serve()
         round_trip(client, server)
-    columns = ["", "drover", "by hand", "ratio", "by hand, from node to node"]
+    columns = ["", "drover", "by hand", "ratio", "by hand, with drover's timer slack", "ratio to that"]
     table = Table("One TCP connection between two nodes: median of the rounds (minimum–maximum)", columns)
     measures: list[tuple[str, str, str, Callable[[End, End], float]]] = [
         ("throughput", "Mbit/s", "throughput", throughput),
@@ -108,12 +112,15 @@ def compare_tunnels(nodes: Any, report: Report) -> None:
         results: list[list[float]] = [[] for _ in pairs]
         for each in range(TUNNEL_ROUNDS):
             order = [each % 2, 1 - each % 2]
-            for at in [*order, 2] if each % BARE_EVERY == 0 else order:
+            if each % TUNED_EVERY == 0:
+                order.insert(2 * (each % 2), 2)
+            for at in order:
                 results[at].append(work(*pairs[at]))
-        ours, theirs, bare = results
+        ours, theirs, tuned = results
         rounds = [one / other for one, other in zip(ours, theirs)]
-        table.add(unit, spread(ours), spread(theirs), spread(rounds), spread(bare))
-        meaning = f"{what} between tasks, divided by that between namespaces with a tunnel set up by hand"
+        tuned_rounds = [one / other for one, other in zip(ours[::TUNED_EVERY], tuned)]
+        table.add(unit, spread(ours), spread(theirs), spread(rounds), spread(tuned), spread(tuned_rounds))
+        meaning = f"{what} between tasks, divided by that between namespaces with a tunnel set up by hand, with default settings"
         span = f"rounds {number(min(rounds))}–{number(max(rounds))}"
         report.ratios.append(Ratio(f"network-{name}", statistics.median(rounds), TUNNEL_TARGET, f"{meaning}; {span}"))
     report.tables.append(table)
@@ -154,13 +161,13 @@ def start_task(nodes: Any, agent: Any) -> End:
     return End(agent, f"{process}/ns/net", address)
 
 
-def connect_by_hand(pair: list[Any], mtu: int) -> list[list[End]]:
-    """Returns the ends in namespaces, and those of the nodes."""
-    keys = [node.succeed("wg genkey | tee /root/key | wg pubkey").strip() for node in pair]
+def connect_by_hand(pair: list[Any], mtu: int, n: int, properties: str) -> list[End]:
+    """Sets up the tunnel with the number `n`. `properties`: those of wireguard-go's unit."""
+    keys = [node.succeed("[ -e /root/key ] || wg genkey > /root/key; wg pubkey < /root/key").strip() for node in pair]
     for own, other in [(0, 1), (1, 0)]:
-        pair[own].succeed(*BY_HAND.format(own=own, other=other, key=keys[other], endpoint=pair[other].address, mtu=mtu).strip().splitlines())
-    places = [("/run/netns/task", 2), ("/proc/1/ns/net", 1)]
-    return [[End(node, namespace, f"10.99.{at}.{host}") for at, node in enumerate(pair)] for namespace, host in places]
+        peer = {"other": other, "key": keys[other], "endpoint": pair[other].address, "port": 7072 + n}
+        pair[own].succeed(*BY_HAND.format(n=n, own=own, mtu=mtu, properties=properties, **peer).strip().splitlines())
+    return [End(node, f"/run/netns/task{n}", f"10.9{n}.{at}.2") for at, node in enumerate(pair)]
 
 
 def throughput(client: End, server: End) -> float:

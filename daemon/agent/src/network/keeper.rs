@@ -150,7 +150,7 @@ impl Keeper {
     }
 
     /// Lets the containers of a new plan start while it is applied, if the last one has worked. A container is connected before its
-    /// program runs, which waits for the plan, and fails if that has a problem.
+    /// program runs, which waits for the plan. If that has a problem, its first start fails.
     fn admit_containers(&mut self, services: &Services, tasks: &Tasks) {
         let has_worked = |reached: &Reached| reached.mtu.is_some() && reached.report.problem.is_none();
         if !has_worked(&self.reached.borrow()) || self.write_resolv_confs(services, tasks).is_err() {
