@@ -158,6 +158,8 @@ pub enum Feature {
     Certificates,
     /// A status that its agent has sent before it was marked unreachable does not make the task reachable.
     LateStatuses,
+    /// A job remembers the id of a run before its creation, also when that run has left its history.
+    RunNumbers,
 }
 
 impl Feature {
@@ -182,7 +184,7 @@ impl Feature {
             WholeStatuses | ExecutorImages | SharedDirectories => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
             Resizes | Restarts | Rollouts | OneOffs => 12,
-            Sidecars | LateStatuses => 12,
+            Sidecars | LateStatuses | RunNumbers => 12,
             EveryNode | Groups | Rebalancing | Pods => 12,
             Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Bursts | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets

@@ -140,7 +140,7 @@ pub struct Scheduler {
     unresized: BTreeMap<AppId, (bool, Vec<AgentId>)>,
     /// The nodes on which apps with `everyNode` launch instances now.
     due_nodes: Table<AppId, BTreeSet<AgentId>>,
-    /// The apps whose `beforeDeploy` waits for a dependency. They are checked again with any other app.
+    /// The apps whose `beforeDeploy` waits for a dependency. They are checked in each decision.
     dependents: Vec<AppId>,
     borrowers: Borrowers,
     drains: Drains,
@@ -234,6 +234,23 @@ impl Scheduler {
             quotas: Quotas::default(),
             frameworks: Frameworks::default(),
             subnets: Subnets::default(),
+        }
+    }
+
+    /// The same leader without what it has derived from the state, and without its frameworks. Tests check that it decides the same.
+    #[must_use]
+    pub fn without_derived(&self) -> Self {
+        let mut new = Self::new(self.agent_timeout, self.restart_pause, self.decided_at);
+        new.set_network(self.subnets.configured);
+        Self {
+            launch_bytes_max: self.launch_bytes_max,
+            proposal_bytes_max: self.proposal_bytes_max,
+            leading_since: self.leading_since,
+            clock_set_at: self.clock_set_at,
+            edges: self.edges.clone(),
+            released_ports: Arc::clone(&self.released_ports),
+            fetch_locations: self.fetch_locations.clone(),
+            ..new
         }
     }
 
@@ -435,7 +452,7 @@ impl Scheduler {
         if was_clock_changed || has_other_limits {
             changes.add_all(state);
         }
-        if changes.has_lost_host {
+        if changes.has_other_host {
             let queued = self.queue_state.entries.keys();
             changes.apps.extend(queued.map_while(|key| if let LaunchKey::App(id) = key { Some(id.clone()) } else { None }));
         }
@@ -444,9 +461,7 @@ impl Scheduler {
         }
         self.borrowers.add_to(&mut changes, state);
         changes.apps.extend(changes.agents.iter().flat_map(|agent| state.apps_open_on(agent)).cloned());
-        if !changes.apps.is_empty() {
-            changes.apps.extend(self.dependents.drain(..));
-        }
+        changes.apps.extend(self.dependents.drain(..));
         let deployments = changes.apps.iter().flat_map(|app| state.deployments_of(app));
         changes.deployments.extend(deployments.map(|deployment| deployment.id.clone()));
         changes

@@ -19,7 +19,7 @@ use crate::settling::{Settling, is_current, is_outdated};
 use crate::state::{AppRecord, ClusterState, Command};
 use crate::store_paths;
 use crate::task::{Task, TaskState};
-use crate::time::{Millis, Timestamp, clock_was_set_back};
+use crate::time::{CLOCK_DIFFERENCE_MAX, Millis, Timestamp, clock_was_set_back};
 use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -379,6 +379,10 @@ impl<'a> Instances<'a> {
                     continue;
                 }
                 grouped.wake(due);
+            }
+            // Its settling time is ignored only until the clock is near it again.
+            if let Some(since) = instance.running_since().filter(|since| clock_was_set_back(*since, now)) {
+                grouped.wake(since - CLOCK_DIFFERENCE_MAX);
             }
             if longest.settling_until(instance, now).is_some()
                 && let Some(until) = settling.settling_until(instance, now)

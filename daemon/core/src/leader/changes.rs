@@ -1,5 +1,6 @@
 //! What a decision must check: everything that has changed since the last one.
 
+use crate::ability::Ability;
 use crate::agent::Agent;
 use crate::deployment::Deployment;
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, Role, RunId, TaskId, VolumeId};
@@ -59,10 +60,11 @@ pub(super) struct Baseline {
     volumes: Table<VolumeId, Volume>,
 }
 
-type Limits = (ClusterVersion, Bounds, bool, bool, Option<NetworkSettings>);
+type Limits = (ClusterVersion, Bounds, bool, bool, bool, Option<NetworkSettings>);
 
 fn limits(state: &ClusterState) -> Limits {
-    (state.version, state.bounds, state.is_full(), state.volumes.len() >= VOLUMES_MAX, state.network)
+    let has_quotas = state.roles.values().any(|role| role.quota.is_some());
+    (state.version, state.bounds, has_quotas, state.is_full(), state.volumes.len() >= VOLUMES_MAX, state.network)
 }
 
 impl Baseline {
@@ -123,8 +125,8 @@ pub(super) struct Changes {
     pub(super) agents_with_other_tasks: BTreeSet<AgentId>,
     /// The apps and jobs among these that mount volumes of others, or did so before.
     pub(super) borrowers: Vec<VolumeOwner>,
-    /// Whether an agent was removed or renamed, so that apps may no longer have to wait for their data on it.
-    pub(super) has_lost_host: bool,
+    /// Whether an agent was removed or renamed, or has other resources. Apps may no longer wait for their data on it, or hold room there.
+    pub(super) has_other_host: bool,
     /// Whether a new definition is on the cluster network.
     pub(super) has_network_user: bool,
 }
@@ -192,11 +194,13 @@ impl Changes {
             if old.is_none() || new.is_none() {
                 self.agents_with_other_tasks.insert(id.clone());
             }
-            self.has_lost_host |= old.is_some_and(|old| new.is_none_or(|new| new.info.host != old.info.host));
+            let host = |agent: &'a Agent| (&agent.info.host, &agent.info.resources);
+            self.has_other_host |= old.is_some() && old.map(host) != new.map(host);
             // The constraints of apps count tasks by the host name and the attributes. Tasks on a draining agent are moved.
             let values =
                 |agent: Option<&'a Agent>| agent.map(|agent| (&agent.info.host, &agent.info.attributes, agent.drain()));
-            if values(old) != values(new) {
+            let resizes = |agent: &Agent| agent.is_up() && agent.info.can(Ability::Resizes);
+            if values(old) != values(new) || (new.is_some_and(resizes) && !old.is_some_and(resizes)) {
                 now.tasks_of_agent(id).for_each(|task| self.add(WorkloadId::of(task)));
             }
             has_other_nodes |= values(old) != values(new) || old.map(is_usable) != new.map(is_usable);

@@ -195,9 +195,7 @@ impl Session {
                     (Pending::Admission, vec![Command::AdmitAgent { info, at }])
                 }
             }
-            SessionInput::Heartbeat
-                if self.is_welcomed && state.agents.get(&self.agent).is_some_and(|agent| !agent.is_up()) =>
-            {
+            SessionInput::Heartbeat if self.is_welcomed && self.is_marked_unreachable(state) => {
                 return Err(SessionError::MarkedUnreachable);
             }
             SessionInput::Heartbeat if self.is_welcomed && self.is_removed(state) => return Err(SessionError::Removed),
@@ -273,6 +271,7 @@ impl Session {
     pub fn proposed(&mut self, is_applied: bool, state: &ClusterState) -> Result<Vec<SessionOutput>, SessionError> {
         match self.pending.take() {
             Some(pending) if is_applied => Ok(self.complete(pending, state)),
+            Some(Pending::Record(_)) if self.is_marked_unreachable(state) => Err(SessionError::MarkedUnreachable),
             Some(_) => Err(SessionError::NotLeader),
             None => Ok(Vec::new()),
         }
@@ -422,6 +421,10 @@ impl Session {
         let has_routes = state.apps.get(task.spec.workload.name()).is_some_and(|record| !record.app.routes.is_empty());
         let may_have_clients = !task.allocation.ports.is_empty() || task.spec.cluster_address().is_some() || has_routes;
         (may_have_clients && !drain.is_over(&task.id, edges, now.monotonic)).then_some(drain)
+    }
+
+    fn is_marked_unreachable(&self, state: &ClusterState) -> bool {
+        state.agents.get(&self.agent).is_some_and(|agent| !agent.is_up())
     }
 
     fn is_removed(&self, state: &ClusterState) -> bool {

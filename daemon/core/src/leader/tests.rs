@@ -170,7 +170,7 @@ impl Sim {
             self.last_contact.insert(id.clone(), monotonic);
         }
         self.scheduler.set_edges(Arc::new(self.edges.clone()), self.entry);
-        let (decision, ids) = self.decide(&mut from_nothing(&self.scheduler), self.clock());
+        let (decision, ids) = self.decide(&mut self.scheduler.without_derived(), self.clock());
         let mut scheduler = self.scheduler.clone();
         let (whole, queued) = (decision.commands, queued(&decision.queue));
         let (decision, ids_again) = self.decide(&mut scheduler, self.clock());
@@ -357,22 +357,6 @@ fn edit_app(
         now,
     };
     change::plan(state, request).expect("the change can be planned").command()
-}
-
-/// The same leader without what it derived from the state.
-fn from_nothing(scheduler: &Scheduler) -> Scheduler {
-    let mut new = Scheduler::new(AGENT_TIMEOUT, RESTART_PAUSE, scheduler.decided_at);
-    new.set_network(scheduler.subnets.configured);
-    Scheduler {
-        launch_bytes_max: scheduler.launch_bytes_max,
-        proposal_bytes_max: scheduler.proposal_bytes_max,
-        leading_since: scheduler.leading_since,
-        clock_set_at: scheduler.clock_set_at,
-        edges: scheduler.edges.clone(),
-        released_ports: Arc::clone(&scheduler.released_ports),
-        fetch_locations: scheduler.fetch_locations.clone(),
-        ..new
-    }
 }
 
 /// The queue, whenever its entries were put in.
@@ -1047,6 +1031,31 @@ fn no_instance_settles_for_an_hour_because_a_clock_was_set() {
         sim.settle();
         assert!(sim.state.deployments.is_empty(), "{leader_is_ahead} {agent_is_ahead}");
     }
+}
+
+#[test]
+fn a_deployment_ends_although_the_clock_reaches_the_start_of_an_instance_again() {
+    let mut sim = Sim::new(&["a1"]);
+    sim.cut.insert(AgentId::new("a1"));
+    let ids = ["/first", "/second"].map(|id| AppId::parse(id).unwrap());
+    let edits =
+        ids.iter().map(|id| (id.clone(), Edit::Put(Box::new(App { instances: 1, settling: None, ..web(id) })))).collect();
+    let deployment = DeploymentId::new("both");
+    let request = change::Request { edits, force: false, kill_first: BTreeSet::new(), deployment, now: sim.now };
+    assert_eq!(sim.apply(change::plan(&sim.state, request).unwrap().command()).result, Ok(()));
+    sim.settle();
+    // The first starts by a clock that is ahead. The second is up when that start is less than a minute away.
+    let first = sim.state.tasks_of_app(&ids[0]).next().expect("it is placed").clone();
+    let at = sim.now + Millis(62_000);
+    let status = Box::new(status_at(at, &first.id, 1, TaskState::Running));
+    assert_eq!(sim.apply(Command::RecordStatus { agent: first.agent.clone(), status, at }).result, Ok(()));
+    sim.running.get_mut(&first.agent).expect("it is there").insert(first.id, 1);
+    sim.pass_with_decisions(3);
+    sim.cut.clear();
+    sim.pass_with_decisions(30);
+    assert_eq!(sim.state.deployments.len(), 1);
+    sim.pass_with_decisions(31);
+    assert!(sim.state.deployments.is_empty());
 }
 
 #[test]

@@ -105,7 +105,8 @@ impl Starts<'_> {
             .backlog_until
             .and_then(|until| newest_after(job, first, until, 0))
             .is_some_and(|last| policies.start_deadline.is_none_or(|deadline| last > later_than(deadline, clock)));
-        if !is_in_backlog && (allowed > 0 || overlap != Overlap::Wait) {
+        let skips_missed = !is_in_backlog && (allowed > 0 || overlap != Overlap::Wait);
+        if skips_missed {
             oldest = skip_until(later_than(job.epsilon, clock), policies.missed_kept(), SkipReason::Missed);
         }
         if let Some(deadline) = policies.start_deadline {
@@ -152,7 +153,9 @@ impl Starts<'_> {
             Some(waiting) if waiting <= clock => {
                 let expires_at = policies.start_deadline.map(|deadline| waiting + deadline + Millis(1));
                 let superseded_at = (overlap == Overlap::Replace).then(|| job.slot_after(clock)).flatten();
-                expires_at.into_iter().chain(superseded_at).min()
+                let in_time = job.slot_after(later_than(job.epsilon, clock)).filter(|_| skips_missed);
+                let missed_at = in_time.map(|slot| slot.max(waiting) + job.epsilon + Millis(1));
+                [expires_at, superseded_at, missed_at].into_iter().flatten().min()
             }
             next => next,
         };

@@ -82,7 +82,7 @@ impl ClusterState {
                     {
                         self.cancel_moves(&app.id);
                     }
-                    self.move_instances_to(app.version, self.instances_to_keep(app));
+                    self.move_instances_to(&app.id, app.version, self.instances_to_keep(app));
                     self.reassign_for_backoff(app);
                     let mut record = AppRecord::redefined(self.apps.get(&change.id), app);
                     if change.ownership.is_some() {
@@ -130,10 +130,13 @@ impl ClusterState {
 
     /// Assigns instances that already run the new configuration to the new version. After a rollback these are the instances
     /// that had not been replaced yet. If only fields that masters use have changed, it is all of them.
-    pub(super) fn move_instances_to(&mut self, version: Timestamp, instances: Vec<TaskId>) {
+    pub(super) fn move_instances_to(&mut self, app: &AppId, version: Timestamp, instances: Vec<TaskId>) {
         for id in instances {
             let task = self.take_task(&id).expect("it was just found");
+            let agent = task.agent.clone();
             self.insert_task(Task { moved_to_version: Some(version), ..task });
+            // No event names the task.
+            self.update_open(app, &agent);
         }
     }
 

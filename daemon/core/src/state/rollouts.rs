@@ -6,7 +6,7 @@ use crate::app::{App, Failures};
 use crate::deployment::{Action, ActionKind, Deployment};
 use crate::event::EventKind;
 use crate::feature::Feature;
-use crate::ids::{AgentId, AppId, DeploymentId, TaskId};
+use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::notice::{Cause, Notice, Subject};
 use crate::rollout::{Held, Rollout, RolloutPhase, RolloutStep};
@@ -290,11 +290,7 @@ impl ClusterState {
                 return Ok(());
             }
             RolloutStep::KeepEqual => {
-                let instances = self.equal_instances(record);
-                let agents: Vec<AgentId> = instances.iter().map(|task| self.tasks[task].agent.clone()).collect();
-                self.move_instances_to(version, instances);
-                // No event names them.
-                agents.iter().for_each(|agent| self.update_open(id, agent));
+                self.move_instances_to(id, version, self.equal_instances(record));
                 return Ok(());
             }
             _ if phase == RolloutPhase::Failed => return Err(stale()),

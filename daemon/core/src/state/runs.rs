@@ -62,6 +62,13 @@ impl ClusterState {
                 entry.record.parent_successes.values_mut().for_each(|count| *count = 0);
             }
         }
+        let own_time = if run.cause == Cause::Slot { run.slot } else { run.queued_at };
+        if self.has(Feature::RunNumbers)
+            && run.id.number() > Some(own_time.0)
+            && let Some(entry) = self.jobs.get_known_mut(&run.job)
+        {
+            entry.record.last_run_number = entry.record.last_run_number.max(run.id.number());
+        }
         if self.has(Feature::ParentCycles) && run.repair.is_none() {
             for child in self.index.children.get(&run.job).cloned().unwrap_or_default() {
                 self.forget_parent(&child, &run.job);

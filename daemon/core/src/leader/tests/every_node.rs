@@ -118,7 +118,7 @@ fn the_state_rejects_a_second_instance_on_a_node() {
     let mut sim = Sim::new(&["a1", "b1"]);
     sim.put_exporter(|app| (app.ports, app.constraints) = (Vec::new(), vec![constraint("rack", Operator::Is, "a")]));
     sim.decide_and_apply();
-    let (decision, _) = sim.decide(&mut from_nothing(&sim.scheduler), sim.clock());
+    let (decision, _) = sim.decide(&mut sim.scheduler.without_derived(), sim.clock());
     let is_launch = |command: &Command| matches!(command, Command::LaunchTask { .. });
     let Some(Command::LaunchTask { launch, at }) = decision.commands.into_iter().find(is_launch) else { panic!("no launch") };
     for (task, agent, is_applied) in [("exporter.1", "b1", false), ("exporter.2", "a1", true), ("exporter.3", "a1", false)] {

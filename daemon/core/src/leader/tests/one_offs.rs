@@ -149,6 +149,20 @@ fn it_waits_for_a_dependency_of_another_deployment() {
 }
 
 #[test]
+fn it_starts_when_a_dependency_on_every_node_has_settled() {
+    let mut sim = Sim::new(&["a1"]);
+    sim.put_app("/db", |app| (app.program, app.every_node, app.settling) = (Program::Shell("db".into()), true, None), false);
+    sim.pass_with_decisions(3);
+    let db = sim.state.tasks.values().next().unwrap().clone();
+    sim.report(&db.agent, &db.id, db.seq + 1, TaskState::Failed);
+    sim.put(|app| (app.dependencies, app.before_deploy) = (["/db".to_owned()].into(), Some(Box::new(command("m")))));
+    sim.pass_with_decisions(1);
+    assert_eq!(programs(&sim), "db");
+    sim.pass_with_decisions(1);
+    assert_eq!(programs(&sim), "db m");
+}
+
+#[test]
 fn a_requested_task_only_writes_the_volume_of_a_stopped_app() {
     let mut sim = Sim::new(&["a1", "b1"]);
     let data = VolumeRequest { name: "data".into(), path: "data".into(), ..VolumeRequest::default() };

@@ -62,6 +62,25 @@ impl Sim {
 }
 
 #[test]
+fn runs_before_the_creation_of_their_job_have_different_ids() {
+    let mut sim = Sim::new(&["a1"]);
+    sim.define(job("tick", "R//PT10S", sim.now));
+    sim.state.jobs.get_mut("tick").unwrap().record.created_at = sim.now + Millis(600_000);
+    for run in 0..50 {
+        if run < 25 {
+            sim.pass_with_decisions(10)
+        } else {
+            sim.request_run("tick")
+        }
+        sim.settle();
+        sim.finish_runs();
+        sim.settle();
+    }
+    assert!(sim.run_starts.len() >= 50);
+    assert_eq!(sim.run_starts.iter().collect::<BTreeSet<_>>().len(), sim.run_starts.len());
+}
+
+#[test]
 fn a_pool_admits_the_longest_waiting_run_that_fits() {
     let mut sim = Sim::new(&["a1"]);
     sim.define(with_cpus(99, after("huge", &[], pools(&[("db", 2)]))));

@@ -104,6 +104,22 @@ fn an_instance_is_replaced_if_its_node_or_its_cluster_cannot_resize_it() {
 }
 
 #[test]
+fn an_instance_is_resized_when_its_agent_has_restarted() {
+    let mut sim = Sim::new(&["a1"]);
+    sim.put(|app| (app.instances, app.resources.cpus_milli) = (1, 3000));
+    sim.pass_with_decisions(1);
+    let absent = Command::MarkAgentAbsent { agent: AgentId::new("a1"), absence: Some(Millis(60_000)), at: sim.now };
+    assert_eq!(sim.apply(absent).result, Ok(()));
+    let before = ids(&sim);
+    sim.put(|app| app.resources.cpus_milli = 3500);
+    sim.settle();
+    assert_eq!(sim.state.deployments.len(), 1);
+    sim.connect("a1");
+    sim.settle();
+    assert_eq!((sim.state.deployments.len(), ids(&sim)), (0, before));
+}
+
+#[test]
 fn a_requested_restart_is_not_undone() {
     let mut sim = two(|_| {});
     let edits = [(AppId::parse("/web").unwrap(), Edit::Restart)].into();

@@ -114,9 +114,12 @@ fn a_status_that_arrives_after_the_loss_of_its_agent_leaves_the_task_unreachable
     sim.put(|app| app.instances = 1);
     sim.settle();
     let task = sim.state.tasks.values().next().unwrap().clone();
+    let mut session = Session::new(task.agent.clone(), Millis(1000), sim.clock());
+    let statuses = SessionInput::Statuses(vec![sim.status(&task.id, task.seq + 1, TaskState::Running)]);
+    let Ok(SessionEffect::Propose(commands)) = session.handle(statuses, &sim.state, sim.clock()) else { panic!("it is new") };
     assert_eq!(sim.apply(Command::MarkAgentUnreachable { agent: task.agent.clone(), at: sim.now }).result, Ok(()));
-    let status = Box::new(sim.status(&task.id, task.seq + 1, TaskState::Running));
-    assert!(sim.apply(Command::RecordStatus { agent: task.agent.clone(), status, at: sim.now }).result.is_err());
+    assert!(sim.apply(commands[0].clone()).result.is_err());
+    assert_eq!(session.proposed(false, &sim.state), Err(SessionError::MarkedUnreachable));
     assert_eq!(sim.state.tasks[&task.id].state, TaskState::Unreachable);
     sim.report(&task.agent, &task.id, task.seq + 1, TaskState::Failed);
     assert!(!sim.state.tasks.contains_key(&task.id));

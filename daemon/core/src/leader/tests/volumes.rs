@@ -359,3 +359,37 @@ fn apply_rejects_a_launch_that_does_not_have_the_volumes_of_its_instance() {
         }
     }
 }
+
+#[test]
+fn an_instance_is_replaced_when_the_last_quota_is_removed() {
+    use crate::quota::{Limit, Quota};
+    let mut sim = Sim::new(&["b1"]);
+    let set = |sim: &mut Sim, quota| {
+        assert_eq!(sim.apply(Command::SetQuotas { quotas: [(Role::new("db"), quota)].into(), at: sim.now }).result, Ok(()));
+        sim.settle();
+    };
+    set(&mut sim, Some(Quota { limit: Limit { cpus_milli: Some(600), ..Limit::default() }, ..Quota::default() }));
+    sim.put(|app| (app.role, app.instances, app.options.volumes) = (Role::new("db"), 1, vec![own("data")]));
+    sim.pass_with_decisions(1);
+    sim.put(|app| (app.program, app.resources.cpus_milli) = (Program::Shell("new".into()), 1000));
+    sim.settle();
+    assert_eq!(sim.state.deployments.len(), 1);
+    set(&mut sim, None);
+    assert!(sim.state.deployments.is_empty());
+}
+
+#[test]
+fn a_node_that_has_become_too_small_for_an_instance_holds_nothing_for_it() {
+    let mut sim = Sim::new(&["b1"]);
+    sim.put(with_data);
+    sim.settle();
+    sim.end_first("/web", TaskState::Failed, Reason::Normal);
+    sim.settle();
+    let known = &sim.state.agents[&AgentId::new("b1")].info;
+    let scalars = Scalars { mem_bytes: 100 << 20, ..known.resources.total() };
+    let info = AgentInfo { resources: unreserved(scalars, Ports::from_ranges([(31000, 31999)])), ..AgentInfo::clone(known) };
+    assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
+    sim.put_app("/small", |app| (app.instances, app.resources.mem_bytes) = (1, 64 << 20), false);
+    sim.settle();
+    assert_eq!((sim.placed("/web").len(), sim.placed("/small").len()), (0, 1));
+}
