@@ -66,12 +66,10 @@ pub(crate) enum Event {
         conn: u64,
         reply: DialReply,
     },
-    /// A message arrives on a connection.
+    /// The next message arrives on a connection.
     Stream {
         conn: u64,
         direction: Direction,
-        number: u64,
-        item: Item,
     },
     /// systemd receives a call, unless its machine has rebooted since.
     Call {
@@ -149,12 +147,20 @@ pub(crate) struct Conn {
     pub(crate) master_incarnation: u64,
     /// Whether the end that receives messages of each direction is open.
     open: [bool; 2],
-    sent: [u64; 2],
-    last_at: [Ms; 2],
-    /// Messages that wait for the end of a network failure.
-    stalled: [VecDeque<(u64, Item)>; 2],
-    /// Number of the last message that arrives. Those after it were lost when the connection broke.
-    last_delivered: [u64; 2],
+    streams: [Stream; 2],
+}
+
+/// One direction of a connection.
+#[derive(Debug, Default)]
+struct Stream {
+    /// The messages in transit. `None`: it is lost.
+    items: VecDeque<Option<Item>>,
+    /// How many of them wait for the end of a network failure. Each of the others has an [`Event::Stream`].
+    stalled: usize,
+    /// The time of the last of these events.
+    last_at: Ms,
+    /// Further messages are lost.
+    is_broken: bool,
 }
 
 struct Queued {
@@ -378,10 +384,10 @@ impl World {
             Event::Wake(place) => Some(*place),
             Event::Raft { to, .. } => Some(Place::Master(*to)),
             Event::Synced { master, .. } => Some(Place::Master(*master)),
-            Event::Dial { conn } | Event::Stream { conn, direction: Direction::ToMaster, .. } => {
+            Event::Dial { conn } | Event::Stream { conn, direction: Direction::ToMaster } => {
                 self.conns.get(conn).map(|conn| Place::Master(conn.master))
             }
-            Event::DialReply { conn, .. } | Event::Stream { conn, direction: Direction::ToAgent, .. } => {
+            Event::DialReply { conn, .. } | Event::Stream { conn, direction: Direction::ToAgent } => {
                 self.conns.get(conn).map(|conn| Place::Agent(conn.agent))
             }
             Event::Completed { agent, .. } | Event::Signals { agent, .. } => Some(Place::Agent(*agent)),
@@ -417,7 +423,7 @@ impl World {
             Event::Synced { master, incarnation } => self.write_synced(master, incarnation),
             Event::Dial { conn } => self.receive_dial(conn),
             Event::DialReply { conn, reply } => self.receive_dial_reply(conn, reply),
-            Event::Stream { conn, direction, number, item } => self.deliver(conn, direction, number, item),
+            Event::Stream { conn, direction } => self.deliver(conn, direction),
             Event::Call { agent, boot, incarnation, call, effect } => self.receive_call(agent, boot, incarnation, call, effect),
             Event::Completed { agent, incarnation, call, completion } => {
                 self.receive_completion(agent, incarnation, call, completion)

@@ -6,8 +6,9 @@ use crate::Mutant;
 use crate::plan::millis;
 use crate::reference::every_node::instances_are_replaced_in_waves;
 use crate::reference::{
-    every_queued_launch_has_reasons, frameworks_launch_only_with_valid_offers, health_checks_kill_no_more_than_allowed,
-    no_app_falls_below_its_minimum, offers_and_tasks_fit_together, offers_stay_within_limits, runs_follow_their_policies,
+    Violation, every_queued_launch_has_reasons, frameworks_launch_only_with_valid_offers,
+    health_checks_kill_no_more_than_allowed, no_app_falls_below_its_minimum, offers_and_tasks_fit_together,
+    offers_stay_within_limits, runs_follow_their_policies,
 };
 use crate::world::{AGENT_TIMEOUT, RESTART_PAUSE, SILENCE_TIMEOUT, World, note};
 use drover_core::ids::{AgentId, OfferId};
@@ -15,10 +16,11 @@ use drover_core::leader::frameworks::FrameworkEvent;
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{Next, REJECTED_PAUSE, Scheduler};
 use drover_core::network::NetworkSettings;
-use drover_core::state::Command;
-use drover_core::time::Millis;
+use drover_core::state::{ClusterState, Command};
+use drover_core::time::{Millis, Now};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 impl World {
     pub(super) fn finish_decision(&mut self, number: usize, outcome: &Outcome) {
@@ -48,6 +50,7 @@ impl World {
         let now = self.master_now(number);
         let Some(proc) = &mut self.masters[number].proc else { return false };
         let input = Input { term: proc.terms, applied: proc.applied, registrations: proc.registrations };
+        let is_unchanged = matches!(&proc.phase, Phase::Waiting { input: previous, .. } if *previous == input);
         let mut scheduler = match std::mem::replace(&mut proc.phase, Phase::Idle) {
             Phase::Idle if proc.leads => {
                 let mut scheduler = Box::new(Scheduler::new(Millis(AGENT_TIMEOUT), Millis(RESTART_PAUSE), now));
@@ -97,6 +100,11 @@ impl World {
             .and_then(|()| instances_are_replaced_in_waves(&proc.state, &decision))
             .and_then(|()| runs_follow_their_policies(&proc.state, &decision, now.time))
             .and_then(|()| health_checks_kill_no_more_than_allowed(&proc.state, &decision))
+            // What was overlooked stays so until the leader wakes up by itself. Checking only then saves time.
+            .and_then(|()| match is_unchanged && decision.commands.is_empty() && proc.state.frameworks.is_empty() {
+                true => a_waiting_leader_has_overlooked_nothing(&proc.state, &scheduler, &last_contact, now),
+                false => Ok(()),
+            })
             .and_then(|()| match proc.applied == self.reference.index() {
                 true => (self.reference.no_instance_is_replaced_by_the_same(&decision))
                     .and_then(|()| self.reference.rollouts.a_trial_replaces_nothing(&proc.state, &decision)),
@@ -188,6 +196,25 @@ impl World {
         let leader = leading.next();
         leader.filter(|_| leading.next().is_none())
     }
+}
+
+/// A scheduler examines only what has changed or is due. One that examines everything finds nothing to do either.
+fn a_waiting_leader_has_overlooked_nothing(
+    state: &ClusterState,
+    scheduler: &Scheduler,
+    last_contact: &dyn Fn(&AgentId) -> Option<Duration>,
+    now: Now,
+) -> Result<(), Violation> {
+    // An app is not examined again between a launch and the first status of that task, so the kill of what it replaces may wait.
+    let may_wait = |command: &&Command| match command {
+        Command::KillTask { task, .. } | Command::KillDrained { task, .. } => {
+            state.tasks[task].spec.instance_of().is_some_and(|app| state.tasks_of_app(app).any(|task| task.seq == 0))
+        }
+        _ => false,
+    };
+    let decision = scheduler.without_derived().decide(state, last_contact, now, &mut || "new".to_owned());
+    let overlooked = decision.commands.iter().find(|command| !may_wait(command));
+    overlooked.map_or(Ok(()), |command| Err(("a waiting leader has overlooked nothing", describe(command))))
 }
 
 /// The offers that are not outstanding any more.

@@ -1,6 +1,6 @@
 //! The simulated network: messages between masters, and connections from agents to masters.
 
-use super::{Conn, DialReply, Direction, Event, Item, World};
+use super::{Conn, DialReply, Direction, Event, Item, Stream, World};
 use crate::plan::{Ms, Place};
 use crate::raft::Message;
 
@@ -48,10 +48,7 @@ impl World {
             agent_incarnation: self.agents[agent].incarnation,
             master_incarnation: 0,
             open: [false, true],
-            sent: [0; 2],
-            last_at: [0; 2],
-            stalled: Default::default(),
-            last_delivered: [u64::MAX; 2],
+            streams: Default::default(),
         };
         self.conns.insert(id, conn);
         let is_lost = self.is_network_bad() && self.rng.chance(self.network.loss);
@@ -72,65 +69,59 @@ impl World {
         }
         let delay = self.delay();
         // Later messages must not overtake the reply.
-        self.conns.get_mut(&id).expect("the connection exists").last_at[Direction::ToAgent as usize] = self.now + delay;
+        self.conns.get_mut(&id).expect("the connection exists").streams[Direction::ToAgent as usize].last_at = self.now + delay;
         self.after(delay, Event::DialReply { conn: id, reply });
     }
 
     /// Sends a message on a connection.
     pub(crate) fn send(&mut self, id: u64, direction: Direction, item: Item) {
-        let side = direction as usize;
         let delay = self.delay();
         // TCP sends a lost packet again.
         let resend_delay =
             if self.is_network_bad() && self.rng.chance(self.network.loss) { self.rng.range(200, 3000) } else { 0 };
         let Some(conn) = self.conns.get_mut(&id) else { return };
-        conn.sent[side] += 1;
-        let number = conn.sent[side];
-        let (from, to) = ends(conn, direction);
-        let is_cut = self.is_cut(from, to);
-        let conn = self.conns.get_mut(&id).expect("the connection exists");
-        if is_cut || !conn.stalled[side].is_empty() {
-            conn.stalled[side].push_back((number, item));
-            return;
+        let ((from, to), stream) = (ends(conn, direction), &mut conn.streams[direction as usize]);
+        stream.items.push_back((!stream.is_broken).then_some(item));
+        if stream.stalled > 0 || self.is_cut(from, to) {
+            self.stream(id, direction).stalled += 1;
+        } else {
+            self.deliver_after(delay + resend_delay, id, direction);
         }
-        let at = (self.now + delay + resend_delay).max(conn.last_at[side]);
-        conn.last_at[side] = at;
-        self.at(at, Event::Stream { conn: id, direction, number, item });
+    }
+
+    fn stream(&mut self, id: u64, direction: Direction) -> &mut Stream {
+        &mut self.conns.get_mut(&id).expect("the connection exists").streams[direction as usize]
+    }
+
+    fn deliver_after(&mut self, delay: Ms, id: u64, direction: Direction) {
+        let at = (self.now + delay).max(self.stream(id, direction).last_at);
+        self.stream(id, direction).last_at = at;
+        self.at(at, Event::Stream { conn: id, direction });
     }
 
     pub(super) fn send_stalled(&mut self) {
         let ids: Vec<u64> = self.conns.keys().copied().collect();
         for id in ids {
             for direction in [Direction::ToMaster, Direction::ToAgent] {
-                let side = direction as usize;
-                let conn = &self.conns[&id];
-                let (from, to) = ends(conn, direction);
-                if conn.stalled[side].is_empty() || self.is_cut(from, to) {
+                let (from, to) = ends(&self.conns[&id], direction);
+                if self.is_cut(from, to) {
                     continue;
                 }
-                let mut waiting = std::mem::take(&mut self.conns.get_mut(&id).expect("the connection exists").stalled[side]);
-                while let Some((number, item)) = waiting.pop_front() {
+                for _ in 0..std::mem::take(&mut self.stream(id, direction).stalled) {
                     let delay = self.delay();
-                    let conn = self.conns.get_mut(&id).expect("the connection exists");
-                    let at = (self.now + delay).max(conn.last_at[side]);
-                    conn.last_at[side] = at;
-                    self.at(at, Event::Stream { conn: id, direction, number, item });
+                    self.deliver_after(delay, id, direction);
                 }
             }
         }
     }
 
-    pub(super) fn deliver(&mut self, id: u64, direction: Direction, number: u64, item: Item) {
-        let side = direction as usize;
-        let Some(conn) = self.conns.get_mut(&id) else { return };
-        let (from, to) = ends(conn, direction);
-        if number > conn.last_delivered[side] {
+    pub(super) fn deliver(&mut self, id: u64, direction: Direction) {
+        let Some((from, to)) = self.conns.get(&id).map(|conn| ends(conn, direction)) else { return };
+        if self.is_cut(from, to) {
+            self.stream(id, direction).stalled += 1;
             return;
         }
-        if self.is_cut(from, to) {
-            let conn = self.conns.get_mut(&id).expect("the connection exists");
-            return conn.stalled[side].push_back((number, item));
-        }
+        let Some(item) = self.stream(id, direction).items.pop_front().expect("each event has a message") else { return };
         let conn = &self.conns[&id];
         if !self.is_listening(conn, direction) {
             // The process has exited but its machine is up: the kernel resets the connection.
@@ -183,13 +174,14 @@ impl World {
     fn break_conn(&mut self, id: u64) {
         for direction in [Direction::ToMaster, Direction::ToAgent] {
             let (lost, delay) = (self.rng.range(0, 3), self.delay());
-            let conn = self.conns.get_mut(&id).expect("the connection exists");
-            let side = direction as usize;
-            conn.last_delivered[side] = conn.sent[side].saturating_sub(lost);
-            conn.stalled[side].clear();
-            let (at, number) = (conn.last_at[side].max(self.now + delay), conn.last_delivered[side]);
+            let stream = self.stream(id, direction);
+            let lost = usize::try_from(lost).expect("at most three").max(stream.stalled);
+            stream.items.iter_mut().rev().take(lost).for_each(|item| *item = None);
+            stream.items.truncate(stream.items.len() - std::mem::take(&mut stream.stalled));
             // Each process notices the end after the last message that arrives.
-            self.at(at, Event::Stream { conn: id, direction, number, item: Item::Closed });
+            stream.items.push_back(Some(Item::Closed));
+            stream.is_broken = true;
+            self.deliver_after(delay, id, direction);
         }
     }
 

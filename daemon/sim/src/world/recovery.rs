@@ -176,7 +176,8 @@ impl World {
                 let has_room = |agent| has_capacity(state, agent, id.as_str(), &app.resources);
                 fits_one_more(state, app) && (!app.every_node || every_node::vacant_nodes(state, app).any(has_room))
             }),
-            LaunchKey::OneOff(id, _) => state.apps.get(id).is_some_and(|record| fits_one_more(state, &record.app)),
+            // What is held for the instances of its app stays theirs.
+            LaunchKey::OneOff(id, _) => state.apps.get(id).is_some_and(|record| fits_a_task(state, &record.app, "")),
             LaunchKey::Run(id) => state.runs.get(id).is_some_and(|run| fits_a_run(state, run)),
         };
         let queue = leader.launch_queue.iter();
@@ -502,6 +503,11 @@ fn tasks_on_reachable_agents<'a>(state: &'a ClusterState, app: &AppId) -> impl I
 
 /// Whether there are resources for another instance of an app.
 pub(super) fn fits_one_more(state: &ClusterState, app: &App) -> bool {
+    fits_a_task(state, app, app.id.as_str())
+}
+
+/// The task may use what is held for the app `holder`.
+fn fits_a_task(state: &ClusterState, app: &App, holder: &str) -> bool {
     // The only constraint in simulated apps is one instance per node.
     let is_alone = |agent: &Agent| {
         app.constraints.is_empty() || tasks_on_reachable_agents(state, &app.id).all(|task| task.agent != agent.info.id)
@@ -512,7 +518,7 @@ pub(super) fn fits_one_more(state: &ClusterState, app: &App) -> bool {
         is_alone(agent)
             && places.as_ref().is_none_or(|places| places.allows(&agent.info.id))
             && data_nodes.as_ref().is_none_or(|nodes| nodes.allows(&agent.info.id))
-            && has_capacity(state, agent, app.id.as_str(), &app.resources)
+            && has_capacity(state, agent, holder, &app.resources)
             && !state.free_on(&agent.info.id).ports.values().all(Ports::is_empty)
     };
     is_within_limit(state, &role_of_app(app), &app.resources) && state.agents.values().any(is_free)
