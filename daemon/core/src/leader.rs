@@ -140,7 +140,7 @@ pub struct Scheduler {
     unresized: BTreeMap<AppId, (bool, Vec<AgentId>)>,
     /// The nodes on which apps with `everyNode` launch instances now.
     due_nodes: Table<AppId, BTreeSet<AgentId>>,
-    /// The apps whose `beforeDeploy` waits for a dependency. They are checked in each decision.
+    /// The apps whose `beforeDeploy` waits for a dependency. They are checked again with any other app.
     dependents: Vec<AppId>,
     borrowers: Borrowers,
     drains: Drains,
@@ -323,6 +323,7 @@ impl Scheduler {
         let mut agents_to_retry = self.update_agents(state, &changes, &last_contact, now);
         let apps = changes.apps_in(state);
         agents_to_retry.extend(self.hold_room(state, &apps));
+        let had_quotas = !self.quotas.is_empty();
         self.update_quotas(state);
 
         // First of all, because the decision may be cut, and frameworks do not repeat their calls.
@@ -344,7 +345,8 @@ impl Scheduler {
         let (scaling, runs, rollouts) = (checked.scaling, checked.runs, checked.rollouts);
         commands.extend(checked.resized);
         let launched = self.launch(state, &agents_to_retry, now.time, new_id);
-        let replaced = self.kill_replaceable_instances(state, &changes, scaling.outdated, &agents_to_retry, now.time);
+        let replaced =
+            self.kill_replaceable_instances(state, &changes, scaling.outdated, &agents_to_retry, had_quotas, now.time);
         self.drains.set_moves(&changes, scaling.moves);
         let (free, quotas, ports) = (&self.capacities, &self.quotas, &self.released_ports);
         let moved = self.drains.kill_movable_instances(state, free, quotas, ports, &agents_to_retry, now.time);
@@ -461,7 +463,9 @@ impl Scheduler {
         }
         self.borrowers.add_to(&mut changes, state);
         changes.apps.extend(changes.agents.iter().flat_map(|agent| state.apps_open_on(agent)).cloned());
-        changes.apps.extend(self.dependents.drain(..));
+        if !changes.apps.is_empty() {
+            changes.apps.extend(self.dependents.drain(..));
+        }
         let deployments = changes.apps.iter().flat_map(|app| state.deployments_of(app));
         changes.deployments.extend(deployments.map(|deployment| deployment.id.clone()));
         changes

@@ -7,7 +7,10 @@ use crate::scaling::LAUNCH_TIMEOUT;
 use crate::settling::Settling;
 use crate::state::{AppRecord, ClusterState, Command};
 use crate::store_paths::fetch_time;
-use crate::time::Timestamp;
+use crate::time::{Millis, Timestamp};
+
+/// How often a `beforeDeploy` looks at the dependency that it waits for. That can settle, or be dropped by a group, while no app changes.
+const DEPENDENCY_CHECK: Millis = Millis::from_secs(1);
 
 /// The decision about the one-off tasks of some apps.
 #[derive(Debug, Default)]
@@ -38,7 +41,10 @@ pub(crate) fn decide(state: &ClusterState, records: &[&AppRecord], now: Timestam
         for one in record.one_offs.iter().filter(|one| record.may_launch(one)) {
             let (app, task) = (record.app.id.clone(), one.task.clone());
             match one.kind {
-                OneOffKind::BeforeDeploy if dependency_down(state, &record.app, now).is_some() => decided.dependents.push(app),
+                OneOffKind::BeforeDeploy if dependency_down(state, &record.app, now).is_some() => {
+                    decided.wakes.push((now + DEPENDENCY_CHECK, app.clone()));
+                    decided.dependents.push(app);
+                }
                 OneOffKind::BeforeDeploy => decided.due.push((app, task)),
                 // It must not start by surprise, long after its client has gone.
                 OneOffKind::Requested if now >= one.queued_at + LAUNCH_TIMEOUT => {

@@ -4,12 +4,14 @@ use crate::ability::Ability;
 use crate::agent::Agent;
 use crate::deployment::Deployment;
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, Role, RunId, TaskId, VolumeId};
+use crate::instance::Instance;
 use crate::job::{Run, RunState};
 use crate::network::NetworkSettings;
 use crate::notice::{Alarm, Subject};
 use crate::notifier::Notifier;
 use crate::resources::Scalars;
 use crate::runs::is_usable;
+use crate::settling::is_current;
 use crate::state::{AppRecord, Bounds, ClusterState, ClusterVersion, Command, JobEntry};
 use crate::table::Table;
 use crate::task::{Task, TaskState, Workload};
@@ -60,11 +62,10 @@ pub(super) struct Baseline {
     volumes: Table<VolumeId, Volume>,
 }
 
-type Limits = (ClusterVersion, Bounds, bool, bool, bool, Option<NetworkSettings>);
+type Limits = (ClusterVersion, Bounds, bool, bool, Option<NetworkSettings>);
 
 fn limits(state: &ClusterState) -> Limits {
-    let has_quotas = state.roles.values().any(|role| role.quota.is_some());
-    (state.version, state.bounds, has_quotas, state.is_full(), state.volumes.len() >= VOLUMES_MAX, state.network)
+    (state.version, state.bounds, state.is_full(), state.volumes.len() >= VOLUMES_MAX, state.network)
 }
 
 impl Baseline {
@@ -200,8 +201,14 @@ impl Changes {
             let values =
                 |agent: Option<&'a Agent>| agent.map(|agent| (&agent.info.host, &agent.info.attributes, agent.drain()));
             let resizes = |agent: &Agent| agent.is_up() && agent.info.can(Ability::Resizes);
-            if values(old) != values(new) || (new.is_some_and(resizes) && !old.is_some_and(resizes)) {
+            if values(old) != values(new) {
                 now.tasks_of_agent(id).for_each(|task| self.add(WorkloadId::of(task)));
+            } else if new.is_some_and(resizes) && !old.is_some_and(resizes) {
+                let is_old = |task: &&Task| {
+                    let record = task.spec.instance_of().and_then(|app| now.apps.get(app));
+                    record.is_some_and(|record| !is_current(&record.app, Instance::of(task)))
+                };
+                now.tasks_of_agent(id).filter(is_old).for_each(|task| self.add(WorkloadId::of(task)));
             }
             has_other_nodes |= values(old) != values(new) || old.map(is_usable) != new.map(is_usable);
         }

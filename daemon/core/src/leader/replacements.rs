@@ -14,13 +14,14 @@ use std::collections::BTreeMap;
 
 impl Scheduler {
     /// Kills the instances whose replacements will fit. `outdated`: those of the changed apps that their upgrade strategy allows to
-    /// kill. The others are examined again when their agent is one of `agents_to_retry`.
+    /// kill. The others are examined again when their agent is one of `agents_to_retry`, and always if the last decision `had_quotas`.
     pub(super) fn kill_replaceable_instances(
         &mut self,
         state: &ClusterState,
         changes: &Changes,
         outdated: BTreeMap<AppId, Vec<TaskId>>,
         agents_to_retry: &[AgentId],
+        had_quotas: bool,
         now: Timestamp,
     ) -> Vec<Command> {
         if !self.outdated.is_empty() {
@@ -32,8 +33,7 @@ impl Scheduler {
         let mut growth: BTreeMap<&AgentId, Scalars> = BTreeMap::new();
         for (id, tasks) in &self.outdated {
             let Some(record) = state.apps.get(id) else { continue };
-            let is_due =
-                |task: &&Task| changes.apps.contains(id) || !self.quotas.is_empty() || agents_to_retry.contains(&task.agent);
+            let is_due = |task: &&Task| changes.apps.contains(id) || had_quotas || agents_to_retry.contains(&task.agent);
             for task in tasks.iter().filter_map(|task| state.tasks.get(task)).filter(is_due) {
                 let taken = growth.entry(&task.agent).or_default();
                 if reasons_against(state, &self.capacities, &self.quotas, &self.released_ports, task, taken).is_empty() {
