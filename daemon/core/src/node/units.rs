@@ -105,7 +105,8 @@ impl Units {
         self.in_progress.insert(plan.name.clone());
         // `task` is set once systemd has created the unit.
         let (name, slice, devices) = (plan.name.clone(), plan.slice.clone(), plan.devices.clone());
-        let planned = ObservedUnit { name, slice, devices, ..ObservedUnit::default() };
+        let earlier_invocation = self.known.remove(&name).and_then(|unit| unit.invocation.or(unit.earlier_invocation));
+        let planned = ObservedUnit { name, slice, devices, earlier_invocation, ..ObservedUnit::default() };
         self.known.insert(plan.name.clone(), planned);
     }
 

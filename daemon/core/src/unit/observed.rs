@@ -71,6 +71,8 @@ pub struct ObservedUnit {
     pub has_job: bool,
     /// `InvocationID`, in hex.
     pub invocation: Option<String>,
+    /// That of the unloaded unit which had its name before. systemd's last signals about that one may arrive during the start.
+    pub earlier_invocation: Option<String>,
     /// The task in its journal fields, which all units of drover have.
     pub task: Option<TaskId>,
     /// The paths of the devices in its journal fields.
@@ -158,6 +160,7 @@ impl UnitPatch {
         if let Some(text) = self.status_text {
             cut(&text, STATUS_TEXT_BYTES_MAX).clone_into(&mut unit.status_text);
         }
+        let invocation = self.invocation.flatten().filter(|invocation| unit.earlier_invocation.as_ref() != Some(invocation));
         [
             set(&mut unit.active, self.active),
             set(&mut unit.sub, self.sub),
@@ -170,7 +173,7 @@ impl UnitPatch {
             set(&mut unit.has_job, self.has_job),
             // A unit that is unloaded loses its invocation id first. The old one is kept, to identify the start that
             // has exited.
-            self.invocation.flatten().is_some_and(|invocation| set(&mut unit.invocation, Some(Some(invocation)))),
+            invocation.is_some_and(|invocation| set(&mut unit.invocation, Some(Some(invocation)))),
             set(&mut unit.is_loaded, self.is_loaded),
         ]
         .contains(&true)

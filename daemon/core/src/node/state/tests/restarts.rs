@@ -17,13 +17,16 @@ struct Node {
     resizes: Vec<PropertyValue>,
     /// How many more of those calls fail.
     failing_resizes: u32,
+    /// Signals that only arrive during the next start.
+    late_signals: Vec<UnitPatch>,
 }
 
 impl Node {
     fn new(backoff: Option<Backoff>) -> Self {
         let task =
             TaskAssignment { id: TaskId::new("a"), spec: spec().into(), kill: None, committed_seq: 0, backoff, ports: vec![] };
-        let mut node = Self { agent: agent(), now: 0, task, unit: None, starts: vec![], resizes: vec![], failing_resizes: 0 };
+        let (starts, resizes, late_signals) = Default::default();
+        let mut node = Self { agent: agent(), now: 0, task, unit: None, starts, resizes, failing_resizes: 0, late_signals };
         node.connect();
         node.handle(Input::LeaderConnected);
         node.assign();
@@ -101,6 +104,9 @@ impl Node {
             let completion = match effect {
                 Effect::Start { task, plan, .. } => {
                     assert_eq!(self.unit, None, "the last start is unloaded first");
+                    for patch in std::mem::take(&mut self.late_signals) {
+                        self.handle(Input::UnitsChanged { units: [(plan.name.clone(), patch)].into(), must_relist: false });
+                    }
                     self.starts.push(self.now);
                     self.unit = Some(ObservedUnit { invocation: Some(format!("i{}", self.starts.len())), ..running(&task) });
                     Completion::Started { task, unit: plan.name, outcome: StartOutcome::Started }
@@ -123,6 +129,19 @@ impl Node {
             self.handle(Input::Completed(completion));
         }
     }
+}
+
+/// systemd replies to calls before it sends the signals about their effects.
+#[test]
+fn late_signals_about_a_crashed_unit_do_not_end_its_restart() {
+    let mut node = Node::restartable();
+    node.lose_leader();
+    node.exit(3);
+    let (active, was_active, invocation) = (Some(ActiveState::Inactive), Some(true), Some(Some("i1".to_owned())));
+    let unloaded = UnitPatch { is_loaded: Some(false), ..UnitPatch::default() };
+    node.late_signals = vec![UnitPatch { active, was_active, invocation, ..UnitPatch::default() }, unloaded];
+    node.pass(6);
+    assert_eq!((&node.starts[..], node.status().state), (&[0, 5][..], TaskState::Running));
 }
 
 #[test]
