@@ -2,7 +2,7 @@
 //! command that was planned on an outdated state is rejected by `apply`, and the handler plans again.
 
 use crate::ids::{JobName, TaskId};
-use crate::job::{Job, StopReason, Trigger};
+use crate::job::{Callback, Job, Run, RunState, StopReason, Trigger};
 use crate::job_policies::{Overlap, RunOn};
 use crate::ordered::Collect;
 use crate::runs::{self, PastStart};
@@ -205,7 +205,9 @@ pub fn plan_kill(state: &ClusterState, name: &JobName, why: &str, now: Timestamp
     let is_uncancelled = |task: &Task| task.kill.is_none() || task.is_drained();
     let tasks = state.tasks_of_job(name).filter(|task| is_uncancelled(task));
     let kill = |task: TaskId| Command::KillTask { task, why: why.to_owned(), at: now };
-    let awaiting = state.runs_of_job(name).filter(|run| run.awaits_callback() && run.stopped.is_none());
+    // The process of an `async` run may succeed before the kill reaches it, and the run would then wait for its callback.
+    let will_await = |run: &Run| matches!(run.state, RunState::Active { .. }) && run.callback == Some(Callback::Awaited);
+    let awaiting = state.runs_of_job(name).filter(|run| (run.awaits_callback() || will_await(run)) && run.stopped.is_none());
     let stops = awaiting.map(|run| Command::StopRun { run: run.id.clone(), reason: StopReason::Requested, at: now });
     Ok(tasks.map(|task| kill(task.id.clone())).chain(stops).collect())
 }

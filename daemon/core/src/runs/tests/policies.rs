@@ -437,6 +437,15 @@ fn a_missing_callback_leads_to_a_retry_and_a_kill_ends_the_wait() {
     assert_eq!(run.attempts[0].reason, "its callback did not arrive within maxCompletionTime");
 }
 
+#[test]
+fn an_async_run_is_killed_although_its_process_succeeds_before_the_kill_arrives() {
+    let (mut cluster, _) = with_async_run(None, 5);
+    let kills = plan_kill(&cluster.state, &name("etl"), "test", cluster.now).unwrap();
+    kills.into_iter().for_each(|command| cluster.apply(command));
+    cluster.terminate("etl", Finished);
+    assert_eq!(cluster.last_finished().state, RunState::Done { state: Killed, at: cluster.now });
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 192, ..ProptestConfig::default() })]
 
