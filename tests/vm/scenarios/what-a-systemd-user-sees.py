@@ -69,7 +69,7 @@ with subtest("a run is a unit in the slice of its job, and the journal can be fi
 
 with subtest("a daemon-reload before a task starts does not affect the task"):
     # All starts on the node wait for this unit.
-    gate = "[Service]\nType=oneshot\nExecStart=/bin/sh -c 'until test -e /run/gate; do sleep 0.1; done'\n"
+    gate = "[Service]\nType=oneshot\nExecStart=/bin/sh -c 'until test -e /run/gate-is-open; do sleep 0.1; done'\n"
     write_file(node, "/run/systemd/system/gate.service", gate)
     write_file(node, "/run/systemd/system/drover-.service.d/gate.conf", "[Unit]\nAfter=gate.service\n")
     node.succeed("systemctl daemon-reload", "systemctl start --no-block gate.service")
@@ -81,13 +81,13 @@ with subtest("a daemon-reload before a task starts does not affect the task"):
     run = eventually("a run is launched", lambda: ask("GET", "/drover/v1/tasks?job=once")["tasks"])[0]
     for task in (held, run):
         eventually("its start waits", lambda: node.get_unit_property(task["unit"], "Job") not in ("", "0"))
-    node.succeed("systemctl daemon-reload", "touch /run/gate")
+    node.succeed("systemctl daemon-reload", "touch /run/gate-is-open")
     assert ids(wait_running("/held", 1)) == [held["id"]], "it was replaced"
     eventually("its output is correct", lambda: app_journal("/held") == ["sum 23"])
     last = eventually("the run has finished", lambda: ask("GET", "/drover/v1/jobs/once")["job"]["last"])
     assert last["result"] == "finished", last
     ask("DELETE", "/v2/apps//held")
-    node.succeed("rm -r /run/gate /run/systemd/system/gate.service /run/systemd/system/drover-.service.d", "systemctl daemon-reload")
+    node.succeed("rm -r /run/gate-is-open /run/systemd/system/gate.service /run/systemd/system/drover-.service.d", "systemctl daemon-reload")
 
 with subtest("a program has the environment of a login shell"):
     shown = [
