@@ -140,8 +140,6 @@ pub struct Scheduler {
     unresized: BTreeMap<AppId, (bool, Vec<AgentId>)>,
     /// The nodes on which apps with `everyNode` launch instances now.
     due_nodes: Table<AppId, BTreeSet<AgentId>>,
-    /// The apps whose `beforeDeploy` waits for a dependency. They are checked again with any other app.
-    dependents: Vec<AppId>,
     borrowers: Borrowers,
     drains: Drains,
     /// The index of the action that each deployment waits for.
@@ -226,7 +224,6 @@ impl Scheduler {
             outdated: Table::default(),
             unresized: BTreeMap::new(),
             due_nodes: Table::default(),
-            dependents: Vec::new(),
             borrowers: Borrowers::default(),
             drains: Drains::default(),
             unfinished: BTreeMap::new(),
@@ -373,7 +370,7 @@ impl Scheduler {
             commands.extend(self.start_burst(state, at, now.time));
         }
         let fits_nowhere = |key: &LaunchKey| self.queue_state.entries.get(key).is_some_and(|entry| entry.fits_nowhere);
-        let unplaced_runs = runs.overdue.into_iter().filter(|run| fits_nowhere(&LaunchKey::Run(run.clone())));
+        let unplaced_runs = self.queue_state.overdue.iter().cloned().filter(|run| fits_nowhere(&LaunchKey::Run(run.clone())));
         commands.extend(unplaced_runs.map(|run| Command::StopRun { run, reason: StopReason::NodeFull, at: now.time }));
         commands.extend(repairs::decide(state, now.time));
         let (notifying_runs, notifying_run_at) = outbox::start_runs(state, now.time);
@@ -455,17 +452,16 @@ impl Scheduler {
             changes.add_all(state);
         }
         if changes.has_other_host {
-            let queued = self.queue_state.entries.keys();
-            changes.apps.extend(queued.map_while(|key| if let LaunchKey::App(id) = key { Some(id.clone()) } else { None }));
+            changes.apps.extend(state.apps.keys().cloned());
+        }
+        if changes.has_lost_node {
+            self.queue_state.workloads().for_each(|workload| changes.add(workload));
         }
         while let Some(workload) = self.timers.pop(now.time) {
             changes.add(workload);
         }
         self.borrowers.add_to(&mut changes, state);
         changes.apps.extend(changes.agents.iter().flat_map(|agent| state.apps_open_on(agent)).cloned());
-        if !changes.apps.is_empty() {
-            changes.apps.extend(self.dependents.drain(..));
-        }
         let deployments = changes.apps.iter().flat_map(|app| state.deployments_of(app));
         changes.deployments.extend(deployments.map(|deployment| deployment.id.clone()));
         changes

@@ -9,7 +9,7 @@ use crate::state::{AppRecord, ClusterState, Command};
 use crate::store_paths::fetch_time;
 use crate::time::{Millis, Timestamp};
 
-/// How often a `beforeDeploy` looks at the dependency that it waits for. That can settle, or be dropped by a group, while no app changes.
+/// How often the leader decides while a `beforeDeploy` waits for a dependency, which can settle while nothing changes.
 const DEPENDENCY_CHECK: Millis = Millis::from_secs(1);
 
 /// The decision about the one-off tasks of some apps.
@@ -17,7 +17,7 @@ const DEPENDENCY_CHECK: Millis = Millis::from_secs(1);
 pub(crate) struct OneOffs {
     pub(crate) commands: Vec<Command>,
     pub(crate) due: Vec<(AppId, TaskId)>,
-    /// The apps whose `beforeDeploy` waits for a dependency.
+    /// The apps whose `beforeDeploy` waits for a dependency. Each decision checks them.
     pub(crate) dependents: Vec<AppId>,
     /// When to decide about an app again even if its state has not changed.
     pub(crate) wakes: Vec<(Timestamp, AppId)>,

@@ -52,9 +52,6 @@ pub use results::RELAUNCHES_MAX;
 pub use slots::{SkipError, skip_next};
 pub use waits::{Wait, wait_of};
 
-/// How often an [overdue](RunDecision::overdue) run is checked while it waits for a pool.
-const OVERDUE_CHECK: Millis = Millis::from_secs(60);
-
 /// The decision about some jobs.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct RunDecision<'a> {
@@ -66,7 +63,7 @@ pub struct RunDecision<'a> {
     pub delayed: Vec<(RunId, JobName, Timestamp)>,
     /// Runs that wait until another run of their job has finished, or for their nodes.
     pub blocked: Vec<(RunId, JobName)>,
-    /// The requests that have waited too long for their node. They are stopped unless they fit now.
+    /// The requests that have waited too long for their node. They are stopped as soon as they are found not to fit.
     pub overdue: Vec<RunId>,
     /// When to decide about a job again even if its state has not changed.
     pub wakes: Vec<(Timestamp, JobName)>,
@@ -163,9 +160,10 @@ impl<'a> RunDecision<'a> {
                     self.wakes.push((not_before - CLOCK_DIFFERENCE_MAX - job.retry_delay_after(run.attempt), job.name.clone()));
                 }
                 if run.node.is_some() {
-                    let limit = not_before + NODE_WAIT_MAX;
-                    self.overdue.extend((limit <= now).then(|| run.id.clone()));
-                    self.wakes.push((if limit > now { limit } else { now + OVERDUE_CHECK }, job.name.clone()));
+                    match not_before + NODE_WAIT_MAX {
+                        limit if limit > now => self.wakes.push((limit, job.name.clone())),
+                        _ => self.overdue.push(run.id.clone()),
+                    }
                 }
             }
         }

@@ -106,9 +106,14 @@ impl AgentCapacity {
         (Cow::Owned(free), self.free_task_count + held.tasks)
     }
 
+    /// What is held for all apps together.
+    pub(super) fn held(&self) -> Scalars {
+        self.held.iter().fold(Scalars::ZERO, |sum, held| sum.plus(&held.resources.total()))
+    }
+
     /// No task gets more than this.
     pub(super) fn free_or_held(&self) -> Scalars {
-        self.held.iter().fold(self.free.total(), |sum, held| sum.plus(&held.resources.total()))
+        self.free.total().plus(&self.held())
     }
 
     /// What its replacement can get after a task has terminated.
@@ -300,7 +305,8 @@ impl AgentCapacities {
         if known.held.iter().map(|held| &held.hold).find(|hold| hold.app == *app) == hold.as_ref() {
             return false;
         }
-        let is_schedulable = known.is_schedulable;
+        // An app with `everyNode` is launched on cordoned agents too.
+        let is_up = known.agent.is_up();
         self.change(id, |capacity| {
             capacity.held.retain(|held| held.hold.app != *app);
             capacity.held.extend(hold.map(|hold| Held { hold, resources: Pools::default(), tasks: 0 }));
@@ -308,7 +314,7 @@ impl AgentCapacities {
                 (a.hold.comes_last, a.hold.version, &a.hold.app).cmp(&(b.hold.comes_last, b.hold.version, &b.hold.app))
             });
         });
-        is_schedulable
+        is_up
     }
 
     /// Subtracts the resources of a task that is about to be launched on the agent. `held_for`: it uses the hold of this app.

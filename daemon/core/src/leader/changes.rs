@@ -1,6 +1,5 @@
 //! What a decision must check: everything that has changed since the last one.
 
-use crate::ability::Ability;
 use crate::agent::Agent;
 use crate::deployment::Deployment;
 use crate::ids::{AgentId, AppId, DeploymentId, FrameworkId, JobName, NotifierName, Role, RunId, TaskId, VolumeId};
@@ -128,6 +127,8 @@ pub(super) struct Changes {
     pub(super) borrowers: Vec<VolumeOwner>,
     /// Whether an agent was removed or renamed, or has other resources. Apps may no longer wait for their data on it, or hold room there.
     pub(super) has_other_host: bool,
+    /// Whether an agent was cordoned, removed or lost. Runs stop waiting for it, and `GROUP_BY` for its group.
+    pub(super) has_lost_node: bool,
     /// Whether a new definition is on the cluster network.
     pub(super) has_network_user: bool,
 }
@@ -200,10 +201,9 @@ impl Changes {
             // The constraints of apps count tasks by the host name and the attributes. Tasks on a draining agent are moved.
             let values =
                 |agent: Option<&'a Agent>| agent.map(|agent| (&agent.info.host, &agent.info.attributes, agent.drain()));
-            let resizes = |agent: &Agent| agent.is_up() && agent.info.can(Ability::Resizes);
             if values(old) != values(new) {
                 now.tasks_of_agent(id).for_each(|task| self.add(WorkloadId::of(task)));
-            } else if new.is_some_and(resizes) && !old.is_some_and(resizes) {
+            } else if new.is_some_and(Agent::can_resize) && !old.is_some_and(Agent::can_resize) {
                 let is_old = |task: &&Task| {
                     let record = task.spec.instance_of().and_then(|app| now.apps.get(app));
                     record.is_some_and(|record| !is_current(&record.app, Instance::of(task)))
@@ -211,6 +211,7 @@ impl Changes {
                 now.tasks_of_agent(id).filter(is_old).for_each(|task| self.add(WorkloadId::of(task)));
             }
             has_other_nodes |= values(old) != values(new) || old.map(is_usable) != new.map(is_usable);
+            self.has_lost_node |= old.is_some_and(is_usable) && !new.is_some_and(is_usable);
         }
         if has_other_nodes {
             self.jobs.extend(now.jobs_on_every_node().cloned());

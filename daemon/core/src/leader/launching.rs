@@ -208,12 +208,13 @@ impl Scheduler {
         }
     }
 
-    /// Marks launches to be tried again that the quotas did not allow, if they fit into what is reserved for their role on one
-    /// of `agents_to_retry`.
+    /// Marks launches to be tried again that the quotas did not allow, if they may fit into what is reserved for their role on one
+    /// of `agents_to_retry`. That includes what is held there.
     fn retry_reserved(&mut self, agents_to_retry: &[AgentId]) {
         let Self { queue_state, capacities, .. } = self;
         queue_state.retry_reserved(|role| {
-            let reserved = agents_to_retry.iter().filter_map(|id| capacities.get(id)).map(|agent| agent.reserved_for(role));
+            let agents = agents_to_retry.iter().filter_map(|id| capacities.get(id));
+            let reserved = agents.map(|agent| agent.reserved_for(role).plus(&agent.held()));
             reserved.fold(Scalars::ZERO, |largest, part| largest.max(&part))
         });
     }

@@ -2,6 +2,7 @@
 //! read it.
 
 use super::capacities::AgentCapacities;
+use super::changes::WorkloadId;
 use super::launch::{LaunchKey, pools_of, role_of, scalars_of};
 use super::placement::{LaunchRequest, name_network_reasons, reasons_against};
 use super::placement_preview::name_old_instances;
@@ -157,6 +158,8 @@ pub(super) struct QueueState {
     refused: BTreeMap<Role, Refused>,
     /// The runs that have found a pool full, by the pool and the size that their job gives it. Some may have left the queue since.
     pooled: BTreeMap<(PoolId, u32), BTreeSet<LaunchKey>>,
+    /// The runs that have waited too long for their node.
+    pub(super) overdue: BTreeSet<RunId>,
 }
 
 /// The launches of a role that the quotas did not allow.
@@ -194,6 +197,9 @@ impl QueueState {
             self.remove_refused(&role, &position);
             self.unplaced.remove(&(role, position));
         }
+        if let LaunchKey::Run(run) = key {
+            self.overdue.remove(run);
+        }
         self.entries.remove(key)
     }
 
@@ -204,6 +210,14 @@ impl QueueState {
                 self.refused.remove(role);
             }
         }
+    }
+
+    /// The app or job of each launch.
+    pub(super) fn workloads(&self) -> impl Iterator<Item = WorkloadId> {
+        self.entries.iter().filter_map(|(key, entry)| match key {
+            LaunchKey::App(app) | LaunchKey::OneOff(app, _) => Some(WorkloadId::App(app.clone())),
+            LaunchKey::Run(_) => entry.job.clone().map(WorkloadId::Job),
+        })
     }
 
     /// The queued one-off tasks of an app.

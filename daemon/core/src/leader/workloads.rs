@@ -55,7 +55,7 @@ impl Scheduler {
         let rollouts = rollout_steps::decide(state, &records, clock, new_id);
         let one_offs = one_off_steps::decide(state, &records, now.time);
         scaling.commands.extend(one_offs.commands);
-        self.dependents.extend(one_offs.dependents);
+        self.recheck.apps.extend(one_offs.dependents);
         scaling.wakes.extend(rollouts.wakes.into_iter().chain(one_offs.wakes));
         scaling.wakes.extend(alarms.app_wakes);
         runs.wakes.extend(alarms.job_wakes);
@@ -189,5 +189,6 @@ impl Scheduler {
             put(LaunchKey::Run(run.clone()), QueuedLaunch { is_blocked: true, ..entry(1, Some(job.clone()), None) }, None);
         }
         outdated.iter().for_each(|key| _ = self.queue_state.remove(key));
+        self.queue_state.overdue.extend(runs.overdue.iter().cloned());
     }
 }

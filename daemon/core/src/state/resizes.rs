@@ -2,7 +2,7 @@
 //! and `apply` checks it with the same rules, so a change of them needs a new cluster version.
 
 use super::{AppRecord, ClusterState, EventSink, Rejection};
-use crate::ability::Ability;
+use crate::agent::Agent;
 use crate::app::App;
 use crate::event::EventKind;
 use crate::feature::Feature;
@@ -53,7 +53,7 @@ impl ClusterState {
             && task.spec.instance_number().is_none_or(|number| number < app.instances)
             && can_grow(&task.spec.resources, task.spec.options.limits, app)
             && !self.is_draining(&task.agent)
-            && self.agents.get(&task.agent).is_some_and(|agent| agent.is_up() && agent.info.can(Ability::Resizes))
+            && self.agents.get(&task.agent).is_some_and(Agent::can_resize)
     }
 
     pub(super) fn resize_task(

@@ -62,7 +62,7 @@ impl Sim {
         assert_eq!(self.apply(Command::RemoveAgent { agent: AgentId::new(host), at: self.now }).result, Ok(()));
     }
 
-    fn cordon(&mut self, host: &str) {
+    pub(super) fn cordon(&mut self, host: &str) {
         let cordon = Some(Box::new(Cordon { since: self.now, drain: None }));
         assert_eq!(self.apply(Command::CordonAgent { agent: AgentId::new(host), cordon, at: self.now }).result, Ok(()));
     }
@@ -307,6 +307,21 @@ fn other_apps_do_not_take_its_resources() {
     sim.connect("b1");
     sim.settle();
     assert_eq!((sim.exporters(Some("2")).as_str(), others(&sim)), ("a1 b1", 14));
+}
+
+#[test]
+fn room_that_is_no_longer_held_is_used_on_a_cordoned_node_too() {
+    let mut sim = Sim::new(&["a1"]);
+    sim.put_app("/first", |app| (app.every_node, app.resources.cpus_milli) = (true, 3000), true);
+    sim.settle();
+    sim.put_exporter(|app| app.resources.cpus_milli = 3000);
+    sim.cordon("a1");
+    sim.fail("/first");
+    sim.settle();
+    assert_eq!(sim.exporters(None), "");
+    sim.put_app("/first", |app| app.resources.cpus_milli = 500, true);
+    sim.settle();
+    assert_eq!(sim.exporters(None), "a1");
 }
 
 #[test]

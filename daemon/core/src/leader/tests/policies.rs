@@ -1,7 +1,6 @@
 //! The policies of jobs that depend on placement: pools, `everyNode`, and deadlines in the queue.
 
 use super::*;
-use crate::agent::Cordon;
 use crate::ids::JobName;
 use crate::job::Run;
 use crate::job_policies::{NODE_WAIT_MAX, Overlap, Policies};
@@ -78,6 +77,19 @@ fn runs_before_the_creation_of_their_job_have_different_ids() {
     }
     assert!(sim.run_starts.len() >= 50);
     assert_eq!(sim.run_starts.iter().collect::<BTreeSet<_>>().len(), sim.run_starts.len());
+}
+
+#[test]
+fn masters_of_the_last_release_and_of_this_one_record_the_same_about_a_run() {
+    for (version, is_recorded) in [(11, false), (12, true)] {
+        let mut sim = Sim::new(&["a1"]);
+        sim.state.version = ClusterVersion(version);
+        sim.define(after("once", &[], Policies::default()));
+        sim.request_run("once");
+        sim.now = sim.now - Millis(1);
+        sim.request_run("once");
+        assert_eq!(sim.state.jobs["once"].record.last_run_number.is_some(), is_recorded);
+    }
 }
 
 #[test]
@@ -179,8 +191,7 @@ fn a_pool_rolls_a_job_through_the_nodes_and_one_that_is_cordoned_is_left_out() {
     sim.request_run("all");
     sim.settle();
     assert_eq!(sim.job_tasks(), "all@a1");
-    let (agent, cordon) = (test_agent("a2").id, Some(Box::new(Cordon { since: sim.now, drain: None })));
-    assert_eq!(sim.apply(Command::CordonAgent { agent, cordon, at: sim.now }).result, Ok(()));
+    sim.cordon("a2");
     // The time in the queue of a pool is no wait for room.
     sim.pass_with_decisions(1);
     sim.now = sim.now + NODE_WAIT_MAX;
@@ -204,6 +215,34 @@ fn a_run_waits_for_a_first_node_but_not_for_ever_for_a_full_one() {
     sim.settle();
     let record = &sim.state.jobs["all"].record;
     assert_eq!((record.error_count, &*record.history[0].message), (1, "it did not fit on its node in time"));
+}
+
+#[test]
+fn a_run_does_not_wait_for_a_lost_node_after_its_job_was_changed() {
+    let mut sim = Sim::new(&["a1"]);
+    sim.define(with_cpus(99, after("all", &[], every_node())));
+    sim.request_run("all");
+    sim.settle();
+    sim.define(with_cpus(99, after("all", &[], Policies::default())));
+    sim.settle();
+    assert_eq!(sim.state.runs.len(), 1);
+    sim.cordon("a1");
+    sim.settle();
+    assert_eq!(sim.state.runs.len(), 0);
+}
+
+#[test]
+fn a_run_that_is_overdue_on_its_node_fails_as_soon_as_its_pool_opens() {
+    let mut sim = Sim::new(&["a1"]);
+    sim.define(after("holder", &[], pools(&[("one", 1)])));
+    sim.define(with_cpus(99, after("all", &[], Policies { every_node: true, ..pools(&[("one", 1)]) })));
+    ["holder", "all"].into_iter().for_each(|job| sim.request_run(job));
+    sim.settle();
+    sim.now = sim.now + NODE_WAIT_MAX;
+    sim.settle();
+    assert_eq!(sim.state.runs.len(), 2);
+    sim.end_on("holder", "a1", TaskState::Finished);
+    assert_eq!(sim.state.jobs["all"].record.error_count, 1);
 }
 
 #[test]

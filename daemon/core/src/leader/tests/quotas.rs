@@ -144,6 +144,26 @@ fn what_is_reserved_for_a_role_counts_and_can_be_used_at_its_limit() {
 }
 
 #[test]
+fn a_role_at_its_limit_uses_reserved_room_that_is_held_for_its_app() {
+    let mut sim = Sim::new(&["a1"]);
+    let mut info = sim.state.agents["a1"].info.as_ref().clone();
+    info.resources.scalars.insert(Pool::of_role(Role::new("eng")), amounts(2000, 4));
+    assert_eq!(sim.apply(Command::AdmitAgent { info: Box::new(info), at: sim.now }).result, Ok(()));
+    sim.set_quota("eng", limit(2000));
+    sim.put_in_role("/batch", "eng", 1, 1500);
+    sim.put_in_role("/web", "eng", 1, 500);
+    sim.put_by_force(|app| _ = app.properties.insert("ReadWritePaths".into(), "/srv/db".into()));
+    sim.settle();
+    sim.pass(1000);
+    sim.put_in_role("/web", "eng", 1, 2000);
+    sim.settle();
+    assert_eq!(sim.count("/web"), 0);
+    sim.put_in_role("/batch", "eng", 0, 1500);
+    sim.settle();
+    assert_eq!(sim.count("/web"), 1);
+}
+
+#[test]
 fn other_roles_leave_free_what_a_role_needs_to_reach_its_guarantee() {
     let mut sim = Sim::new(&["a1", "b1"]);
     sim.set_quota("ops", guarantee(3000, 0));
