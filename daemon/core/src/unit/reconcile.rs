@@ -556,7 +556,13 @@ impl<'a> TaskInput<'a> {
         if let Some(exit) = self.reported_exit() {
             return self.report_or_restart(&exit, None, starts, actions);
         }
+        let is_unknown_restart = invocation.is_none() && self.task.restarts().is_some() && self.task.kill_reason().is_none();
         match self.input.journal_results.get(self.id) {
+            // An entry about a stop may be that of the start before. As a crash, it is restarted again.
+            Some(JournalResult::Stopped | JournalResult::Nothing) if is_unknown_restart => {
+                let failed = DerivedStatus::new(TaskState::Failed, Reason::Resources, "systemd did not execute its restart");
+                self.report_or_restart(&failed, None, starts, actions);
+            }
             Some(result) => {
                 let derived = status_of_missing_unit(result, &self.task.spec, self.task.kill_reason(), invocation.is_some());
                 self.report_or_restart(&derived, None, starts, actions);

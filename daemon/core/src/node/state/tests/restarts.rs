@@ -19,14 +19,17 @@ struct Node {
     failing_resizes: u32,
     /// Signals that only arrive during the next start.
     late_signals: Vec<UnitPatch>,
+    /// Whether systemd skips the next start, as after a daemon-reload.
+    skips_start: bool,
 }
 
 impl Node {
     fn new(backoff: Option<Backoff>) -> Self {
         let task =
             TaskAssignment { id: TaskId::new("a"), spec: spec().into(), kill: None, committed_seq: 0, backoff, ports: vec![] };
-        let (starts, resizes, late_signals) = Default::default();
-        let mut node = Self { agent: agent(), now: 0, task, unit: None, starts, resizes, failing_resizes: 0, late_signals };
+        let (starts, resizes, failing_resizes, late_signals, skips_start) = Default::default();
+        let mut node =
+            Self { agent: agent(), now: 0, task, unit: None, starts, resizes, failing_resizes, late_signals, skips_start };
         node.connect();
         node.handle(Input::LeaderConnected);
         node.assign();
@@ -102,6 +105,12 @@ impl Node {
         self.agent.reconcile(now);
         for effect in persist(&mut self.agent) {
             let completion = match effect {
+                Effect::Start { task, plan, .. } if std::mem::take(&mut self.skips_start) => {
+                    Completion::Started { task, unit: plan.name, outcome: StartOutcome::Started }
+                }
+                Effect::QueryJournal { task, unit, .. } => {
+                    Completion::JournalQueried { task, unit, result: Some(JournalResult::Stopped) }
+                }
                 Effect::Start { task, plan, .. } => {
                     assert_eq!(self.unit, None, "the last start is unloaded first");
                     for patch in std::mem::take(&mut self.late_signals) {
@@ -142,6 +151,16 @@ fn late_signals_about_a_crashed_unit_do_not_end_its_restart() {
     node.late_signals = vec![UnitPatch { active, was_active, invocation, ..UnitPatch::default() }, unloaded];
     node.pass(6);
     assert_eq!((&node.starts[..], node.status().state), (&[0, 5][..], TaskState::Running));
+}
+
+#[test]
+fn the_journal_of_an_exited_unit_does_not_end_a_restart_that_systemd_has_skipped() {
+    let mut node = Node::restartable();
+    node.lose_leader();
+    node.exit(0);
+    node.skips_start = true;
+    node.pass(20);
+    assert_eq!((node.starts.len(), node.status().state), (2, TaskState::Running));
 }
 
 #[test]
