@@ -406,6 +406,7 @@ impl Scheduler {
             expunge_at,
             notifying_run_at,
             self.drains.next_deadline(),
+            self.unhealthy.values().filter_map(|unhealthy| unhealthy.checks_suspect_until(now.time)).min(),
             next_port_free_at.filter(|_| waits_for_edges),
             self.frameworks.wake_at(now),
         ];
@@ -455,7 +456,9 @@ impl Scheduler {
             changes.apps.extend(state.apps.keys().cloned());
         }
         if changes.has_lost_node {
-            self.queue_state.workloads().for_each(|workload| changes.add(workload));
+            let run = |key: &LaunchKey| if let LaunchKey::Run(id) = key { state.runs.get(id) } else { None };
+            let on_nodes = self.queue_state.entries.keys().filter_map(run).filter(|run| run.node.is_some());
+            changes.jobs.extend(on_nodes.map(|run| run.job.clone()));
         }
         while let Some(workload) = self.timers.pop(now.time) {
             changes.add(workload);

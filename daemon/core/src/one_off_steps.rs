@@ -67,7 +67,6 @@ pub fn dependency_down<'a>(state: &'a ClusterState, app: &App, now: Timestamp) -
         let settling = Settling::of(state, &other.app);
         other.app.instances > 0 && !state.instances_of_app(&other.app.id).any(|instance| settling.is_up(instance, now))
     };
-    let has_dependencies = state.dependencies_of(app).next().is_some();
-    let others = state.apps.values().take_while(|_| has_dependencies).filter(|other| other.app.id != app.id);
-    others.filter(|other| state.depends_on(app, other.app.id.as_str())).find(is_down).map(|other| &other.app.id)
+    let others = state.dependencies_of(app).flat_map(|path| state.apps.get(path).into_iter().chain(state.apps_below(path)));
+    others.filter(|other| other.app.id != app.id).find(is_down).map(|other| &other.app.id)
 }

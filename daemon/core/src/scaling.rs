@@ -74,18 +74,19 @@ impl Unhealthy {
     /// A missing instance that does not fit on any agent does not count as a replacement: otherwise one unreachable node would
     /// prevent the replacement of unhealthy instances on all others.
     ///
-    /// Exception: it counts while the checks may be broken (`are_checks_suspect`). Each kill could then stop an
+    /// Exception: it counts while the checks may be broken (`checks_suspect_until`). Each kill could then stop an
     /// instance that works, and its replacement might not fit because another app has taken the resources.
     pub fn kills(&self, unplaced: u32, now: Timestamp) -> impl Iterator<Item = Command> {
-        let unplaced = if self.are_checks_suspect(now) { 0 } else { (unplaced as usize).saturating_sub(self.terminating) };
+        let unplaced =
+            if self.checks_suspect_until(now).is_some() { 0 } else { (unplaced as usize).saturating_sub(self.terminating) };
         let being_replaced = self.being_replaced.saturating_sub(unplaced);
         let killed = self.instances.iter().take(self.replaced_max.saturating_sub(being_replaced));
         killed.map(move |(task, why)| Command::KillUnhealthy { task: task.clone(), why: why.clone(), at: now })
     }
 
-    /// Whether the checks themselves may be broken: no instance is up, and the last failure was within [`LAUNCH_TIMEOUT`].
-    fn are_checks_suspect(&self, now: Timestamp) -> bool {
-        self.last_failure.is_some_and(|at| !clock_was_set_back(at, now) && now < at + LAUNCH_TIMEOUT)
+    /// Until when the checks themselves may be broken: no instance is up, and the last failure was within [`LAUNCH_TIMEOUT`].
+    pub(crate) fn checks_suspect_until(&self, now: Timestamp) -> Option<Timestamp> {
+        self.last_failure.filter(|at| !clock_was_set_back(*at, now)).map(|at| at + LAUNCH_TIMEOUT).filter(|until| now < *until)
     }
 }
 

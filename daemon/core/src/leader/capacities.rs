@@ -106,14 +106,9 @@ impl AgentCapacity {
         (Cow::Owned(free), self.free_task_count + held.tasks)
     }
 
-    /// What is held for all apps together.
-    pub(super) fn held(&self) -> Scalars {
-        self.held.iter().fold(Scalars::ZERO, |sum, held| sum.plus(&held.resources.total()))
-    }
-
     /// No task gets more than this.
     pub(super) fn free_or_held(&self) -> Scalars {
-        self.free.total().plus(&self.held())
+        self.held.iter().fold(self.free.total(), |sum, held| sum.plus(&held.resources.total()))
     }
 
     /// What its replacement can get after a task has terminated.
@@ -171,6 +166,12 @@ impl AgentCapacity {
     pub(super) fn reserved_for(&self, role: &Role) -> Scalars {
         let usable = if self.is_schedulable { self.free.usable_by(role) } else { Scalars::default() };
         usable.minus(&unreserved_part(&self.free.scalars))
+    }
+
+    /// The same with those that are held.
+    pub(super) fn reserved_or_held_for(&self, role: &Role) -> Scalars {
+        let reserved = |Held { resources, .. }: &Held| resources.usable_by(role).minus(&unreserved_part(&resources.scalars));
+        self.held.iter().fold(self.reserved_for(role), |sum, held| sum.plus(&reserved(held)))
     }
 
     /// Whether a task may fit on the agent now that did not fit before.

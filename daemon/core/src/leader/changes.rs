@@ -61,10 +61,10 @@ pub(super) struct Baseline {
     volumes: Table<VolumeId, Volume>,
 }
 
-type Limits = (ClusterVersion, Bounds, bool, bool, Option<NetworkSettings>);
+type Limits = (ClusterVersion, Bounds, [bool; 3], Option<NetworkSettings>);
 
 fn limits(state: &ClusterState) -> Limits {
-    (state.version, state.bounds, state.is_full(), state.volumes.len() >= VOLUMES_MAX, state.network)
+    (state.version, state.bounds, [state.is_full(), state.volumes.len() >= VOLUMES_MAX, state.is_range_full()], state.network)
 }
 
 impl Baseline {
@@ -127,7 +127,7 @@ pub(super) struct Changes {
     pub(super) borrowers: Vec<VolumeOwner>,
     /// Whether an agent was removed or renamed, or has other resources. Apps may no longer wait for their data on it, or hold room there.
     pub(super) has_other_host: bool,
-    /// Whether an agent was cordoned, removed or lost. Runs stop waiting for it, and `GROUP_BY` for its group.
+    /// Whether an agent was cordoned, removed or lost. Runs stop waiting for it, also if their job no longer has `everyNode`.
     pub(super) has_lost_node: bool,
     /// Whether a new definition is on the cluster network.
     pub(super) has_network_user: bool,
@@ -244,7 +244,9 @@ impl Changes {
         for volume in now.volumes.changes_since(&before.volumes).filter_map(|(_, old, new)| new.or(old)) {
             self.add(WorkloadId::of_owner(&volume.owner));
         }
-        let is_launched = |run: &Run| matches!(&run.state, RunState::Active { task } if launched.contains(task));
+        // A retry that was late is no longer late once it is launched.
+        let is_launched =
+            |run: &Run| run.attempt == 0 && matches!(&run.state, RunState::Active { task } if launched.contains(task));
         let runs = now.runs.changes_since(&before.runs).filter(|(_, _, new)| !new.is_some_and(is_launched));
         self.jobs.extend(runs.filter_map(|(_, old, new)| Some(new.or(old)?.job.clone())));
         for (id, old, new) in now.deployments.changes_since(&before.deployments) {

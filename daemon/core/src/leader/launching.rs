@@ -209,12 +209,12 @@ impl Scheduler {
     }
 
     /// Marks launches to be tried again that the quotas did not allow, if they may fit into what is reserved for their role on one
-    /// of `agents_to_retry`. That includes what is held there.
+    /// of `agents_to_retry`.
     fn retry_reserved(&mut self, agents_to_retry: &[AgentId]) {
         let Self { queue_state, capacities, .. } = self;
         queue_state.retry_reserved(|role| {
             let agents = agents_to_retry.iter().filter_map(|id| capacities.get(id));
-            let reserved = agents.map(|agent| agent.reserved_for(role).plus(&agent.held()));
+            let reserved = agents.map(|agent| agent.reserved_or_held_for(role));
             reserved.fold(Scalars::ZERO, |largest, part| largest.max(&part))
         });
     }

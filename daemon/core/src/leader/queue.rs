@@ -2,7 +2,6 @@
 //! read it.
 
 use super::capacities::AgentCapacities;
-use super::changes::WorkloadId;
 use super::launch::{LaunchKey, pools_of, role_of, scalars_of};
 use super::placement::{LaunchRequest, name_network_reasons, reasons_against};
 use super::placement_preview::name_old_instances;
@@ -210,14 +209,6 @@ impl QueueState {
                 self.refused.remove(role);
             }
         }
-    }
-
-    /// The app or job of each launch.
-    pub(super) fn workloads(&self) -> impl Iterator<Item = WorkloadId> {
-        self.entries.iter().filter_map(|(key, entry)| match key {
-            LaunchKey::App(app) | LaunchKey::OneOff(app, _) => Some(WorkloadId::App(app.clone())),
-            LaunchKey::Run(_) => entry.job.clone().map(WorkloadId::Job),
-        })
     }
 
     /// The queued one-off tasks of an app.
