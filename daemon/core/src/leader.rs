@@ -370,7 +370,7 @@ impl Scheduler {
             commands.extend(self.start_burst(state, at, now.time));
         }
         let fits_nowhere = |key: &LaunchKey| self.queue_state.entries.get(key).is_some_and(|entry| entry.fits_nowhere);
-        let unplaced_runs = self.queue_state.overdue.iter().cloned().filter(|run| fits_nowhere(&LaunchKey::Run(run.clone())));
+        let unplaced_runs = self.queue_state.overdue.iter().filter(|&run| fits_nowhere(&LaunchKey::Run(run.clone()))).cloned();
         commands.extend(unplaced_runs.map(|run| Command::StopRun { run, reason: StopReason::NodeFull, at: now.time }));
         commands.extend(repairs::decide(state, now.time));
         let (notifying_runs, notifying_run_at) = outbox::start_runs(state, now.time);
