@@ -330,7 +330,10 @@ impl World {
         };
         let is_behind = |run: &Run| match wait_of(state, run) {
             Some(Wait::Run(first)) => is_prolonged(&first),
-            Some(Wait::Pool { holders, .. }) => holders.iter().any(is_prolonged),
+            // The leader ignores its time, and only the pool keeps it waiting. That may have a long queue.
+            Some(Wait::Pool { .. }) => {
+                leader.launch_queue.get(&LaunchKey::Run(run.id.clone())).is_some_and(|entry| entry.delayed_until.is_none())
+            }
             _ => false,
         };
         // A run may also wait longer if no agent has enough resources for it.

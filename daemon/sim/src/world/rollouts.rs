@@ -15,10 +15,15 @@ impl World {
             let record = state.apps.get(&app_id(app))?;
             let (rollout, policy) = (record.rollout.as_deref()?, record.app.rollout);
             let must_launch = record.preparation().map_or(rollout.phase == RolloutPhase::Canary, |one| one.command().is_some());
+            // A missing old instance comes before a canary.
+            let fits = || {
+                fits_one_more(state, &record.app)
+                    && state.definition_to_launch(&record.app.id).is_some_and(|next| fits_one_more(state, next))
+            };
             let action = match rollout.phase {
                 _ if rollout.paused.is_some() => RolloutAction::Resume,
                 RolloutPhase::CanaryUp if policy.promote.is_none() => RolloutAction::Promote,
-                _ if must_launch && policy.deadline.is_none() && !fits_one_more(state, &record.app) => RolloutAction::Insist,
+                _ if must_launch && policy.deadline.is_none() && !fits() => RolloutAction::Insist,
                 RolloutPhase::Failed if has_its_old_instances(state, record) => RolloutAction::Insist,
                 _ => return None,
             };
