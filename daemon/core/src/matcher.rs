@@ -47,7 +47,7 @@ pub struct Requirements {
     pub scalars: Scalars,
     /// Host ports.
     pub ports: Vec<PortRequest>,
-    /// The app, if the task is an instance of one. It can immediately reuse ports that it has released itself, if it requests
+    /// The app, if the task is an instance of one or `comes_first`. It can immediately reuse ports that it has released itself, if it requests
     /// them by number.
     pub app: Option<AppId>,
     /// Ports that apps have released, as far as the leader knows.
@@ -74,6 +74,8 @@ pub struct Requirements {
     pub node: Option<AgentId>,
     /// Whether it is an instance of an app with `everyNode`. A cordon does not keep it from its node, only a drain.
     pub every_node: bool,
+    /// Whether it is the `beforeDeploy` that all instances of `app` wait for. It may use what is held for them on any agent.
+    pub comes_first: bool,
 }
 
 /// Added to the utilization of an agent, in thousandths, if it has to fetch store paths or an image that other agents have.
@@ -99,6 +101,7 @@ impl Requirements {
             volumes: None,
             node: None,
             every_node: false,
+            comes_first: false,
         }
     }
 
@@ -138,7 +141,7 @@ impl Requirements {
     pub fn returning_to(&self, agent: &AgentId) -> Option<&AppId> {
         let has_data = self.volumes.as_ref().is_some_and(|places| places.returns_to(agent))
             || self.data_nodes.as_ref().is_some_and(|nodes| nodes.is_vacant(agent));
-        self.app.as_ref().filter(|_| has_data || self.every_node)
+        self.app.as_ref().filter(|_| has_data || self.every_node || self.comes_first)
     }
 
     fn fetch_penalty(&self) -> u64 {

@@ -119,7 +119,8 @@ impl Scheduler {
                     reserved.iter().any(|free| free.contains(&wanted))
                 }
             };
-            let has_hold = matches!(&position.key, LaunchKey::App(id) if self.held_on.contains_key(id));
+            let has_hold =
+                matches!(&position.key, LaunchKey::App(id) | LaunchKey::OneOff(id, _) if self.held_on.contains_key(id));
             let launch = if may_fit || has_hold { request.launch(&mut self.capacities, new_id) } else { None };
             let Some(launch) = launch else {
                 if request.uses_unreserved {

@@ -14,9 +14,11 @@ use crate::ids::{AgentId, Role, TaskId};
 use crate::job::{Job, LEASE_DEFAULT, Run};
 use crate::matcher::{NoMatchReason, Offered, Rank, Requirements, allocate, count_tasks, fits, no_match_reasons};
 use crate::network::NoAddress;
+use crate::one_off::OneOffKind;
 use crate::quota::unreserved_part;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::{Pools, Scalars};
+use crate::rollout::Held;
 use crate::run_spec;
 use crate::runs;
 use crate::state::ClusterState;
@@ -95,8 +97,11 @@ pub(super) fn requirements_of_one_off(
     let volumes = VolumePlaces::of(state, &VolumeOwner::App(app.id.clone()), one_off.template(), 1, &|_| false);
     let with_data = if app.is_exclusive() { with_data(state, app) } else { Vec::new() };
     let node = with_data.first().map(|agent| agent.info.id.clone());
-    // What is held for the app's instances stays theirs.
-    Requirements { volumes, node, app: None, ..Requirements::of_app(one_off, None, released_ports) }
+    // What is held for the app's instances stays theirs, unless none of them can start before this task has ended.
+    let comes_first = one_off.options.one_off == Some(OneOffKind::BeforeDeploy)
+        && state.apps.get(&app.id).is_some_and(|record| record.held() == Some(Held::default()));
+    let app = comes_first.then(|| app.id.clone());
+    Requirements { volumes, node, app, comes_first, ..Requirements::of_app(one_off, None, released_ports) }
 }
 
 /// Corrects what the matcher concludes from one agent alone. An agent without a subnet gets none if the range is full.

@@ -49,6 +49,7 @@ fn needs(constraints: Vec<CompiledConstraint>) -> Requirements {
         volumes: None,
         node: None,
         every_node: false,
+        comes_first: false,
     }
 }
 
@@ -197,6 +198,7 @@ fn every_reason_is_told_at_once() {
         volumes: None,
         node: None,
         every_node: false,
+        comes_first: false,
     };
     let words: Vec<String> = no_match_reasons(&needs, &TaskCounts::default(), &node, &node.info.resources, 0)
         .iter()

@@ -8,13 +8,14 @@ use crate::reference::every_node;
 use drover_core::agent::Agent;
 use drover_core::alarms::{self, AlarmDecision};
 use drover_core::app::App;
-use drover_core::data_nodes::DataNodes;
+use drover_core::data_nodes::{DataNodes, with_data};
 use drover_core::ids::{AppId, Role, RunId, TaskId};
 use drover_core::instance::Instance;
 use drover_core::job::{Run, RunState, Trigger};
 use drover_core::leader::holds::held_for_others;
 use drover_core::leader::{LaunchKey, role_of_app, role_of_jobs};
 use drover_core::resources::{Ports, Scalars};
+use drover_core::rollout::Held;
 use drover_core::runs::{Wait, wait_of};
 use drover_core::settling::{self, Settling};
 use drover_core::state::{ClusterState, RoleRecord};
@@ -176,8 +177,7 @@ impl World {
                 let has_room = |agent| has_capacity(state, agent, id.as_str(), &app.resources);
                 fits_one_more(state, app) && (!app.every_node || every_node::vacant_nodes(state, app).any(has_room))
             }),
-            // What is held for the instances of its app stays theirs.
-            LaunchKey::OneOff(id, _) => state.apps.get(id).is_some_and(|record| fits_a_task(state, &record.app, "")),
+            LaunchKey::OneOff(id, task) => fits_a_one_off(state, id, task),
             LaunchKey::Run(id) => state.runs.get(id).is_some_and(|run| fits_a_run(state, run)),
         };
         let queue = leader.launch_queue.iter();
@@ -506,11 +506,20 @@ fn tasks_on_reachable_agents<'a>(state: &'a ClusterState, app: &AppId) -> impl I
 
 /// Whether there are resources for another instance of an app.
 pub(super) fn fits_one_more(state: &ClusterState, app: &App) -> bool {
-    fits_a_task(state, app, app.id.as_str())
+    fits_a_task(state, app, app.id.as_str(), None)
 }
 
-/// The task may use what is held for the app `holder`.
-fn fits_a_task(state: &ClusterState, app: &App, holder: &str) -> bool {
+/// Whether there are resources for a queued one-off task, beside the data of its app. What is held for instances stays theirs if
+/// one of them may start.
+pub(super) fn fits_a_one_off(state: &ClusterState, id: &AppId, task: &TaskId) -> bool {
+    let Some((record, (one_off, _))) = state.apps.get(id).zip(state.definition_of_one_off(id, task)) else { return false };
+    let holder = if record.held() == Some(Held::default()) { id.as_str() } else { "" };
+    let node = with_data(state, &record.app).first().copied().filter(|_| record.app.is_exclusive());
+    fits_a_task(state, &one_off, holder, node)
+}
+
+/// The task may use what is held for the app `holder`. `node`: the only one that may take it.
+fn fits_a_task(state: &ClusterState, app: &App, holder: &str, node: Option<&Agent>) -> bool {
     // The only constraint in simulated apps is one instance per node.
     let is_alone = |agent: &Agent| {
         app.constraints.is_empty() || tasks_on_reachable_agents(state, &app.id).all(|task| task.agent != agent.info.id)
@@ -519,6 +528,7 @@ fn fits_a_task(state: &ClusterState, app: &App, holder: &str) -> bool {
     let places = VolumePlaces::of(state, &VolumeOwner::App(app.id.clone()), app.template(), app.instances, &|_| false);
     let is_free = |agent: &Agent| {
         is_alone(agent)
+            && node.is_none_or(|node| node.info.id == agent.info.id)
             && places.as_ref().is_none_or(|places| places.allows(&agent.info.id))
             && data_nodes.as_ref().is_none_or(|nodes| nodes.allows(&agent.info.id))
             && has_capacity(state, agent, holder, &app.resources)

@@ -1,7 +1,7 @@
 //! Rollouts during the recovery. Those with a deadline must end by themselves; clients only act where a rollout waits for them.
 
 use super::World;
-use super::recovery::fits_one_more;
+use super::recovery::{fits_a_one_off, fits_one_more};
 use crate::client::app_id;
 use crate::plan::{Request, RolloutAction};
 use drover_core::rollout::RolloutPhase;
@@ -15,10 +15,13 @@ impl World {
             let record = state.apps.get(&app_id(app))?;
             let (rollout, policy) = (record.rollout.as_deref()?, record.app.rollout);
             let must_launch = record.preparation().map_or(rollout.phase == RolloutPhase::Canary, |one| one.command().is_some());
-            // A missing old instance comes before a canary.
-            let fits = || {
-                fits_one_more(state, &record.app)
-                    && state.definition_to_launch(&record.app.id).is_some_and(|next| fits_one_more(state, next))
+            let fits = || match record.preparation() {
+                Some(one) => fits_a_one_off(state, &record.app.id, &one.task),
+                // A missing old instance comes before a canary.
+                None => [Some(&record.app), state.definition_to_launch(&record.app.id)]
+                    .into_iter()
+                    .flatten()
+                    .all(|app| fits_one_more(state, app)),
             };
             let action = match rollout.phase {
                 _ if rollout.paused.is_some() => RolloutAction::Resume,

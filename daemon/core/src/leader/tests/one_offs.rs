@@ -283,3 +283,15 @@ fn a_new_app_only_starts_after_the_migration_that_it_waited_for() {
         assert_eq!(programs(&sim), "v2 v2");
     }
 }
+
+#[test]
+fn the_command_of_a_new_app_uses_the_room_that_is_held_for_its_instance() {
+    let mut sim = Sim::new(&["a1"]);
+    sim.put(|app| (app.every_node, app.resources.cpus_milli, app.before_deploy) = (true, 3000, Some(Box::new(command("m")))));
+    // It would take what the command leaves.
+    sim.put_app("/a", |app| (app.program, app.instances) = (Program::Shell("a".into()), 8), true);
+    sim.settle();
+    assert_eq!(programs(&sim), "a a m");
+    end(&mut sim, TaskState::Finished);
+    assert_eq!((sim.state.instance_count_of_app(&AppId::parse("/web").unwrap()), sim.state.tasks.len()), (1, 3));
+}
