@@ -106,6 +106,12 @@ impl Consensus {
         self.inner.proposer.submit(commands)
     }
 
+    /// Waits, without a timeout, for an entry after all earlier proposals. If this returns `true`, each of them was applied or never
+    /// will be, also one that was [unavailable](ProposeError::Unavailable).
+    pub async fn flush(&self) -> bool {
+        self.inner.proposer.flush().await
+    }
+
     /// Reads this master's copy of the replicated state. No entry is applied until `look` returns, so it must be quick.
     pub fn read<T>(&self, look: impl FnOnce(&ClusterState) -> T) -> T {
         look(&self.inner.shared.read())

@@ -166,11 +166,11 @@ impl Proposer {
         Self { queue: sender, shared, group_bytes: settings.proposal_bytes }
     }
 
-    /// Waits until the queued proposals have their results. If there are none, it writes an empty entry.
-    pub(crate) async fn flush(&self) {
-        if let Ok(last) = self.submit_group(Vec::new()) {
-            last.await.ok();
-        }
+    /// Waits until the queued proposals have their results. If there are none, it writes an empty entry. Returns whether the last
+    /// entry was applied.
+    pub(crate) async fn flush(&self) -> bool {
+        let Ok(last) = self.submit_group(Vec::new()) else { return false };
+        matches!(last.await, Ok(Ok(_)))
     }
 
     /// Puts commands into the queue.

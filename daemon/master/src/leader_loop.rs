@@ -12,7 +12,7 @@ use drover_core::framework::Launch;
 use drover_core::ids::AgentId;
 use drover_core::leader::burst::BURST_MIN;
 use drover_core::leader::edges::Edges;
-use drover_core::leader::{Decision, LaunchQueue, Next, Scheduler};
+use drover_core::leader::{Decision, LaunchQueue, Next, REJECTED_PAUSE, Scheduler};
 use drover_core::role_change::weight_milli;
 use drover_core::state::{ClusterState, Command, RunOutcome};
 use drover_core::task::Workload;
@@ -99,7 +99,7 @@ impl LeaderLoop {
             self.launch_queue.send_replace(std::mem::take(&mut decision.queue));
             framework_calls.publish_offers(&scheduler);
             framework_calls.deliver(std::mem::take(&mut decision.framework_events));
-            let applied_count = self.propose_decided(&mut scheduler, decision.take_commands()).await;
+            let applied_count = self.propose_decided(&mut scheduler, decision.take_commands(), term).await;
             let Next::Wait(wait) = decision.next_step(applied_count, clock::time_and_monotonic()) else { continue };
             tokio::select! {
                 changed = applied.changed() => if changed.is_err() { return },
@@ -129,16 +129,20 @@ impl LeaderLoop {
 
     /// Proposes the commands of a decision, and waits for the results. Returns the number of applied ones. The scheduler reports
     /// rejected launches and the results of operations to their frameworks.
-    async fn propose_decided(&self, scheduler: &mut Scheduler, commands: Vec<Command>) -> usize {
+    async fn propose_decided(&self, scheduler: &mut Scheduler, commands: Vec<Command>, term: u64) -> usize {
         let launches: Vec<Vec<Launch>> = commands.iter().map(framework_launches).collect();
         let results = self.propose(commands).await;
+        let mut is_in_doubt = false;
         for (launches, result) in launches.iter().zip(&results) {
-            // After `Unavailable` the task may still be launched.
-            if let Err(error) = result
-                && *error != ProposeError::Unavailable
-            {
-                launches.iter().for_each(|launch| scheduler.reject_framework_launch(launch, error.to_string()));
+            match result {
+                Ok(_) => {}
+                Err(ProposeError::Unavailable) => is_in_doubt |= !launches.is_empty(),
+                Err(error) => launches.iter().for_each(|launch| scheduler.reject_framework_launch(launch, error.to_string())),
             }
+        }
+        // The task may still be launched, so its framework must not be told that it is unknown.
+        if is_in_doubt {
+            self.wait_for_outcomes(term).await;
         }
         scheduler.finish_operations(|position| match results.get(position)? {
             Ok(_) => Some(Ok(())),
@@ -147,6 +151,20 @@ impl LeaderLoop {
             Err(error) => Some(Err(error.to_string())),
         });
         results.iter().filter(|result| result.is_ok()).count()
+    }
+
+    /// Waits until no earlier proposal can still be applied, or until this master does not lead in `term` any more.
+    async fn wait_for_outcomes(&self, term: u64) {
+        let mut leadership = self.consensus.leadership();
+        let flushed = async {
+            while !self.consensus.flush().await {
+                tokio::time::sleep(REJECTED_PAUSE).await;
+            }
+        };
+        tokio::select! {
+            () = flushed => {}
+            _ = leadership.wait_for(|leadership| !leadership.is_me || leadership.term != term) => {}
+        }
     }
 
     /// Proposes commands, and waits for the results. A command may still be applied after [`ProposeError::Unavailable`].

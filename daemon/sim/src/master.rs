@@ -121,6 +121,8 @@ enum Phase {
         decision: Box<Decision>,
         launches: Vec<(usize, Launch)>,
         input: Input,
+        /// Whether such a launch has timed out, so that the leader waits for an empty entry after it.
+        is_in_doubt: bool,
     },
     Waiting {
         scheduler: Box<Scheduler>,

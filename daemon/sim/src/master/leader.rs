@@ -27,7 +27,16 @@ impl World {
         let now = self.master_now(number);
         let Some(proc) = &mut self.masters[number].proc else { return };
         let phase = std::mem::replace(&mut proc.phase, Phase::Idle);
-        let Phase::Proposing { mut scheduler, decision, launches, input } = phase else { return };
+        let Phase::Proposing { mut scheduler, decision, launches, input, is_in_doubt } = phase else { return };
+        let is_in_doubt = match outcome {
+            Outcome::Applied(..) => false,
+            Outcome::NotLeader => is_in_doubt,
+            Outcome::Unavailable => is_in_doubt || !launches.is_empty(),
+        };
+        if is_in_doubt {
+            proc.phase = Phase::Proposing { scheduler, decision, launches: Vec::new(), input, is_in_doubt };
+            return;
+        }
         let applied = match outcome {
             Outcome::Applied(_, results) => {
                 for (position, launch) in &launches {
@@ -60,9 +69,19 @@ impl World {
                 scheduler
             }
             Phase::Idle => return false,
-            phase @ Phase::Proposing { .. } => {
+            Phase::Proposing { is_in_doubt: true, .. } if !proc.leads => {
+                proc.proposals.retain(|_, (_, proposer)| !matches!(proposer, Proposer::Leader));
+                proc.last_contact.clear();
+                return true;
+            }
+            phase @ Phase::Proposing { is_in_doubt, .. } => {
                 proc.phase = phase;
-                return false;
+                let is_proposing = proc.proposals.values().any(|(_, proposer)| matches!(proposer, Proposer::Leader));
+                let must_flush = is_in_doubt && !is_proposing && proc.raft.is_leader();
+                if must_flush {
+                    self.propose(number, Vec::new(), Proposer::Leader);
+                }
+                return must_flush;
             }
             Phase::Waiting { .. } if !proc.leads => {
                 proc.last_contact.clear();
@@ -122,7 +141,7 @@ impl World {
         } else {
             let launches = framework_launches(&commands);
             self.coverage.framework_tasks += launches.len() as u64;
-            Phase::Proposing { scheduler, decision: Box::new(decision), launches, input }
+            Phase::Proposing { scheduler, decision: Box::new(decision), launches, input, is_in_doubt: false }
         };
         self.check(verdict);
         self.send_framework_events(number, events);
