@@ -160,7 +160,10 @@ impl<'a> Judge<'a> {
 
     fn skip(&self, skipped: &Skipped) -> Result<(), String> {
         let slots: Vec<Timestamp> = self.slots_from(self.next).take_while(|slot| *slot <= skipped.last).collect();
-        let range = (slots.first(), slots.last(), slots.len() as u64);
+        // Beyond 1000 slots, one that two schedules share may be counted for both.
+        let (exactly, schedules) = (slots.len() as u64, 1 + self.job.policies.more_schedules.len() as u64);
+        let count = skipped.count.clamp(exactly, exactly + exactly.saturating_sub(1000) * (schedules - 1));
+        let range = (slots.first(), slots.last(), count);
         require(range == (Some(&skipped.first), Some(&skipped.last), skipped.count), || format!("{skipped:?}, not {range:?}"))?;
         let has_reason = |slot: &Timestamp| match skipped.reason {
             SkipReason::Missed => self.is_dropped_as_missed(*slot),
