@@ -108,8 +108,7 @@ def costs(master: Master, place: Path, count: int, with_dns: int, table: Table) 
     # The instances of agents that were marked are replaced, or found again.
     if found.unreachable:
         wait_running()
-    tasks = master.ask("GET", "/drover/v1/status")["tasks"]
-    if tasks["running"] != INSTANCES:
+    elif (tasks := master.ask("GET", "/drover/v1/status")["tasks"])["running"] != INSTANCES:
         master.fail(f"{INSTANCES} instances must run, but the status is {tasks}")
     # The next master listens on the same ports.
     agents.stop()

@@ -26,11 +26,11 @@ def measure(enclosure: Enclosure) -> Report:
     loopback()
     old: list[agents.Costs] = []
     new: list[agents.Costs] = []
-    sides = [(RELEASE, old), ("HEAD", new)]
+    sides = [(built(RELEASE), old), (built("HEAD"), new)]
     for _ in range(ROUNDS):
-        for commit, rounds in sides:
+        for programs, rounds in sides:
             place = Path(tempfile.mkdtemp(dir=enclosure.directory))
-            rounds.append(agents.costs(Master(place, programs=built(commit)), place, AGENTS, WITH_DNS, Table(commit, agents.COLUMNS)))
+            rounds.append(agents.costs(Master(place, programs=programs), place, AGENTS, WITH_DNS, Table("", agents.COLUMNS)))
         sides.reverse()
 
     report = Report("fleet")
