@@ -1,6 +1,5 @@
 //! Agents: the machines that run tasks.
 
-use crate::ability::Ability;
 use crate::ids::AgentId;
 use crate::network::{Addresses, NoAddress, NodeNetwork};
 use crate::permissions::Permissions;
@@ -236,11 +235,6 @@ impl Agent {
     /// Whether tasks can be launched on it: it is reachable and not cordoned.
     pub fn is_schedulable(&self) -> bool {
         self.is_up() && self.cordon.is_none()
-    }
-
-    /// Whether its tasks can be resized now.
-    pub(crate) fn can_resize(&self) -> bool {
-        self.is_up() && self.info.can(Ability::Resizes)
     }
 
     /// Set while its tasks are moved to other agents, and afterwards until it is resumed.

@@ -2,6 +2,7 @@
 //! and `apply` checks it with the same rules, so a change of them needs a new cluster version.
 
 use super::{AppRecord, ClusterState, EventSink, Rejection};
+use crate::ability::Ability;
 use crate::agent::Agent;
 use crate::app::App;
 use crate::event::EventKind;
@@ -14,6 +15,13 @@ use crate::task::{Task, TaskSpec, Workload};
 use crate::time::Timestamp;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+
+impl Agent {
+    /// Whether its tasks can be resized now.
+    pub(crate) fn can_resize(&self) -> bool {
+        self.is_up() && self.info.can(Ability::Resizes)
+    }
+}
 
 impl ClusterState {
     /// The instances of older configurations that can continue as instances of `app`, if their nodes have the resources. The definition
