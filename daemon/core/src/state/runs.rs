@@ -137,7 +137,8 @@ impl ClusterState {
             RunOutcome::Failed => RunResult::Failed,
             RunOutcome::Cancelled => match run.stopped {
                 Some(StopReason::NodeLost) => RunResult::Omitted,
-                None | Some(StopReason::Requested) if state == TaskState::Killed => RunResult::Killed,
+                Some(StopReason::Requested) => RunResult::Killed,
+                None if state == TaskState::Killed => RunResult::Killed,
                 _ => RunResult::Withdrawn,
             },
         };

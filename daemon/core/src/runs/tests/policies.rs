@@ -438,12 +438,16 @@ fn a_missing_callback_leads_to_a_retry_and_a_kill_ends_the_wait() {
 }
 
 #[test]
-fn an_async_run_is_killed_although_its_process_succeeds_before_the_kill_arrives() {
-    let (mut cluster, _) = with_async_run(None, 5);
-    let kills = plan_kill(&cluster.state, &name("etl"), "test", cluster.now).unwrap();
-    kills.into_iter().for_each(|command| cluster.apply(command));
-    cluster.terminate("etl", Finished);
-    assert_eq!(cluster.last_finished().state, RunState::Done { state: Killed, at: cluster.now });
+fn an_async_run_is_killed_although_its_process_ends_before_the_kill_arrives() {
+    for (process, state) in [(Finished, Killed), (Failed, Failed), (Lost, Lost)] {
+        let (mut cluster, _) = with_async_run(None, 5);
+        cluster.put(child("clean", &["etl"], RunOn::Always));
+        let kills = plan_kill(&cluster.state, &name("etl"), "test", cluster.now).unwrap();
+        kills.into_iter().for_each(|command| cluster.apply(command));
+        cluster.terminate("etl", process);
+        assert_eq!(cluster.last_finished().state, RunState::Done { state, at: cluster.now });
+        assert_eq!(cluster.tasks("clean").len(), 1, "{process:?}");
+    }
 }
 
 proptest! {
