@@ -17,7 +17,7 @@ const DEPENDENCY_CHECK: Millis = Millis::from_secs(1);
 pub(crate) struct OneOffs {
     pub(crate) commands: Vec<Command>,
     pub(crate) due: Vec<(AppId, TaskId)>,
-    /// The apps whose `beforeDeploy` waits for a dependency. Each decision checks them.
+    /// The apps with dependencies whose `beforeDeploy` is not launched yet. Each decision checks them: a dependency may start or exit.
     pub(crate) dependents: Vec<AppId>,
     /// When to decide about an app again even if its state has not changed.
     pub(crate) wakes: Vec<(Timestamp, AppId)>,
@@ -40,10 +40,12 @@ pub(crate) fn decide(state: &ClusterState, records: &[&AppRecord], now: Timestam
         }
         for one in record.one_offs.iter().filter(|one| record.may_launch(one)) {
             let (app, task) = (record.app.id.clone(), one.task.clone());
+            if one.kind == OneOffKind::BeforeDeploy && state.dependencies_of(&record.app).next().is_some() {
+                decided.dependents.push(app.clone());
+            }
             match one.kind {
                 OneOffKind::BeforeDeploy if dependency_down(state, &record.app, now).is_some() => {
-                    decided.wakes.push((now + DEPENDENCY_CHECK, app.clone()));
-                    decided.dependents.push(app);
+                    decided.wakes.push((now + DEPENDENCY_CHECK, app));
                 }
                 OneOffKind::BeforeDeploy => decided.due.push((app, task)),
                 // It must not start by surprise, long after its client has gone.

@@ -149,6 +149,27 @@ fn it_waits_for_a_dependency_of_another_deployment() {
 }
 
 #[test]
+fn it_leaves_the_room_of_a_dependency_that_exits_while_it_is_queued() {
+    let mut sim = Sim::new(&["a1"]);
+    sim.put_app(
+        "/db",
+        |app| (app.program, app.instances, app.resources.cpus_milli) = (Program::Shell("db".into()), 1, 3000),
+        false,
+    );
+    sim.settle();
+    sim.pass(1000);
+    sim.put(|app| {
+        (app.dependencies, app.before_deploy) = (["/db".to_owned()].into(), Some(Box::new(command("m"))));
+        app.resources.cpus_milli = 3000;
+    });
+    sim.settle();
+    let db = sim.state.tasks.values().next().unwrap().clone();
+    sim.report(&db.agent, &db.id, db.seq + 1, TaskState::Failed);
+    sim.pass_with_decisions(3);
+    assert_eq!(programs(&sim), "db");
+}
+
+#[test]
 fn it_starts_when_a_dependency_on_every_node_has_settled() {
     let mut sim = Sim::new(&["a1"]);
     sim.put_app("/db", |app| (app.program, app.every_node, app.settling) = (Program::Shell("db".into()), true, None), false);
