@@ -137,7 +137,7 @@ impl Requirements {
             && self.volumes.as_ref().is_none_or(|places| places.allows(&agent.info.id))
     }
 
-    /// The app, if its next instance on this agent returns to its data there, and so may use what is held for it.
+    /// The app, if the task may use what is held for it on this agent: it returns to its data there, or has `every_node` or `comes_first`.
     pub fn returning_to(&self, agent: &AgentId) -> Option<&AppId> {
         let has_data = self.volumes.as_ref().is_some_and(|places| places.returns_to(agent))
             || self.data_nodes.as_ref().is_some_and(|nodes| nodes.is_vacant(agent));
