@@ -43,6 +43,8 @@ class Trial:
         self.terms: set[int] = set()
         # Log index -> the first master that reported it, and the digest of its state.
         self.digests: dict[int, tuple[str, str]] = {}
+        # Agent -> the lines of its journal about restarts without masters, each with its time.
+        self.restarts: dict[str, set[str]] = {}
 
     def log(self, text: str, show: bool = False) -> None:
         print(f"{time.strftime('%H:%M:%S')} {text}", file=self._log, flush=True)
@@ -153,6 +155,13 @@ class Trial:
                 for client in changers:
                     client.go_on()
             self._note_states()
+            self._note_restarts()
+
+    def _note_restarts(self) -> None:
+        """A journal does not last a whole run: each power failure begins a new file, and journald deletes the oldest."""
+        lines = f"journalctl --quiet --unit=droverd-agent --output=short-unix | grep -F '{checks.RESTART}'"
+        for agent in self.cluster.agents:
+            self.restarts.setdefault(agent.name, set()).update(self.cluster.on(agent, lines)[1].splitlines())
 
     def _note_states(self) -> None:
         """Requires that masters with the same applied index have the same state."""
@@ -290,8 +299,8 @@ class Trial:
                 faults.append(f"the next slot of job {job.name} is after {last}, but that run never started")
             self._record(f"slots of {job.name}", faults, f"{len(started)} runs, each slot once")
         books = {agent.name: book(self.cluster.on(agent, f"cat {BOOK}")[1]) for agent in self.cluster.agents}
-        restarts = f"journalctl --quiet --unit=droverd-agent --output=cat | grep -F '{checks.RESTART}'"
-        journals = {agent.name: self.cluster.on(agent, restarts)[1] for agent in self.cluster.agents}
+        self._note_restarts()
+        journals = {name: "\n".join(lines) for name, lines in self.restarts.items()}
         executed = sum(len(lines) for lines in books.values())
         again = sum(":0:" not in task for lines in books.values() for task, _ in lines if task.startswith("ct:"))
         self._record(
