@@ -233,9 +233,47 @@ fn framework_launches(command: &Command) -> Vec<Launch> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster_listener::tests::{Machine, SETTINGS, soon};
+    use crate::cluster_listener::tests::{Machine, SETTINGS, soon, weight};
+    use drover_consensus::Settings;
     use drover_core::ids::Role;
-    use drover_core::time::Millis;
+    use drover_core::join_token::NodeRole;
+    use drover_core::time::{Millis, Timestamp};
+    use std::time::Duration;
+
+    fn leader_loop(master: &Machine, config: MasterConfig) -> LeaderLoop {
+        LeaderLoop {
+            consensus: master.consensus().clone(),
+            agents: Arc::new(Agents::new(Millis(1000), 1 << 20, 10)),
+            frameworks: Arc::new(Frameworks::new(10)),
+            launch_queue: watch::Sender::default(),
+            config: Arc::new(config),
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn the_wait_for_outcomes_ends_when_an_abandoned_proposal_is_applied_or_the_majority_is_lost() {
+        let first = Machine::bootstrap("n1", Settings { election_timeout: Duration::from_secs(10), ..SETTINGS }).await;
+        let token = first.token(NodeRole::Master, Timestamp(i64::MAX), 1).await;
+        let mut second = Machine::join(&first, &token, "n2").await;
+        let (consensus, leader) =
+            (first.consensus(), leader_loop(&first, MasterConfig::new("n1", first.data_dir.path().into())));
+        let Leadership { term, .. } = *consensus.leadership().borrow();
+        second.stop().await;
+        let end = consensus.log_end();
+        let proposal = consensus.submit(vec![weight(2)]);
+        soon("a longer log", first.members_are(|_| consensus.log_end() > end)).await;
+        drop(proposal);
+        let waited = async {
+            leader.wait_for_outcomes(term).await;
+            weight_milli(&first.state(), "role-2")
+        };
+        let (weight, started) = tokio::join!(soon("the outcome", waited), second.start());
+        assert_eq!((weight, started.is_ok()), (2, true));
+
+        second.stop().await;
+        soon("the loss of the majority", leader.wait_for_outcomes(term)).await;
+        assert!(!consensus.leadership().borrow().is_me);
+    }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn settings_are_proposed_until_the_state_contains_them() {
@@ -243,13 +281,7 @@ mod tests {
         let role = Role::new("role-1");
         let mut config = MasterConfig::new("n1", master.data_dir.path().to_owned());
         config.weights_milli.insert(role.clone(), 2000);
-        let leader = LeaderLoop {
-            consensus: master.consensus().clone(),
-            agents: Arc::new(Agents::new(Millis(1000), 1 << 20, 10)),
-            frameworks: Arc::new(Frameworks::new(10)),
-            launch_queue: watch::Sender::default(),
-            config: Arc::new(config),
-        };
+        let leader = leader_loop(&master, config);
         let shutdown = CancellationToken::new();
         let leading = tokio::spawn(leader.run(shutdown.clone()));
         let is_set = async || {
