@@ -2,14 +2,14 @@
 //! the others afterwards.
 
 use super::Scheduler;
-use super::capacities::AgentCapacities;
+use super::capacities::{AgentCapacities, AgentCapacity};
 use super::changes::{ChangedApp, Changes};
 use super::drains::capacities_and_quotas;
 use super::launch::role_of_app;
 use super::quotas::Quotas;
 use crate::app::App;
 use crate::ids::{AgentId, AppId, TaskId};
-use crate::quota::unreserved_part;
+use crate::quota::{Limit, unreserved_part};
 use crate::resources::{Allocation, Scalars};
 use crate::state::{AppRecord, ClusterState, Command};
 use crate::task::Task;
@@ -52,6 +52,9 @@ impl Scheduler {
             let Some(record @ AppRecord { app, .. }) = record.filter(|record| record.held().is_none()) else { continue };
             let (before, mut agents) = (commands.len(), Vec::new());
             for task in state.instances_to_resize(record, app) {
+                if self.only_fits_without_offers(app, task) {
+                    self.rescind_offers_of(&task.agent);
+                }
                 let allocation = take_resources(&mut self.capacities, &mut self.quotas, app, task);
                 let resize =
                     |allocation| Command::ResizeTask { task: task.id.clone(), version: app.version, allocation, at: now };
@@ -69,13 +72,34 @@ impl Scheduler {
         }
         (commands, resized)
     }
+
+    fn only_fits_without_offers(&self, app: &App, task: &Task) -> bool {
+        let (agent, role) = (&task.agent, role_of_app(app));
+        let fits = |capacity: &AgentCapacity, allowance| new_allocation(capacity, &allowance, app, task).is_some();
+        self.capacities.offered_of(agent).is_some()
+            && self.capacities.get(agent).is_some_and(|capacity| !fits(capacity, self.allowance(&role)))
+            && self
+                .capacities
+                .without_offers(agent)
+                .is_some_and(|capacity| fits(&capacity, self.allowance_without_offers(&role, agent)))
+    }
 }
 
-/// The allocation of an instance with the CPUs and the memory of `app`, if its agent and the quotas allow it. What it needs in addition is
-/// then no longer free.
+/// The [new allocation](new_allocation) of an instance. What it needs in addition is then no longer free.
 fn take_resources(capacities: &mut AgentCapacities, quotas: &mut Quotas, app: &App, task: &Task) -> Option<Allocation> {
     let role = role_of_app(app);
-    let free = capacities.get(&task.agent)?.free_after(&task.allocation);
+    let allocation =
+        new_allocation(capacities.get(&task.agent)?, &quotas.allowance(&role, &capacities.unreserved()), app, task)?;
+    let growth = allocation.beyond(&task.allocation);
+    capacities.record_growth(&task.agent, &growth);
+    quotas.record_launch(&role, &growth);
+    Some(allocation)
+}
+
+/// The allocation of an instance with the CPUs and the memory of `app`, if its agent and the quotas allow it.
+fn new_allocation(agent: &AgentCapacity, allowance: &Limit, app: &App, task: &Task) -> Option<Allocation> {
+    let role = role_of_app(app);
+    let free = agent.free_after(&task.allocation);
     let accepted = free.only(|pool| app.accepted_roles.is_empty() || app.accepted_roles.contains(pool.role()));
     let wanted = Scalars { cpus_milli: app.resources.cpus_milli, mem_bytes: app.resources.mem_bytes, ..Scalars::default() };
     let mut allocation = Allocation { ports: task.allocation.ports.clone(), ..accepted.allocate(&role, &wanted, &[])? };
@@ -87,10 +111,5 @@ fn take_resources(capacities: &mut AgentCapacities, quotas: &mut Quotas, app: &A
         }
     }
     let growth = allocation.beyond(&task.allocation);
-    if !quotas.allowance(&role, &capacities.unreserved()).allows(&unreserved_part(&growth.scalars)) {
-        return None;
-    }
-    capacities.record_growth(&task.agent, &growth);
-    quotas.record_launch(&role, &growth);
-    Some(allocation)
+    allowance.allows(&unreserved_part(&growth.scalars)).then_some(allocation)
 }

@@ -8,7 +8,7 @@
 //!
 //! Offers are rescinded for a launch that only fits with their resources: immediately, unless the role of the framework would
 //! have a smaller share without the offer. Then the offer must be [`HELD_AT_LEAST`] old. Offers are also rescinded for a launch
-//! that the quotas only allow without them.
+//! that the quotas only allow without them, and immediately for a [resize](crate::leader::resizes) on their agent.
 
 use super::rounds::{Rescinds, Rounds};
 use super::{FrameworkEvent, Frameworks, workload_of};
@@ -412,11 +412,26 @@ impl Scheduler {
         search.next_at = [search.held_until, next_search].into_iter().flatten().min();
         self.frameworks.rescinds = search;
         for agent in &agents {
-            let offers: Vec<Arc<Offer>> = self.frameworks.book.of_agent(agent).cloned().collect();
-            offers.iter().for_each(|offer| self.rescind(&offer.id));
-            // Otherwise frameworks could be offered the same again before the launch.
-            self.frameworks.returned.insert(agent.clone(), Duration::ZERO);
+            self.rescind_offers_of(agent);
         }
+    }
+
+    /// Rescinds the offers of an agent for apps and jobs.
+    pub(in crate::leader) fn rescind_offers_of(&mut self, agent: &AgentId) {
+        let offers: Vec<Arc<Offer>> = self.frameworks.book.of_agent(agent).cloned().collect();
+        offers.iter().for_each(|offer| self.rescind(&offer.id));
+        // Otherwise frameworks could be offered the same again before the launch.
+        self.frameworks.returned.insert(agent.clone(), Duration::ZERO);
+    }
+
+    /// The unreserved resources that a role could use in addition if nothing of this agent were offered.
+    pub(in crate::leader) fn allowance_without_offers(&self, role: &Role, agent: &AgentId) -> Limit {
+        let (mut quotas, mut free) = (self.quotas.clone(), self.capacities.unreserved());
+        for offer in self.frameworks.book.of_agent(agent) {
+            quotas.end_offer(offer);
+            free = free.plus(&unreserved_part(&offer.resources.scalars));
+        }
+        quotas.allowance(role, &free)
     }
 
     /// The agents whose offers are rescinded. Starts with a certain launch of the queue, and updates where the next search

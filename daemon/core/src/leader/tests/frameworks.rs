@@ -9,6 +9,7 @@ use crate::ids::{FrameworkTaskId, OfferId};
 use crate::leader::frameworks::{FrameworkCall, NamedTask};
 use crate::leader::offers::Offer;
 use crate::permissions::Permissions;
+use crate::quota::Quota;
 use crate::resources::CustomResources;
 use crate::resources::Pools;
 use crate::variables::Variables;
@@ -560,6 +561,32 @@ fn offers_are_rescinded_for_an_app_whose_role_has_a_smaller_share() {
     assert_eq!(cluster.instances_of("/web"), 2);
     cluster.pass(Millis(100));
     assert_eq!(cluster.take_sent("f"), ["0 offers a", "0 rescind", "100 offers a"]);
+}
+
+#[test]
+fn offers_are_rescinded_if_that_lets_an_instance_grow_without_a_restart() {
+    // With another role's guarantee, the quotas too only allow the growth without the offer.
+    for guaranteed in [0, 1000] {
+        let mut cluster = Cluster::new(&[]);
+        cluster.admit(AgentInfo { abilities: crate::ability::Ability::names_of_this_release(), ..agent("a", 4000, 8) });
+        let quota = Quota { guarantee: Scalars { cpus_milli: guaranteed, ..Scalars::default() }, ..Quota::default() };
+        cluster.apply(Command::SetQuotas { quotas: [(Role::new("ci"), (guaranteed > 0).then_some(quota))].into(), at: START });
+        cluster.put_app("/db", |app| (app.instances, app.resources.cpus_milli) = (1, 2000));
+        cluster.pass(Millis(6000));
+        cluster.subscribe(info("f", "*"));
+        cluster.pass(Millis(100));
+        cluster.take_sent("f");
+        let first = cluster.state.tasks.keys().next().unwrap().clone();
+        // A replacement with three CPUs would not fit beside it. Fewer need no offer, and no offer helps with five.
+        for (cpus_milli, has, is_rescinded) in [(3000, 3000, true), (2500, 2500, false), (5000, 2500, false)] {
+            cluster.put_app("/db", |app| (app.instances, app.resources.cpus_milli) = (1, cpus_milli));
+            cluster.pass(Millis(3000));
+            let tasks: Vec<_> = cluster.state.tasks.values().map(|task| (&task.id, task.spec.resources.cpus_milli)).collect();
+            assert_eq!(tasks, [(&first, has)], "{guaranteed} {cpus_milli}");
+            let rescinds = cluster.take_sent("f").iter().any(|event| event.ends_with("rescind"));
+            assert_eq!(rescinds, is_rescinded, "{guaranteed} {cpus_milli}");
+        }
+    }
 }
 
 #[test]
