@@ -213,6 +213,8 @@ impl<'a> Judge<'a> {
         // Missed slots that are all to run do not overlap with the run that has started before them.
         let is_backlog =
             |due| self.job.policies.missed == Missed::All && self.unfinished.iter().any(|run| due <= run.queued_at);
+        // With `everyNode`, the run that began the backlog may finish before an older one on another node.
+        let is_in_backlog = self.next.is_some_and(|slot| Some(slot) <= self.backlog_until());
         // One start at a time waits for its nodes, and none while there is no node for it.
         let has_node = self.state.agents.values().any(|agent| agent.tasks_count_as_running() && agent.cordon.is_none());
         let lacks_nodes = self.job.policies.every_node && self.unfinished.iter().any(|run| run.node.is_none() || !has_node);
@@ -221,7 +223,7 @@ impl<'a> Judge<'a> {
             _ if !self.is_busy() => false,
             _ if self.unfinished.iter().any(|run| run.repair.is_some()) => true,
             Some(Overlap::Wait) => true,
-            Some(Overlap::Skip) => is_backlog(due),
+            Some(Overlap::Skip) => is_backlog(due) || is_in_backlog,
             Some(Overlap::Replace) => is_backlog(due) || self.unfinished.iter().all(|run| run.stopped.is_some()),
         };
         let slot = self.next.map(|slot| self.due(slot)).and_then(|due| if waits(due) { deadline(due) } else { Some(due) });

@@ -174,8 +174,8 @@ impl World {
         let state = &leader.state;
         let fits = |key: &LaunchKey| match key {
             LaunchKey::App(id) => state.apps.get(id).map(|record| &record.app).is_some_and(|app| {
-                let has_room = |agent| has_capacity(state, agent, id.as_str(), &app.resources);
-                fits_one_more(state, app) && (!app.every_node || every_node::vacant_nodes(state, app).any(has_room))
+                let takes_it = |agent| has_room(state, agent, id.as_str(), app);
+                fits_one_more(state, app) && (!app.every_node || every_node::vacant_nodes(state, app).any(takes_it))
             }),
             LaunchKey::OneOff(id, task) => fits_a_one_off(state, id, task),
             LaunchKey::Run(id) => state.runs.get(id).is_some_and(|run| fits_a_run(state, run)),
@@ -328,13 +328,14 @@ impl World {
             let run = &state.runs[id];
             run.awaits_callback() && matches!(run.state, RunState::AttemptEnded { at, .. } if at > now)
         };
+        // The leader ignores its time, and only the pool keeps it waiting. That may have a long queue.
+        let is_pooled = |run: &Run| {
+            matches!(wait_of(state, run), Some(Wait::Pool { .. }))
+                && leader.launch_queue.get(&LaunchKey::Run(run.id.clone())).is_some_and(|entry| entry.delayed_until.is_none())
+        };
         let is_behind = |run: &Run| match wait_of(state, run) {
-            Some(Wait::Run(first)) => is_prolonged(&first),
-            // The leader ignores its time, and only the pool keeps it waiting. That may have a long queue.
-            Some(Wait::Pool { .. }) => {
-                leader.launch_queue.get(&LaunchKey::Run(run.id.clone())).is_some_and(|entry| entry.delayed_until.is_none())
-            }
-            _ => false,
+            Some(Wait::Run(first)) => is_prolonged(&first) || is_pooled(&state.runs[&first]),
+            _ => is_pooled(run),
         };
         // A run may also wait longer if no agent has enough resources for it.
         let waits_too_long = |run: &&Run| {
@@ -431,7 +432,7 @@ impl World {
         if app.every_node {
             let state = &self.reference.state;
             let has_problem = |agent: &&Agent| match every_node::tasks_on(state, app, agent)[..] {
-                [] => has_capacity(state, agent, id.as_str(), &app.resources) && self.fits_somewhere(app),
+                [] => has_room(state, agent, id.as_str(), app) && self.fits_somewhere(app),
                 [only] if settling::is_current(app, Instance::of(only)) => !only.is_running(),
                 [old] => {
                     !old.is_running() || (has_capacity(state, agent, id.as_str(), &app.resources) && self.fits_somewhere(app))
@@ -531,8 +532,7 @@ fn fits_a_task(state: &ClusterState, app: &App, holder: &str, node: Option<&Agen
             && node.is_none_or(|node| node.info.id == agent.info.id)
             && places.as_ref().is_none_or(|places| places.allows(&agent.info.id))
             && data_nodes.as_ref().is_none_or(|nodes| nodes.allows(&agent.info.id))
-            && has_capacity(state, agent, holder, &app.resources)
-            && !state.free_on(&agent.info.id).ports.values().all(Ports::is_empty)
+            && has_room(state, agent, holder, app)
     };
     is_within_limit(state, &role_of_app(app), &app.resources) && state.agents.values().any(is_free)
 }
@@ -558,6 +558,11 @@ fn is_within_limit(state: &ClusterState, role: &Role, more: &Scalars) -> bool {
     let role = role.top_level();
     let quota = state.roles.get(&role).and_then(|record| record.quota.clone());
     quota.is_none_or(|quota| quota.limit.left(&state.consumed_by(&role)).allows(more))
+}
+
+/// Whether `agent` has the resources and a port for a task of `app`, which may use what is held for the app `holder`.
+fn has_room(state: &ClusterState, agent: &Agent, holder: &str, app: &App) -> bool {
+    has_capacity(state, agent, holder, &app.resources) && !state.free_on(&agent.info.id).ports.values().all(Ports::is_empty)
 }
 
 /// Whether another task with these resources fits on `agent`, beside what is held for other apps than `app`.
