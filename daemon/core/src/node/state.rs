@@ -594,7 +594,9 @@ impl AgentState {
             }
             UnitAction::Adopt { task, invocation } => self.append(Record::Started { task, manager_run, invocation }),
             UnitAction::Stop { task, unit, reason } => {
-                self.units.begin_operation(&unit);
+                if !self.units.begin_stop(&unit, &mut self.pending_effects) {
+                    return;
+                }
                 let spec = task.as_ref().and_then(|task| self.ledger.tasks.get(task)).map(|task| &task.spec);
                 let kill_after = spec.filter(|spec| sandbox::may_notify(&spec.properties));
                 let kill_after = kill_after.map(|spec| spec.kill_grace.to_duration().saturating_add(STOP_EXTENSION_MAX));
@@ -623,8 +625,9 @@ impl AgentState {
                 self.append(Record::Status(status));
             }
             UnitAction::Unload { unit, has_failed, reason } => {
-                self.units.begin_operation(&unit);
-                self.pending_effects.push(Effect::Unload { unit, has_failed, reason });
+                if self.units.begin_stop(&unit, &mut self.pending_effects) {
+                    self.pending_effects.push(Effect::Unload { unit, has_failed, reason });
+                }
             }
             UnitAction::QueryJournal { task, unit, invocation, reason } => {
                 self.units.begin_journal_query(&unit);

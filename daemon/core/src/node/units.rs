@@ -29,6 +29,8 @@ pub(super) struct Units {
     observations: BTreeMap<String, bool>,
     /// Units whose last operation failed. They are skipped until the next tick.
     backing_off: BTreeSet<String>,
+    /// Units that have been stopped or unloaded, and for which no change has been signalled since.
+    stopped: BTreeSet<String>,
     is_listing: bool,
     /// Whether signals were lost during the list in progress, so that it may be outdated.
     must_relist: bool,
@@ -67,6 +69,7 @@ impl Units {
         let present: BTreeSet<String> = units.iter().map(|unit| unit.name.clone()).collect_set();
         self.known.values_mut().filter(|unit| !present.contains(&unit.name)).for_each(|unit| unit.is_loaded = false);
         self.known.extend(units.into_iter().map(|unit| (unit.name.clone(), unit)));
+        self.stopped.clear();
         self.has_bus = true;
     }
 
@@ -83,6 +86,9 @@ impl Units {
         for (name, patch) in changes {
             let has_changed = self.known.get_mut(&name).is_none_or(|unit| patch.apply_to(unit));
             has_any_changed |= has_changed;
+            if has_changed {
+                self.stopped.remove(&name);
+            }
             if let Some(is_outdated) = self.observations.get_mut(&name) {
                 *is_outdated |= has_changed;
             } else if !self.known.contains_key(&name) {
@@ -128,6 +134,18 @@ impl Units {
     /// An operation on the unit starts.
     pub(super) fn begin_operation(&mut self, name: &str) {
         self.in_progress.insert(name.to_owned());
+    }
+
+    /// The unit is to be stopped or unloaded. Returns `false` and queries it instead if the last such call has shown no effect:
+    /// its signals may be lost, and a [list](Self::compare) does not correct a unit with an operation in progress.
+    pub(super) fn begin_stop(&mut self, name: &str, effects: &mut Vec<Effect>) -> bool {
+        if self.stopped.remove(name) {
+            self.query_unit(name.to_owned(), effects);
+            return false;
+        }
+        self.stopped.insert(name.to_owned());
+        self.begin_operation(name);
+        true
     }
 
     /// The operation on the unit is complete.
@@ -274,5 +292,6 @@ impl Units {
         let live = ledger.tasks.iter().filter(|(_, task)| !task.is_terminal());
         let needed: BTreeSet<String> = live.map(|(id, _)| unit_name(id)).collect_set();
         self.known.retain(|name, unit| unit.is_loaded || self.in_progress.contains(name) || needed.contains(name));
+        self.stopped.retain(|name| self.known.get(name).is_some_and(|unit| unit.is_loaded));
     }
 }

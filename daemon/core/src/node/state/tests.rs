@@ -71,6 +71,36 @@ fn running(task: &TaskId) -> ObservedUnit {
 }
 
 #[test]
+fn a_killed_task_ends_although_the_signals_of_its_stop_are_lost() {
+    let (mut agent, id) = (agent(), TaskId::new("web.1"));
+    let unit = unit_name(&id);
+    let step = |agent: &mut AgentState, input: Input| {
+        agent.handle(input, at(0)).unwrap();
+        agent.reconcile(at(0));
+        persist(agent)
+    };
+    let task =
+        TaskAssignment { id: id.clone(), spec: spec().into(), kill: None, committed_seq: 0, backoff: None, ports: vec![] };
+    step(&mut agent, assigned(1, vec![task.clone()]));
+    step(&mut agent, Input::Completed(Completion::Connected { manager_started_at: 1, units: vec![running(&id)] }));
+    let stops = step(&mut agent, assigned(2, vec![TaskAssignment { kill: Some("unwanted".into()), ..task }]));
+    assert!(matches!(&stops[..], [Effect::Stop { .. }]), "{stops:?}");
+
+    let failed = ObservedUnit { active: ActiveState::Failed, sub: "failed".into(), result: "timeout".into(), ..running(&id) };
+    for (observed, is_stopped_again) in [(running(&id), true), (failed, false)] {
+        let effects = step(&mut agent, Input::Completed(Completion::Stopped { unit: unit.clone(), outcome: Ok(()) }));
+        assert_eq!(effects, [Effect::QueryUnit { unit: unit.clone() }]);
+        let observed = Completion::Observed { unit: unit.clone(), outcome: Ok(Some(Box::new(observed))) };
+        assert_eq!(step(&mut agent, Input::Completed(observed)) == stops, is_stopped_again);
+    }
+    assert_eq!(agent.ledger().tasks[&id].status.as_ref().unwrap().state, TaskState::Killed);
+
+    // `reset-failed` also succeeds if an operator has started the unit again.
+    let effects = step(&mut agent, Input::Completed(Completion::Stopped { unit: unit.clone(), outcome: Ok(()) }));
+    assert_eq!(effects, [Effect::QueryUnit { unit }]);
+}
+
+#[test]
 fn the_directory_of_a_destroyed_volume_is_removed_once_no_task_uses_it() {
     let mut agent = agent();
     agent.handle(Input::Completed(Completion::Connected { manager_started_at: 1, units: vec![] }), at(0)).unwrap();
