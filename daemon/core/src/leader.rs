@@ -359,7 +359,12 @@ impl Scheduler {
             let entry = self.queue_state.entries.get(&LaunchKey::App(app.clone()));
             entry.filter(|entry| entry.fits_nowhere).map_or(0, |entry| entry.count)
         };
-        commands.extend(self.unhealthy.iter().flat_map(|(app, unhealthy)| unhealthy.kills(unplaced(app), now.time)));
+        if !self.unhealthy.is_empty() {
+            // The limits may count an instance that is killed now for another reason, so its app waits for the next decision.
+            let killed = drains::workloads_with_kills(state, &commands);
+            let unhealthy = self.unhealthy.iter().filter(|(app, _)| !killed.contains(app.as_str()));
+            commands.extend(unhealthy.flat_map(|(app, unhealthy)| unhealthy.kills(unplaced(app), now.time)));
+        }
         commands.extend(self.drains.kill_immovable_instances(state, &commands, now.time));
         commands.extend(checked.alarms);
         // A run that is due now gets an assignment of its own, which does not wait for the burst.

@@ -160,13 +160,7 @@ impl Drains {
         if self.deadlines.next().is_none() {
             return commands;
         }
-        let killed = decided.iter().filter_map(|command| match command {
-            Command::KillTask { task, .. } | Command::KillUnhealthy { task, .. } | Command::KillDrained { task, .. } => {
-                state.tasks.get(task)
-            }
-            _ => None,
-        });
-        let mut killed: BTreeSet<&str> = killed.map(|task| task.spec.workload.name()).collect_set();
+        let mut killed = workloads_with_kills(state, decided);
         for agent in self.deadlines.keys() {
             let others = state.tasks_of_agent(agent).filter(|task| !state.is_on_every_node(task));
             let by_app: BTreeMap<&str, &Task> = others.map(|task| (task.spec.workload.name(), task)).collect_map();
@@ -181,6 +175,17 @@ impl Drains {
         }
         commands
     }
+}
+
+/// The names of the workloads of which these commands kill a task.
+pub(super) fn workloads_with_kills<'a>(state: &'a ClusterState, commands: &[Command]) -> BTreeSet<&'a str> {
+    let killed = commands.iter().filter_map(|command| match command {
+        Command::KillTask { task, .. } | Command::KillUnhealthy { task, .. } | Command::KillDrained { task, .. } => {
+            state.tasks.get(task)
+        }
+        _ => None,
+    });
+    killed.map(|task| task.spec.workload.name()).collect_set()
 }
 
 /// What the drain of an agent waits for. `None`: the agent has no tasks, or only instances that cannot move.
