@@ -64,7 +64,8 @@ pub(crate) struct Reference {
     launched: BTreeMap<TaskId, AgentId>,
     /// The app definition of each instance when it was launched.
     definitions: BTreeMap<TaskId, App>,
-    /// The definitions of each app at its creation and at the requested restarts.
+    /// The definitions of each app at its creation and at the requested restarts. If the rollback of a restart is rolled back, that
+    /// restart is in force again, with its own time in `last_config_change_at`.
     restarted: BTreeMap<AppId, Vec<App>>,
     /// Number of instances that a new version of their app has kept.
     pub(crate) kept_instances: u64,
@@ -239,7 +240,7 @@ impl Reference {
                             self.restarted
                                 .entry(app.id.clone())
                                 .or_default()
-                                .retain(|restart| restart.version <= app.last_config_change_at);
+                                .retain(|restart| restart.last_config_change_at <= app.last_config_change_at);
                         } else if before.is_none_or(|before| before.same_config(app) && !is_unchanged(before)) {
                             self.restarted.entry(app.id.clone()).or_default().push(app.clone());
                         }
@@ -425,7 +426,7 @@ impl Reference {
     fn was_restarted_since(&self, launched: &App) -> bool {
         self.restarted[&launched.id]
             .iter()
-            .any(|restart| restart.version > launched.version && restart.runs_same_program(launched))
+            .any(|restart| restart.last_config_change_at > launched.version && restart.runs_same_program(launched))
     }
 
     /// A leader with the current state replaces an instance only if the app's configuration has changed or a restart was
