@@ -31,7 +31,8 @@ use drover_core::job::Cause;
 use drover_core::leader::drains::IMMOVABLE;
 use drover_core::leader::{Decision, LaunchKey};
 use drover_core::resources::Scalars;
-use drover_core::settling::Settling;
+use drover_core::scaling::ReplacementLimits;
+use drover_core::settling::{Settling, is_current};
 use drover_core::state::{Applied, ClusterState, Command};
 use drover_core::task::{Task, TaskState, Workload};
 use drover_core::time::Timestamp;
@@ -538,8 +539,8 @@ fn a_rejected_command_changes_nothing(
 }
 
 /// Each queued launch is either delayed until a known time, or has a reason for each agent. An app that lacks instances is in
-/// the queue, unless it has a deployment or a launch in this decision. `has_ended_offers`: the next decision uses the resources
-/// of offers that this one has ended.
+/// the queue, unless it has a deployment or a launch in this decision, or a new instance waits for an old one that must stop
+/// before it is replaced. `has_ended_offers`: the next decision uses the resources of offers that this one has ended.
 pub(crate) fn every_queued_launch_has_reasons(
     state: &ClusterState,
     decision: &Decision,
@@ -558,7 +559,12 @@ pub(crate) fn every_queued_launch_has_reasons(
             (Some(_), true) => false,
             // Old instances are only launched from a healthy version.
             (Some(held), false) => {
-                state.tasks_of_app(id).count() < record.healthy_version().map_or(held.new, |_| held.new + held.old) as usize
+                let old = || state.instances_of_app(id).filter(|&it| !is_current(&record.app, it));
+                let is_full =
+                    || old().count() >= ReplacementLimits::of(&App { instances: held.old, ..record.app.clone() }).max_capacity;
+                let waits = state.launches_old(record) && old().any(|it| state.is_leaving(it.task())) && is_full();
+                let wanted = record.healthy_version().map_or(held.new, |_| held.new + held.old);
+                !waits && state.tasks_of_app(id).count() < wanted as usize
             }
         };
         let is_resized =

@@ -52,77 +52,89 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
     let mut staging_task = None;
     let why = api.read(|state| {
         let record = state.apps.get(&id)?;
-        let app = &record.app;
-        let now = clock::now();
-        let running = count(state.instances_of_app(&id).filter(|instance| instance.is_running()));
-        let up = settling::count_up(state, app, now);
-        let launch = ExplainedLaunch::find(state, &queue, LaunchKey::App(id.clone()), now);
-        let requirements = requirements(&app.template().room(), app.ports.len(), &app.constraints);
-        let held = state.deployments_of(&id).find(|deployment| deployment.waiting_apps().contains(&id));
-        let summary = if let Some(deployment) = held {
-            format!("deployment {} has not reached this app yet: other apps must be up first", deployment.id)
-        } else if let Some(unreachable) = unreachable_volume(state, state.tasks_of_app(&id)) {
-            unreachable
-        } else if let Some(left_out) = left_out(state, app).filter(|_| up == 0 || state.deployments_of(&id).next().is_none()) {
-            left_out
-        } else if app.every_node && app.instances == 0 && running == 0 {
-            "it has everyNode, and no node that is not drained fits its constraints".to_owned()
-        } else if let Some(launch) = &launch {
-            let last_failure = last_failure(record).filter(|_| launch.entry.delayed_until.is_some());
-            [Some(launch.explanation()), last_failure].into_iter().flatten().collect::<Vec<_>>().join("; ")
-        } else if let Some((task, reasons)) = queue.kept_instance(state, &id) {
-            let reasons = reasons.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
-            let (because, way_out) =
-                if app.every_node { ("", String::new()) } else { (", which has its volumes", format!(" {VOLUME_WAY_OUT}")) };
-            format!(
-                "{} keeps running the old version, because the new one does not fit on {}{because} ({reasons}).{way_out} \
-                 `drover apps rollback {id}` undoes the change.",
-                task.id, task.host
-            )
-        } else if let Some(unhealthy) = unhealthy(state, app) {
-            unhealthy
-        } else if scaling::is_fully_up(state, &id, now) {
-            let runs = match app.instances {
-                n if app.every_node => format!("it runs on every node that fits its constraints ({n})"),
-                0 => "it is scaled to 0 instances".to_owned(),
-                1 => "its instance runs".to_owned(),
-                n => format!("all {n} instances run"),
-            };
-            [runs].into_iter().chain(last_restart(state, app)).collect::<Vec<_>>().join("; ")
-        } else {
-            let is_recent = record.failures.count > 0 && now.since(record.failures.last_at) < RECENT;
-            let reason = staging(state.tasks_of_app(&id), &mut staging_task).or_else(|| stopping_or_unreachable(state, app));
-            reason.or_else(|| last_failure(record).filter(|_| is_recent)).unwrap_or_else(|| in_progress(state, app, up))
-        };
-        // A held rollout is the whole reason, unless one of its instances is missing.
-        let is_idle = record.held().is_some_and(|held| state.present_instances(record) == held);
-        let summary = match RolloutStatus::of(record) {
-            Some(RolloutStatus { summary, continue_with: Some(command), .. }) if is_idle => format!("{summary}: `{command}`"),
-            Some(status) if is_idle && status.state != "canary" => status.summary,
-            Some(status) => format!("{}; {}", summary.trim_end_matches('.'), status.summary),
-            None => summary,
-        };
-        let summary = match one_off_wait(state, &queue, record, now) {
-            Some(wait) => format!("{}; {wait}", summary.trim_end_matches('.')),
-            None => summary,
-        };
+        let reports: Vec<_> = edges.reports().map(|(edge, applied, _)| (edge, applied)).collect();
         Some(Why {
-            api_version: ApiVersion,
-            subject: Subject { kind: SubjectKind::App, name: id.to_string() },
-            wanted: app.instances,
-            running,
-            up,
-            waiting: launch.iter().map(|launch| launch.to_api(requirements.clone())).collect(),
-            not_served: routing_errors(
-                state,
-                app,
-                &edges.reports().map(|(edge, applied, _)| (edge, applied)).collect::<Vec<_>>(),
-            ),
+            not_served: routing_errors(state, &record.app, &reports),
             warnings: certificate_warnings(api, Some(&id)),
-            summary,
+            ..of_app(state, &queue, record, clock::now(), &mut staging_task)
         })
     });
     Ok(with_progress(api, why.ok_or_else(missing)?, staging_task, parameters).await)
+}
+
+/// All that follows from the state and the queue. `named`: as for [`staging`].
+pub(super) fn of_app(
+    state: &ClusterState,
+    queue: &LaunchQueue,
+    record: &AppRecord,
+    now: Timestamp,
+    named: &mut Option<TaskId>,
+) -> Why {
+    let (app, id) = (&record.app, &record.app.id);
+    let running = count(state.instances_of_app(id).filter(|instance| instance.is_running()));
+    let up = settling::count_up(state, app, now);
+    let launch = ExplainedLaunch::find(state, queue, LaunchKey::App(id.clone()), now);
+    let requirements = requirements(&app.template().room(), app.ports.len(), &app.constraints);
+    let held = state.deployments_of(id).find(|deployment| deployment.waiting_apps().contains(id));
+    let summary = if let Some(deployment) = held {
+        format!("deployment {} has not reached this app yet: other apps must be up first", deployment.id)
+    } else if let Some(unreachable) = unreachable_volume(state, state.tasks_of_app(id)) {
+        unreachable
+    } else if let Some(left_out) = left_out(state, app).filter(|_| up == 0 || state.deployments_of(id).next().is_none()) {
+        left_out
+    } else if app.every_node && app.instances == 0 && running == 0 {
+        "it has everyNode, and no node that is not drained fits its constraints".to_owned()
+    } else if let Some(launch) = &launch {
+        let last_failure = last_failure(record).filter(|_| launch.entry.delayed_until.is_some());
+        [Some(launch.explanation()), last_failure].into_iter().flatten().collect::<Vec<_>>().join("; ")
+    } else if let Some((task, reasons)) = queue.kept_instance(state, id) {
+        let reasons = reasons.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
+        let (because, way_out) =
+            if app.every_node { ("", String::new()) } else { (", which has its volumes", format!(" {VOLUME_WAY_OUT}")) };
+        format!(
+            "{} keeps running the old version, because the new one does not fit on {}{because} ({reasons}).{way_out} \
+                 `drover apps rollback {id}` undoes the change.",
+            task.id, task.host
+        )
+    } else if let Some(unhealthy) = unhealthy(state, app) {
+        unhealthy
+    } else if scaling::is_fully_up(state, id, now) {
+        let runs = match app.instances {
+            n if app.every_node => format!("it runs on every node that fits its constraints ({n})"),
+            0 => "it is scaled to 0 instances".to_owned(),
+            1 => "its instance runs".to_owned(),
+            n => format!("all {n} instances run"),
+        };
+        [runs].into_iter().chain(last_restart(state, app)).collect::<Vec<_>>().join("; ")
+    } else {
+        let is_recent = record.failures.count > 0 && now.since(record.failures.last_at) < RECENT;
+        let reason = staging(state.tasks_of_app(id), named).or_else(|| stopping_or_unreachable(state, app));
+        let reason = reason.or_else(|| old_instance_first(state, record));
+        reason.or_else(|| last_failure(record).filter(|_| is_recent)).unwrap_or_else(|| in_progress(state, app, up))
+    };
+    // A held rollout is the whole reason, unless one of its instances is missing.
+    let is_idle = record.held().is_some_and(|held| state.present_instances(record) == held);
+    let summary = match RolloutStatus::of(record) {
+        Some(RolloutStatus { summary, continue_with: Some(command), .. }) if is_idle => format!("{summary}: `{command}`"),
+        Some(status) if is_idle && status.state != "canary" => status.summary,
+        Some(status) => format!("{}; {}", summary.trim_end_matches('.'), status.summary),
+        None => summary,
+    };
+    let summary = match one_off_wait(state, queue, record, now) {
+        Some(wait) => format!("{}; {wait}", summary.trim_end_matches('.')),
+        None => summary,
+    };
+    Why {
+        api_version: ApiVersion,
+        subject: Subject { kind: SubjectKind::App, name: id.to_string() },
+        wanted: app.instances,
+        running,
+        up,
+        waiting: launch.iter().map(|launch| launch.to_api(requirements.clone())).collect(),
+        not_served: Vec::new(),
+        warnings: Vec::new(),
+        summary,
+    }
 }
 
 /// What a one-off task of an app waits for: its unreachable node, or else what the oldest needs that could be launched.
@@ -176,6 +188,16 @@ fn stopping_or_unreachable(state: &ClusterState, app: &App) -> Option<String> {
         Some(_) => format!("{} on {} must stop before the next instance may write its data", task.id, task.host),
         None => format!("Its data is on {}, which does not answer. {DATA_WAY_OUT}", task.host),
     })
+}
+
+/// The old instance of a held rollout that a missing new one waits for. If the old one must stop first, neither is in
+/// the launch queue.
+fn old_instance_first(state: &ClusterState, record: &AppRecord) -> Option<String> {
+    let held = record.held().filter(|_| !record.app.every_node && state.launches_old(record))?;
+    let old = state.instances_of_app(&record.app.id).filter(|&instance| !settling::is_current(&record.app, instance));
+    let task = old.map(|instance| instance.task()).find(|task| state.is_leaving(task))?;
+    let is_missing = state.present_instances(record).new < held.new;
+    is_missing.then(|| format!("a new instance waits until {}, which is to leave {}, has been replaced", task.id, task.host))
 }
 
 /// The instance that its node has restarted last.

@@ -4,8 +4,8 @@ use super::app_states::AppStates;
 use super::status::summary;
 use super::warnings::{self, Warnings};
 use super::{progress, routing_errors, words};
-use crate::http::drover::drains;
 use crate::http::drover::tests as jobs;
+use crate::http::drover::{drains, why};
 use crate::http::listing::Listed;
 use crate::http::task_index::TaskIndex;
 use drover_api::drover::{AppItem, DrainedApp, Master, MasterRole, NextRun, Rollout, Warning};
@@ -400,6 +400,28 @@ fn a_waiting_canary_and_a_rollback_lead_to_warnings() {
     assert_eq!(messages(&cluster), ["/web was rolled back"]);
     cluster.pass(86_400_000);
     assert!(messages(&cluster).is_empty());
+}
+
+#[test]
+fn why_names_the_draining_old_instance_that_a_missing_canary_waits_for() {
+    // The canary needs a node of its own.
+    for (hosts, is_missing) in [(&["n1"][..], true), (&["n1", "n2"], false)] {
+        let mut cluster = Cluster::new(hosts);
+        cluster.put("/web", |app| (app.rollout.canary, app.upgrade.min_health_milli, app.upgrade.max_over_milli) = (1, 0, 0));
+        cluster.run(10);
+        let old = cluster.state.tasks.values().next().unwrap().clone();
+        cluster.put("/web", |app| (app.program, app.resources.cpus_milli) = (Program::Shell("new".into()), 4000));
+        cluster.run(10);
+        let now = cluster.now.time;
+        let cordon = Cordon { since: now, drain: Some(Drain { since: now, deadline: now + Millis::from_secs(600) }) };
+        cluster.apply(Command::CordonAgent { agent: old.agent.clone(), cordon: Some(Box::new(cordon)), at: now });
+        // The old instance does not stop yet.
+        cluster.cut.insert(old.agent.clone());
+        cluster.run(1);
+        let why = why::of_app(&cluster.state, &cluster.queue, &cluster.state.apps["/web"], cluster.now.time, &mut None);
+        let wait = format!("a new instance waits until {}, which is to leave {}, has been replaced", old.id, old.host);
+        assert_eq!((why.summary.starts_with(&wait), why.waiting.len()), (is_missing, 0), "{}", why.summary);
+    }
 }
 
 #[test]
