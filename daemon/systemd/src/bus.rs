@@ -537,11 +537,19 @@ impl Systemd {
         if value::text(&general, "LoadState") == Some("not-found") {
             return Ok(None);
         }
-        match self.get_all("GetAll Service", &path, SERVICE).await {
-            Ok(service) => Ok(Some((general, service))),
-            Err(error) if error.is_no_such_unit() => Ok(None),
-            Err(error) => Err(error),
+        let service = match self.get_all("GetAll Service", &path, SERVICE).await {
+            Ok(service) => service,
+            Err(error) if error.is_no_such_unit() => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        // Either the unit is not drover's, or it was unloaded between the two calls.
+        if drover_core::unit::is_unit_of_a_task(unit) && value::journal_field(&service, FIELD_TASK).is_none() {
+            let state = self.get("Get LoadState", &path, UNIT, "LoadState").await?;
+            if String::try_from(state).is_ok_and(|state| state == "not-found") {
+                return Ok(None);
+            }
         }
+        Ok(Some((general, service)))
     }
 
     /// The user that a unit runs as; for a dynamic user, the name that systemd has allocated.

@@ -6,11 +6,10 @@
 use crate::names::{SYSTEMD, may_be_own_unit, may_be_task_unit, unit_of};
 use crate::value::{self, Properties};
 use drover_core::unit::{ActiveState, UnitPatch};
-use futures_util::StreamExt;
+use futures_util::{Stream, StreamExt};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{Notify, mpsc};
-use zbus::MessageStream;
 use zbus::message::Message;
 
 /// Most units whose changes are stored, more than any node runs. Beyond that, all units must be listed again.
@@ -159,19 +158,36 @@ impl Shared {
 }
 
 /// Reads signals until the connection closes.
-pub(crate) async fn read_signals(mut stream: MessageStream, shared: Arc<Shared>) {
+///
+/// Any request about a unit that does not exist causes `UnitNew` and, as the next message, `UnitRemoved`. Both are ignored.
+/// Otherwise the agent would believe in that unit for a moment, and its query of it would cause the same signals again.
+pub(crate) async fn read_signals(mut stream: impl Stream<Item = zbus::Result<Message>> + Unpin, shared: Arc<Shared>) {
+    let handle = |message: &Message| {
+        if let Err(error) = handle_signal(message, &shared) {
+            tracing::debug!(%error, "cannot read a signal, listing everything again");
+            shared.update(|changes| changes.must_relist = true);
+        }
+    };
+    let mut new_unit: Option<(String, Message)> = None;
     while let Some(message) = stream.next().await {
-        match message {
-            Ok(message) => {
-                if let Err(error) = handle_signal(&message, &shared) {
-                    tracing::debug!(%error, "cannot read a signal, listing everything again");
-                    shared.update(|changes| changes.must_relist = true);
-                }
-            }
-            Err(error) => tracing::debug!(%error, "the bus connection failed"),
+        let Ok(message) = message.inspect_err(|error| tracing::debug!(%error, "the bus connection failed")) else { continue };
+        match new_unit.take() {
+            Some((unit, _)) if announced_unit(&message, "UnitRemoved").as_ref() == Some(&unit) => continue,
+            Some((_, announcement)) => handle(&announcement),
+            None => {}
+        }
+        match announced_unit(&message, "UnitNew") {
+            Some(unit) => new_unit = Some((unit, message)),
+            None => handle(&message),
         }
     }
     shared.disconnect();
+}
+
+/// The unit of a signal `UnitNew` or `UnitRemoved`; `None` if the message is not a valid `member`.
+fn announced_unit(message: &Message, member: &str) -> Option<String> {
+    message.header().member().filter(|name| name.as_str() == member)?;
+    message.body().deserialize().ok().map(|(unit, _): (String, zbus::OwnedObjectPath)| unit)
 }
 
 /// The changes that one signal reports. If the signal is invalid, all units must be listed again.
@@ -280,6 +296,33 @@ mod tests {
             handle_signal(&signal.build(&body).unwrap(), &shared).unwrap();
         }
         assert_eq!([signals.try_recv().ok(), signals.try_recv().ok()], [Some(UnitSignal::HasUser(61_200)), None]);
+    }
+
+    #[tokio::test]
+    async fn a_unit_that_is_only_loaded_for_a_request_is_ignored() {
+        let (a, b) = ("drover-a.service", "drover-b.service");
+        let (new, removed) = ("UnitNew", "UnitRemoved");
+        for (signals, expected) in [
+            (vec![(new, a), (removed, a)], vec![]),
+            (vec![(new, a), (removed, b)], vec![(a, true), (b, false)]),
+            (vec![(new, a), (new, b), (removed, b)], vec![(a, true)]),
+            (vec![(removed, a), (new, a), (removed, a)], vec![(a, false)]),
+            // systemd has not yet sent the second signal.
+            (vec![(new, a)], vec![]),
+        ] {
+            let messages = signals.iter().map(|&(member, unit)| {
+                let path = crate::names::path_of(unit);
+                let body = (unit, zbus::ObjectPath::try_from(path.as_str()).unwrap());
+                Ok(Message::signal("/org/freedesktop/systemd1", "org.freedesktop.systemd1.Manager", member)
+                    .build(&body)
+                    .unwrap())
+            });
+            let (shared, mut changes) = Shared::new();
+            read_signals(futures_util::stream::iter(messages), shared).await;
+            let units = changes.next().await.units;
+            let found: Vec<_> = units.iter().map(|(unit, patch)| (unit.as_str(), patch.is_loaded.unwrap())).collect();
+            assert_eq!(found, expected, "{signals:?}");
+        }
     }
 
     #[tokio::test]

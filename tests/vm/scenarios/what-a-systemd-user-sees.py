@@ -39,6 +39,22 @@ with subtest("a task that an operator stops with systemctl is reported as such, 
     failure = ask("GET", "/v2/apps//shop/web")["app"]["lastTaskFailure"]
     assert failure["taskId"] == tasks[0]["id"] and "stopped on the node" in failure["message"], failure
 
+with subtest("the agent ignores a request about a unit that does not exist"):
+    # systemd loads such a unit for each request, and announces it.
+    node.succeed("systemd-run --unit=monitor --property=StandardOutput=file:/run/loads busctl monitor --match=member=UnitNew")
+    loads = "grep -c 'STRING \"drover-{}' /run/loads"
+    eventually("the monitor runs", lambda: node.execute("systemctl show probe.service > /dev/null; grep -q probe.service /run/loads")[0] == 0)
+    node.succeed("systemctl show --property=LoadState drover-gone.1.service")
+    # The agent reads its signals in order.
+    deploy(sleeper("/later", 1, constraints=here))
+    wait_running("/later", 1)
+    eventually("the monitor has seen that start", lambda: node.execute(loads.format("later"))[0] == 0)
+    count = int(node.succeed(loads.format("gone")))
+    assert count == 1, f"it was loaded {count} times"
+    node.succeed("systemctl stop monitor.service", "rm /run/loads")
+    ask("DELETE", "/v2/apps//later")
+    eventually("it has stopped", lambda: len(task_units(node)) == 2)
+
 with subtest("a restart of the agent restarts no task"):
     before = unit_facts(node)
     node.succeed("systemctl restart droverd-agent.service")
