@@ -8,8 +8,8 @@ use drover_core::ids::ContentHash;
 use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task_options::TaskOptions;
-use similar::ChangeTag;
 use similar::algorithms::{Capture, Compact, Replace, myers};
+use similar::{ChangeTag, DiffOp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -99,7 +99,9 @@ impl Budget {
         let operations = hook.into_inner().into_inner().into_ops();
         let mut push = |line: String| (diff.len() + line.len() <= max).then(|| diff.push_str(&line));
         for hunk in similar::group_diff_ops(operations, CONTEXT_LINES) {
-            push(format!("{}\n", similar::udiff::UnifiedHunkHeader::new(&hunk)))?;
+            let (first, last) = (hunk.first()?, hunk.last()?);
+            let [old, new] = [DiffOp::old_range, DiffOp::new_range].map(|side| hunk_range(side(first).start, side(last).end));
+            push(format!("@@ -{old} +{new} @@\n"))?;
             for change in hunk.iter().flat_map(|operation| operation.iter_changes(&before, &after)) {
                 let sign = match change.tag() {
                     ChangeTag::Equal => ' ',
@@ -111,6 +113,15 @@ impl Budget {
             }
         }
         Some(())
+    }
+}
+
+/// The lines from `start` to before `end`, counted from 0, as the header of a hunk names them.
+fn hunk_range(start: usize, end: usize) -> String {
+    match end.saturating_sub(start) {
+        0 => format!("{start},0"),
+        1 => end.to_string(),
+        count => format!("{},{count}", start + 1),
     }
 }
 
