@@ -10,7 +10,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tracing::warn;
 
-/// Length of the kernel's queue of connections. A client that finds it full tries again a second later.
+/// Length of the kernel's queue of connections. A client that finds it full tries again a second later. With a longer one, thousands of
+/// agents return no sooner, and the connections of other masters time out behind them.
 pub(crate) const BACKLOG: u32 = 1024;
 
 /// Minimum time between two log lines about rejected connections. The metrics count all of them.
