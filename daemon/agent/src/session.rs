@@ -312,7 +312,7 @@ impl Session {
                         self.leader_expiry.set(keepalive.expires_at());
                     }
                     let LineProgress::Line(line) = arrived else { continue };
-                    match serde_json::from_slice(&line).map_err(DisconnectReason::Malformed)? {
+                    match MasterMessage::decode(&line).map_err(DisconnectReason::Malformed)? {
                         MasterMessage::Ping => {}
                         MasterMessage::Rejected { reason } => return Err(DisconnectReason::Rejected(reason)),
                         // The reply to a later Hello, or the masters have changed.

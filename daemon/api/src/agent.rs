@@ -260,6 +260,21 @@ pub enum MasterMessage {
     },
 }
 
+impl MasterMessage {
+    /// Reads a line of the session. serde copies all of a message before it looks at the type, so the services, which may have
+    /// megabytes, are read without that.
+    ///
+    /// # Errors
+    /// The line is not a message.
+    pub fn decode(line: &[u8]) -> serde_json::Result<Self> {
+        if !line.starts_with(services::SERVICES_START.as_bytes()) {
+            return serde_json::from_slice(line);
+        }
+        let services::ServicesMessage { revision, full, changes, more, confirm } = serde_json::from_slice(line)?;
+        Ok(Self::Services { revision, full, changes, more, confirm })
+    }
+}
+
 /// What an executor and its framework send each other. It is lost if one of them is not connected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExecutorMessage {
@@ -462,8 +477,8 @@ mod tests {
         let AgentMessage::Hello { protocol, oldest, .. } = serde_json::from_value(hello).unwrap() else { panic!() };
         assert_eq!(Protocols::ours().shared_with(Protocols::of_hello(protocol, oldest)), Ok(1));
         // A change of services that only a later release has does not close the session.
-        let services = json!({"type": "services", "revision": 7, "changes": [{"type": "set-moon", "phase": "new"}]});
-        let MasterMessage::Services { changes, .. } = serde_json::from_value(services).unwrap() else { panic!() };
+        let services = br#"{"type":"services","revision":7,"tide":1,"changes":[{"type":"set-moon","phase":"new"}]}"#;
+        let MasterMessage::Services { changes, .. } = MasterMessage::decode(services).unwrap() else { panic!() };
         assert_eq!(changes, [ServiceChange::Unknown]);
         let instance: ServiceInstance =
             serde_json::from_value(json!({"address": "::1", "ports": [], "state": "warming"})).unwrap();

@@ -1,7 +1,7 @@
 //! Service changes in the form in which they are sent. Thousands of agents get the same ones, so they are encoded once.
 
 use drover_core::services::ServiceChange;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::sync::Arc;
 
@@ -57,18 +57,24 @@ impl EncodedChanges {
 }
 
 /// A [`MasterMessage::Services`](super::MasterMessage::Services) with encoded changes.
-#[derive(Debug, Clone, Serialize)]
+pub type EncodedServices = ServicesMessage<EncodedChanges>;
+
+/// The members of that message, with its changes in some form.
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(tag = "type", rename = "services")]
-pub struct EncodedServices {
-    revision: u64,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    full: bool,
-    changes: EncodedChanges,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    more: bool,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    confirm: bool,
+pub struct ServicesMessage<C> {
+    pub(super) revision: u64,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) full: bool,
+    pub(super) changes: C,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) more: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) confirm: bool,
 }
+
+/// How the leader's encoding of such a message starts.
+pub(super) const SERVICES_START: &str = r#"{"type":"services","#;
 
 impl EncodedServices {
     /// The messages that bring an agent to `revision`. `full`: whether the changes describe all services. `confirm`: whether
@@ -94,7 +100,13 @@ mod tests {
     fn messages(revision: u64, full: bool, changes: &[ServiceChange]) -> Vec<(usize, MasterMessage)> {
         let messages = EncodedServices::messages(revision, full, EncodedChanges::encode(changes), true);
         let lines = messages.map(|message| serde_json::to_string(&message).unwrap());
-        lines.map(|line| (line.len(), serde_json::from_str(&line).unwrap())).collect()
+        let decode = |line: String| {
+            assert!(line.starts_with(SERVICES_START));
+            let message = MasterMessage::decode(line.as_bytes()).unwrap();
+            assert_eq!(message, serde_json::from_str(&line).unwrap());
+            (line.len(), message)
+        };
+        lines.map(decode).collect()
     }
 
     #[test]
