@@ -63,7 +63,9 @@ with subtest("two edges forward requests to all instances"):
 with subtest("new instances get requests within a second, and removed instances lose none"):
     change("/web", {"instances": 6})
     six = healthy("/web", 6)
-    first = first_visits(none_lost())
+    # All requests so far may have started before the last instance was healthy.
+    while_scaling = none_lost()
+    first = first_visits(while_scaling + none_lost())
     assert first.keys() == {task["id"] for task in six}, (first, six)
     since = {task["id"]: seconds(task["healthCheckResults"][0]["firstSuccess"]) for task in six if task["id"] not in three}
     delays = sorted(first[task] - at for task, at in since.items())
