@@ -12,10 +12,9 @@ use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
 use crate::{images, plan, service, text};
 use drover_api::drover::{self, ChangeKind, code};
-use drover_api::ordered::Collect;
+use drover_api::ordered::{BTreeSet, Collect};
 use drover_api::routes;
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]

@@ -5,9 +5,8 @@ use crate::documents::Documents;
 use crate::exit::Failure;
 use crate::nix_program::run_nix;
 use crate::text;
-use drover_api::ordered::Collect;
+use drover_api::ordered::{BTreeSet, Collect};
 use drover_api::store_paths::{StorePath, in_text};
-use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct CopyArgs {

@@ -15,14 +15,13 @@ use crate::client::own_code;
 use crate::exit::{Exit, Failure};
 use crate::screen::Screen;
 pub(crate) use compose::{ComposeArgs, Project, USUAL_NAMES, override_of};
-use drover_api::ordered::Collect;
+use drover_api::ordered::{BTreeMap, Collect};
 use drover_api::{encoding, members};
 use file_sources::NamedSources;
 pub(crate) use format::Format;
 use serde_json::{Map, Value};
 pub(crate) use skipped::Protected;
 use skipped::{Skipped, entries_of, is_hidden};
-use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 

@@ -5,9 +5,8 @@ use crate::exit::{Exit, Failure};
 use crate::names;
 use crate::screen::{Format, StatusDot, Style};
 use drover_api::drover::{JobGraph, JobState};
-use drover_api::ordered::Collect;
+use drover_api::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_api::routes;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// `drover jobs graph [JOB]`.
 pub(crate) async fn run(context: &CommandContext, job: Option<&str>) -> Result<Exit, Failure> {

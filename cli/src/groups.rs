@@ -8,10 +8,9 @@ use crate::screen::{Listing, StatusDot, Table};
 use crate::text;
 use crate::wait::{Change, WaitArgs, Watch, finish};
 use crate::warning::warn;
-use drover_api::ordered::Collect;
+use drover_api::ordered::{BTreeMap, Collect};
 use drover_api::routes;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 

@@ -16,10 +16,9 @@ use crate::warning::warn;
 use crate::{graph, logs, text, wait, why};
 use clap::ValueEnum;
 use drover_api::drover::{ApplyRequest, ChangeKind, Job, JobDetail, JobState, Run, RunRequest, RunState, TaskState};
-use drover_api::ordered::Order;
+use drover_api::ordered::{BTreeMap, Order};
 use drover_api::routes;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::time::Duration;
 use view::{LOG_LINES, POLL_INTERVAL, duration, has_failed, is_blocked, outcome, page, run_dot, table};
 

@@ -2,7 +2,7 @@
 
 use crate::exit::Failure;
 use crate::screen::Screen;
-use std::collections::BTreeSet;
+use drover_api::ordered::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// Between two attempts.

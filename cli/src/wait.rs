@@ -9,10 +9,9 @@ use crate::names::short_task;
 use crate::screen::{Color, StatusDot};
 use crate::{logs, text, why};
 use drover_api::drover::{Event, EventType, RolloutStatus};
-use drover_api::ordered::Collect;
+use drover_api::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_api::routes::{self, Target};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 

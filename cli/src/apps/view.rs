@@ -5,12 +5,11 @@ use crate::screen::{KeyValueList, StatusDot, Style, Table};
 use crate::{text, wait, warning};
 use drover_api::drover::{AppDetail, AppItem, AppState, Instance, Rollout, Time};
 use drover_api::members::Search;
-use drover_api::ordered::Order;
+use drover_api::ordered::{BTreeMap, Order};
 use drover_api::v2::definition::{AppUpdate, Mode, read_app};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 
 /// The table of `apps list`.
 pub(super) fn table(apps: &[Value], states: &BTreeMap<String, AppItem>, wide: bool, now: Timestamp) -> Table {

@@ -5,8 +5,7 @@ use crate::client::own_code;
 use crate::exit::{Exit, Failure};
 use drover_api::drover::{ChangeKind, Plan};
 use drover_api::encoding;
-use drover_api::ordered::Order;
-use std::collections::BTreeMap;
+use drover_api::ordered::{BTreeMap, Order};
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 

@@ -2,7 +2,7 @@
 //! of a check, or a stream of `drover exec`.
 
 use drover_core::ids::TaskId;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::sandbox::Manager;
 use drover_core::task::{Program, TaskSpec};
 use drover_core::unit::{
@@ -10,7 +10,6 @@ use drover_core::unit::{
 };
 use drover_systemd::{Error, Systemd};
 use nix::sys::signal::Signal;
-use std::collections::BTreeMap;
 
 /// Task properties that a oneshot unit cannot have or that concern the task's exit. `LogExtraFields=` is excluded
 /// because systemd keeps its files after the unit is gone (`drover_systemd::LogFieldFiles`). The links to volumes exist

@@ -9,7 +9,7 @@ use drover_api::agent::{CONTENTS_PATH, contents_of, split_contents};
 use drover_core::file::{FILE_BYTES_MAX, FileContent};
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::node::FetchOutcome;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::sandbox::Manager;
 use drover_core::secret::SecretRef;
 use drover_core::secret_variables::secret_variables;
@@ -20,7 +20,6 @@ use drover_core::unit::{
 };
 use drover_pki::client::{error_chain, full};
 use hyper::{Request, StatusCode};
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, DirBuilder, Permissions};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};

@@ -10,7 +10,7 @@ use crate::programs;
 use crate::store::{FetchLimits, run};
 use drover_core::download::{Download, Source};
 use drover_core::node::FetchOutcome;
-use drover_core::ordered::{Collect, Order};
+use drover_core::ordered::{BTreeSet, Collect, Order};
 use drover_core::unit::{
     ActiveState, DOWNLOAD_UNITS, DownloadPlan, Ledger, NodeFacts, Phase, PropertyValue, cache_owner, download_unit_name,
 };
@@ -18,7 +18,6 @@ use drover_images::{CACHED_FILE, Digest, DownloadOrder, Limits, Settings};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
 use nix::sys::memfd::{MFdFlags, memfd_create};
-use std::collections::BTreeSet;
 use std::fs::{File, Permissions};
 use std::io::{self, Seek, Write};
 use std::os::fd::AsFd;

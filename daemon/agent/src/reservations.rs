@@ -2,10 +2,10 @@
 //! such task on the node, and continues until the agent stops, so that a frequent job does not change all units each time.
 
 use crate::background;
+use drover_core::ordered::BTreeMap;
 use drover_core::unit::{Ledger, NodeFacts, ObservedUnit, memory_reservations};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 use tracing::debug;

@@ -12,10 +12,10 @@ use drover_api::agent::{AgentMessage, AssignedTask, CgroupUsage, MasterMessage, 
 use drover_core::agent::AgentInfo;
 use drover_core::health::Health;
 use drover_core::ids::TaskId;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::task::{Exit, Program, Reason, TaskState, TaskStatus, Usage};
 use drover_pki::Credentials;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc;

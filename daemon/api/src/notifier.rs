@@ -10,11 +10,10 @@ use drover_core::ids::{JobName, NotifierName};
 use drover_core::notifier::{
     Channel, Format, Mail, NAMED_MAX, NOTIFIERS_MAX, Notifier, Notify, Setting, Tls, is_domain, is_mail_address,
 };
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::time::{Millis, Timestamp};
 use serde::Serialize;
 use serde_json::{Number, Value};
-use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 
 #[cfg(test)]

@@ -5,12 +5,11 @@ use crate::members::{Asked, Search, Unknown};
 use crate::units;
 use crate::validation::{ITEMS_MAX, ValidationErrors};
 use drover_core::ids::{GroupId, SecretName};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::schedule;
 use drover_core::time::Millis;
 use serde_json::Value;
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// The system whose rules a definition follows, also in drover's own API.

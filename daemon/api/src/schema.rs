@@ -550,8 +550,8 @@ mod tests {
     use crate::members::Search;
     use crate::read::{Dialect, Reading};
     use crate::validation::ValidationErrors;
+    use drover_core::ordered::BTreeSet;
     use drover_core::time::Timestamp;
-    use std::collections::BTreeSet;
 
     /// The last of the alternatives, which has the most members.
     fn fullest(schema: &Value) -> &Value {

@@ -1,10 +1,9 @@
 //! A master that is not a voter yet, or has a new address, asks the other masters to add it (`POST /cluster/v1/members`). If they do not,
 //! [`Consensus::members`] on this master shows the reason.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::supported_version;
 use drover_pki::client::{self, ClientError, ClusterClient};
 use drover_pki::tls::Expect;

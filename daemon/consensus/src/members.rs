@@ -1,7 +1,6 @@
 //! Lists the masters, with their role and replication status.
 
-use drover_core::ordered::{Collect, Order};
-use std::collections::BTreeSet;
+use drover_core::ordered::{BTreeSet, Collect, Order};
 
 use openraft::async_runtime::WatchReceiver;
 

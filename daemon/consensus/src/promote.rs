@@ -10,7 +10,6 @@
 
 use std::collections::BTreeSet;
 
-use drover_core::ordered::Collect;
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver;
 
@@ -78,7 +77,7 @@ impl Consensus {
         let matched = |id: &u64| known.replication.as_ref().and_then(|all| all.get(id).copied().flatten());
         let has_caught_up = |id: &u64| matched(id).is_some_and(|matched| Some(matched.index) >= log_end);
         let ready: BTreeSet<u64> =
-            membership.non_write_voter_ids().filter(|id| self.is_reachable(*id) && has_caught_up(id)).collect_set();
+            membership.non_write_voter_ids().filter(|id| self.is_reachable(*id) && has_caught_up(id)).collect();
         if ready.is_empty() {
             return Ok(());
         }

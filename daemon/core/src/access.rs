@@ -27,7 +27,7 @@ use crate::ids::{AppId, DeploymentId, GroupId, JobName, Role, SecretName, Volume
 use crate::job::Job;
 use crate::job_change::parents_of;
 use crate::notifier::Notify;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::permissions::is_within;
 use crate::principal::Grant;
 use crate::state::{ClusterState, Command};
@@ -35,7 +35,6 @@ use crate::task::Workload;
 use crate::task_options::TaskOptions;
 use crate::volume::{Volume, VolumeOwner};
 use crate::volume_change::VolumeChange;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// An operation on an object.
@@ -327,7 +326,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
         // for a parent of its name.
         Command::PutJob { job, .. } => {
             let before = state.jobs.get(&job.name).map(|entry| &entry.job);
-            let parents = &parents_of(job) - &before.map(parents_of).unwrap_or_default();
+            let parents = parents_of(job).difference(&before.map(parents_of).unwrap_or_default()).copied().collect_set();
             let waiting = state.children_of(&job.name).filter(|_| before.is_none());
             let jobs = parents.into_iter().chain(waiting).filter_map(existing).chain(before.map(defined)).chain([defined(job)]);
             let is_kept = |now: &Job| *now == Job { disabled: now.disabled, changed_at: now.changed_at, ..Job::clone(job) };

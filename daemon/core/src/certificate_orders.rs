@@ -15,12 +15,11 @@ use crate::feature::Feature;
 use crate::ids::AppId;
 use crate::leader::edges::Edges;
 use crate::notice::{Cause, Notice, Subject};
-use crate::ordered::Order;
+use crate::ordered::{BTreeSet, Order};
 use crate::services::certified_hosts;
 use crate::state::{AppRecord, ClusterState};
 use crate::table::Table;
 use crate::time::{Millis, Timestamp};
-use std::collections::BTreeSet;
 
 /// Most pieces of [`Work`] in progress.
 pub const WORK_MAX: usize = 4;

@@ -4,14 +4,13 @@
 use crate::app::App;
 use crate::deployment::{Action, ActionKind, Deployment};
 use crate::ids::{AppId, DeploymentId, GroupId, TaskId};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::secret::SecretError;
 use crate::services::{RoutingError, kept_service_ports, labels};
 use crate::settling::is_current;
 use crate::state::{AppChange, AppRecord, ClusterState, Command};
 use crate::time::{Millis, Timestamp};
 use overlay::Overlay;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 mod claims;

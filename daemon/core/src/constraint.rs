@@ -3,8 +3,7 @@
 use crate::agent::Agent;
 use crate::app::{Constraint, Failures, Operator};
 use crate::ids::AgentId;
-use crate::ordered::Collect;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use std::fmt;
 
 /// A constraint with its regular expression compiled.

@@ -7,10 +7,10 @@ mod paths;
 pub use parameters::{Parameter, RunOptions};
 
 use crate::health::{AddressKind, Checks, PortRef};
+use crate::ordered::BTreeSet;
 use crate::permissions::{Privilege, is_within};
 use paths::{check_path, check_target};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 
 /// Maximum number of volumes and of parameters of a container.
 pub const ITEMS_MAX: usize = 64;

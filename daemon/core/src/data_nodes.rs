@@ -9,11 +9,10 @@ use crate::agent::Agent;
 use crate::app::App;
 use crate::constraint::CompiledConstraint;
 use crate::ids::AgentId;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeSet, Collect};
 use crate::state::{ClusterState, Command};
 use crate::task::Task;
 use crate::written_paths::{SHARED_LABEL, WrittenPaths};
-use std::collections::BTreeSet;
 
 /// Maximum number of nodes that a message names.
 const NAMED_MAX: usize = 5;

@@ -9,11 +9,10 @@
 //! ```
 
 use crate::ids::{AppId, JobName, NotifierName, OwnerName};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::ownership::Ownership;
 use crate::state::{ClusterState, Command, OwnerChange};
 use crate::time::Timestamp;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of apps and jobs in a warning.
 const NAMED_MAX: usize = 3;

@@ -18,7 +18,7 @@ use crate::job::{Job, Trigger};
 use crate::job_change::{JobChangeError, plan_removals, plan_set};
 use crate::notifier::Notifier;
 use crate::notifier_change;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::ownership::Ownership;
 use crate::secret::SealedValue;
 use crate::secret_change;
@@ -26,7 +26,6 @@ use crate::state::{ClusterState, Command, NotifierConflict, Outcome};
 use crate::time::{Millis, Timestamp};
 use crate::volume::VolumeOwner;
 use fits::Fits;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The valid definitions of a request.
 #[derive(Debug, Clone)]

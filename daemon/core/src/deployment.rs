@@ -3,10 +3,9 @@
 
 use crate::app::App;
 use crate::ids::{AppId, DeploymentId, TaskId};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize, Serializer};
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::Arc;
 

@@ -3,11 +3,10 @@
 
 use crate::app::Failures;
 use crate::ids::AgentId;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use crate::sparse::{Sparse, unset};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// Recent failures by agent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,11 +3,10 @@
 use crate::agent::AgentInfo;
 use crate::framework::{ExecutorInfo, Framework, TaskInfo};
 use crate::ids::{FrameworkId, Role, TaskId};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use crate::permissions::Privilege;
 use crate::task::{ExecutorPart, Program, TaskSpec, Workload};
 use crate::template::Template;
-use std::collections::BTreeMap;
 
 /// SIGCONT, which has no effect on a running program. An executor is asked to stop by its agent, over Mesos' executor API. With
 /// another signal, systemd would terminate it before it has stopped its tasks.

@@ -11,8 +11,7 @@
 //! Unconnected parts of the graph are placed below each other. Apart from sorting, the time is proportional to the number of
 //! nodes and edges.
 
-use crate::ordered::{Collect, Order};
-use std::collections::BTreeMap;
+use crate::ordered::{BTreeMap, Collect, Order};
 
 /// The positions of nodes and edges.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

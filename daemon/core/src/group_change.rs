@@ -6,10 +6,9 @@ use crate::change::{self, ChangeError, Edit, Limits};
 use crate::deployment::Deployment;
 use crate::group::{FormerDefinition, Group, GroupChanges, Member, paths_upwards};
 use crate::ids::{AppId, DeploymentId, GroupId};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::state::{ClusterState, Command, Rejection};
 use crate::time::Timestamp;
-use std::collections::{BTreeMap, BTreeSet};
 
 #[cfg(test)]
 mod tests;

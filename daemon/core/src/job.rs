@@ -7,7 +7,7 @@ use crate::ids::{AgentId, JobName, RunId, TaskId};
 use crate::image::Container;
 use crate::job_policies::{Policies, PoolId, RETRY_DELAY_MAX_DEFAULT, RunOn};
 use crate::notifier::Notify;
-use crate::ordered::Order;
+use crate::ordered::{BTreeMap, BTreeSet, Order};
 use crate::ownership::Ownership;
 use crate::repair::RepairTag;
 use crate::resources::{CustomResources, Scalars};
@@ -17,7 +17,6 @@ use crate::task::{Exit, Program, TaskState, Usage};
 use crate::task_options::TaskOptions;
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A run of a [burst](crate::leader::burst) is recorded at most this long before it is due.

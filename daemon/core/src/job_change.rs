@@ -4,13 +4,12 @@
 use crate::ids::{JobName, TaskId};
 use crate::job::{Callback, Job, Run, RunState, StopReason, Trigger};
 use crate::job_policies::{Overlap, RunOn};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::runs::{self, PastStart};
 use crate::secret::SecretError;
 use crate::state::{ClusterState, Command, JobChange, JobEntry, NotifierConflict};
 use crate::task::Task;
 use crate::time::{Millis, Timestamp};
-use std::collections::{BTreeMap, BTreeSet};
 
 mod set;
 

@@ -16,6 +16,7 @@ use crate::job::StopReason;
 use crate::json::json_bytes;
 use crate::liveness::{self, Expunge, contact_deadline};
 use crate::network::NetworkSettings;
+use crate::ordered::{BTreeMap, BTreeSet};
 use crate::outbox;
 use crate::released_ports::{PortRelease, ReleasedPorts};
 use crate::repairs;
@@ -24,7 +25,6 @@ use crate::scaling::Unhealthy;
 use crate::state::{ClusterState, Command};
 use crate::table::Table;
 use crate::time::{Millis, Now, Timestamp};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 

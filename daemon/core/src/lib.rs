@@ -9,7 +9,7 @@
 pub mod feature;
 pub mod ids;
 pub mod json;
-pub mod ordered;
+pub use drover_ordered as ordered;
 mod resource_sum;
 pub mod resources;
 pub mod sparse;

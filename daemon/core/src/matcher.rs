@@ -9,6 +9,7 @@ use crate::device;
 use crate::ids::{AgentId, AppId, Role};
 use crate::job::Job;
 use crate::network::NoAddress;
+use crate::ordered::{BTreeMap, BTreeSet};
 use crate::permissions::Privilege;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::{Allocation, Pools, Ports, Scalars};
@@ -18,7 +19,6 @@ use crate::store_paths::{self, StorePath};
 use crate::template::Template;
 use crate::volume_places::VolumePlaces;
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 #[cfg(test)]

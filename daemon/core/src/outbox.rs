@@ -7,13 +7,12 @@
 use crate::ids::{JobName, NotifierName};
 use crate::notice::{Notice, Queue, Receipt};
 use crate::notifier::Notifier;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use crate::runs;
 use crate::state::{BURST, ClusterState, Command, PACE};
 use crate::task::Exit;
 use crate::time::{Millis, Timestamp};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
 
 pub use crate::notice::Recipient;
 

@@ -5,9 +5,8 @@
 //! [`crate::sandbox::privileges`] returns those that a task needs.
 
 use crate::ids::Role;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// In [`Permissions::users`]: all accounts of the node, including root.
 pub const ANY_USER: &str = "*";

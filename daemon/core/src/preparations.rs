@@ -4,9 +4,9 @@
 use crate::app::App;
 use crate::change::{self, ChangeError, Edit, Plan, Request};
 use crate::ids::AppId;
+use crate::ordered::BTreeSet;
 use crate::state::{AppRecord, ClusterState};
 use crate::time::Timestamp;
-use std::collections::BTreeSet;
 
 /// As [`change::plan`], with the apps whose `beforeDeploy` has to succeed before the changed ones start.
 pub(crate) fn plan(state: &ClusterState, mut request: Request) -> Result<Plan, ChangeError> {

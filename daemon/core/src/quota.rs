@@ -5,10 +5,9 @@
 //! not. The roles of apps and jobs without a role of their own are `apps` and `jobs`.
 
 use crate::ids::Role;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::resources::{CustomValue, Pool, ResourceName, Scalars};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The quota of a role.

@@ -11,12 +11,11 @@
 
 use crate::agent::Agent;
 use crate::ids::{AgentId, AppId};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use crate::resources::Ports;
 use crate::state::{ClusterState, Command};
 use crate::table::Table;
 use crate::task::{Task, Workload};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The ports that apps have released, on all agents.

@@ -8,12 +8,11 @@ use crate::ids::JobName;
 use crate::job::{Job, Run, RunState};
 use crate::job_change::parents_of;
 use crate::job_policies::RunOn;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::repair::{Chain, JOBS_MAX, Repair, RepairKind, RepairSlot, RepairTag, SLOTS_MAX, STEPS_MAX, Step};
 use crate::state::{ClusterState, JobEntry};
 use crate::task::TaskState;
 use crate::time::{Millis, Timestamp};
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 /// What a client requests for a job.

@@ -2,13 +2,12 @@
 //! It gets all errors together.
 
 use crate::ids::Role;
-use crate::ordered::{Collect, Order};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use crate::quota::{Limit, Quota, QuotaResource};
 use crate::resources::{CUSTOM_RESOURCES_MAX, Scalars};
 use crate::state::{ClusterState, Command, WEIGHT_DEFAULT};
 use crate::time::Timestamp;
 use std::cell::LazyCell;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of roles in one request.
 pub const CHANGES_MAX: usize = 1000;

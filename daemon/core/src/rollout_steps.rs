@@ -11,13 +11,12 @@ use crate::health::{Verdict, replace_output};
 use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::one_off::{OneOff, OneOffKind, OneOffState};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeSet, Collect};
 use crate::rollout::{Held, Rollout, RolloutFailure, RolloutPhase, RolloutStep};
 use crate::scaling::has_come_up;
 use crate::settling::{Settling, is_current};
 use crate::state::{AppRecord, ClusterState, Command};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
-use std::collections::BTreeSet;
 
 /// A rollout fails when its canaries have failed this often.
 pub const CANARY_FAILURES_MAX: u32 = 3;

@@ -24,12 +24,11 @@ use crate::feature::Feature;
 use crate::ids::{JobName, RunId};
 use crate::job::{Cause, Job, LEASE_DEFAULT, Run, RunState};
 use crate::job_policies::NODE_WAIT_MAX;
-use crate::ordered::Order;
+use crate::ordered::{BTreeMap, Order};
 use crate::state::{ClusterState, Command};
 use crate::time::{CLOCK_DIFFERENCE_MAX, Millis, Timestamp, clock_was_set_back};
 use starts::Starts;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 mod callbacks;
 mod chains;

@@ -34,8 +34,8 @@ pub(crate) use property::{stack_limit, start_timeout};
 pub use value::{PropertyValue, parse_signal};
 pub(crate) use value::{parse_bool, signal_name};
 
+use crate::ordered::BTreeMap;
 use property::look_up;
-use std::collections::BTreeMap;
 use table::known;
 
 /// The systemd service manager that runs the tasks of a node.

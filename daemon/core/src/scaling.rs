@@ -12,7 +12,7 @@ use crate::every_node::is_deployed;
 use crate::health::Verdict;
 use crate::ids::{AgentId, AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
-use crate::ordered::{Collect, Order};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use crate::rollout::RolloutStep;
 use crate::sandbox;
 use crate::settling::{Settling, is_current, is_outdated};
@@ -22,7 +22,7 @@ use crate::task::{Task, TaskState};
 use crate::time::{CLOCK_DIFFERENCE_MAX, Millis, Timestamp, clock_was_set_back};
 use std::cell::LazyCell;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::BinaryHeap;
 
 mod every_node;
 mod held;

@@ -7,12 +7,11 @@
 use crate::change::{self, ChangeError, Edit};
 use crate::ids::{AppId, DeploymentId, JobName, SecretName};
 use crate::job::Job;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeSet, Collect};
 use crate::preparations;
 use crate::secret::{SECRETS_MAX, SealedValue};
 use crate::state::{ClusterState, Command, NewSecret, Rejection};
 use crate::time::Timestamp;
-use std::collections::BTreeSet;
 
 #[cfg(test)]
 mod tests;

@@ -14,11 +14,10 @@
 use crate::certificate::CertificateReport;
 use crate::ids::{AgentId, AppId, TaskId};
 use crate::network::{NetworkSettings, Scope, Subnet};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::route::Route;
 use crate::table::Table;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 

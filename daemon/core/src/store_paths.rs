@@ -11,13 +11,12 @@ use crate::download::Source;
 use crate::health::Probe;
 use crate::job::Job;
 use crate::nix_path::{HASH_BYTES, STORE};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeSet, Collect};
 use crate::sandbox;
 use crate::sidecar::INIT_TIMEOUT_DEFAULT;
 use crate::task::{Program, TaskSpec};
 use crate::template::Template;
 use crate::time::Millis;
-use std::collections::BTreeSet;
 
 pub use crate::nix_path::{StorePath, in_text, is_whole_path};
 

@@ -12,6 +12,7 @@ use crate::framework::TaskInfo;
 use crate::health::Checks;
 use crate::image::{Container, ImageSource, TaskImage};
 use crate::job::Job;
+use crate::ordered::BTreeMap;
 use crate::permissions::Privilege;
 use crate::resources::Scalars;
 use crate::sandbox;
@@ -20,7 +21,6 @@ use crate::task_options::TaskOptions;
 use crate::time::Millis;
 use crate::variables::Variables;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 #[cfg(test)]
 mod tests;

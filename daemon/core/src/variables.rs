@@ -1,11 +1,10 @@
 //! The environment variables of a task. A cluster has a hundred thousand tasks with some twenty variables each, so they are
 //! stored as one text.
 
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::fmt;
 
 /// Variables in the order of their names. Serialized like a `BTreeMap<String, String>`.
@@ -138,7 +137,7 @@ mod tests {
     proptest! {
         #[test]
         fn variables_behave_like_a_map(map in prop::collection::btree_map("[a-c€=]{0,3}|MESOS_TASK_ID?|MARATHON_APP_ID", "[a-c€=]{0,3}", 0..8), name in "[a-c]") {
-            let mut variables = Variables::from(map.clone());
+            let mut variables = Variables::from(BTreeMap::from_iter(map.clone()));
             prop_assert!(variables.iter().eq(map.iter().map(|(name, value)| (name.as_str(), value.as_str()))));
             prop_assert_eq!(variables.get(&name), map.get(&name).map(String::as_str));
             let json = serde_json::to_string(&map).unwrap();

@@ -1,12 +1,11 @@
 //! Decisions about moves of volumes: which ones move together, when the tasks are stopped, and when a transfer cannot succeed any more.
 
 use crate::ids::VolumeId;
-use crate::ordered::{Collect, Order};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use crate::resources::Scalars;
 use crate::state::ClusterState;
 use crate::volume::{Volume, VolumeOwner};
 use crate::volume_transfer::Phase;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The tasks are stopped after this number of passes, however much they write.
 const PASSES_MAX: usize = 5;

@@ -6,11 +6,10 @@
 
 use crate::app::{App, Constraint, Operator, UnreachableStrategy};
 use crate::container::ContainerOptions;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::sandbox::{SERVICES, plain_path};
 use crate::task::{TaskSpec, Workload};
 use crate::task_options::TaskOptions;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// The label with the paths that instances may write at the same time, and may leave behind on a node. They are separated by

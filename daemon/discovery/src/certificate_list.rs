@@ -9,8 +9,8 @@
 //! If an ECDSA and an RSA certificate only differ in the last step, both are listed, and HAProxy takes one that the client supports.
 
 use drover_core::certificate::Validity;
-use drover_core::ordered::{Collect, Order};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect, Order};
+use std::collections::HashMap;
 
 /// The file with the preferred default certificate.
 const DEFAULT_FILE: &str = "default.pem";

@@ -6,9 +6,8 @@
 use crate::certificate_list::{Certificate, Coverage};
 use crate::config::EdgeConfig;
 use drover_core::certificate::CertificateReport;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::services::Services;
-use std::collections::BTreeSet;
 
 /// Precedes the token in the path of a challenge.
 const PREFIX: &str = "/.well-known/acme-challenge/";

@@ -1,7 +1,8 @@
 //! The servers of a running HAProxy: reads their state, and computes the commands that change it.
 
 use crate::render::{Instances, UNUSED_ADDRESS};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use drover_core::ordered::{BTreeMap, BTreeSet};
+use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 
 /// A server of a backend, which can be assigned to an instance.

@@ -1,10 +1,10 @@
 //! What an operator can configure.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
 use drover_core::image::{ImageName, is_registry};
+use drover_core::ordered::BTreeMap;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 

@@ -13,8 +13,7 @@
 //! reference, or to remove something. The lock on `work/<digest>` is held for the whole pull. The lock on `image.json` keeps an
 //! image from being removed at the moment at which it is found.
 
-use drover_core::ordered::Order;
-use std::collections::BTreeSet;
+use drover_core::ordered::{BTreeSet, Order};
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};

@@ -13,7 +13,7 @@ use drover_core::ids::{FrameworkId, Role};
 use drover_core::leader::frameworks::{FrameworkCall, FrameworkEvent, NamedTask, SubscribedFrameworks};
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{LAUNCHES_MAX, Scheduler};
-use std::collections::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 

@@ -9,12 +9,11 @@ use drover_consensus::{Consensus, MemberRole};
 use drover_core::agent::Reachability;
 use drover_core::job::RunState;
 use drover_core::leader::LaunchQueue;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::resources::Scalars;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 use drover_telemetry::{Format, PROCESS, Samples, observe_process};
-use std::collections::BTreeMap;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

@@ -12,14 +12,14 @@ use drover_consensus::Consensus;
 use drover_consensus::tasks;
 use drover_core::agent::Agent;
 use drover_core::ids::VolumeId;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::{ClusterState, Command};
 use drover_core::table::Table;
 use drover_core::volume::Volume;
 use drover_core::volume_change::VolumeChange;
 use drover_core::volume_moves::{is_worth_another_pass, obstacle};
 use drover_core::volume_transfer::{Phase, Transfer};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
@@ -131,8 +131,8 @@ impl VolumeTransfers {
             drop(state);
             running.retain(|work, task| wanted.contains(work) && !task.is_finished());
             for work in wanted {
-                let start = |work: &Work| AbortOnDropHandle::new(tasks::spawn(Arc::clone(self).carry_out(work.clone())));
-                running.entry(work).or_insert_with_key(start);
+                let start = || AbortOnDropHandle::new(tasks::spawn(Arc::clone(self).carry_out(work.clone())));
+                running.entry(work.clone()).or_insert_with(start);
             }
             tokio::time::sleep(LOOK_INTERVAL).await;
             // The handler of an import can disappear without a command.

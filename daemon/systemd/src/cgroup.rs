@@ -4,9 +4,9 @@ mod tree;
 
 pub use tree::{Counters, Process, Tree};
 
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use nix::sys::inotify::{AddWatchFlags, InitFlags, Inotify, WatchDescriptor};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::io;
 use std::path::{Path, PathBuf};
 

@@ -6,13 +6,12 @@
 use drover_core::container::PortMapping;
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::network::{self, Scope};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::services::Services;
 use drover_core::task::TaskSpec;
 use drover_core::unit::{container_name, slice_of};
 use drover_network::{Peer, Plan, Protocol, PublishedPort, Subnet, Task, Transport};
 use drover_systemd::cgroup::group_of_slice;
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 

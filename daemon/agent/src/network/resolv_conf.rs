@@ -2,13 +2,12 @@
 
 use super::plan::Tasks;
 use drover_core::ids::TaskId;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::services::resolv_conf;
 use drover_core::task::TaskSpec;
 use drover_core::unit::{NAMES, NAMES_FILES, RESOLV_CONF, UnitPlan, mounted_resolv_conf, names_directory, unit_name};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
-use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write};
 use std::net::Ipv4Addr;

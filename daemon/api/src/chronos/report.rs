@@ -4,7 +4,7 @@ use super::shown;
 use drover_core::ids::JobName;
 use drover_core::job::{Run, RunState, Trigger};
 use drover_core::job_change::parents_of;
-use drover_core::ordered::{Collect, Order};
+use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::run_spec::task_id;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::task::TaskState;
@@ -12,7 +12,6 @@ use drover_core::time::{Millis, Timestamp};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// Returns the times of a job's newest successful runs, from queueing to exit, in milliseconds.

@@ -11,14 +11,13 @@ use crate::template::secrets::RefView;
 use crate::units::period;
 use drover_core::app::Operator;
 use drover_core::job::{EPSILON_DEFAULT, Job, RETRY_DELAY_DEFAULT, Trigger};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::run_spec::without_arguments;
 use drover_core::runs::rewritten_schedule;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::task::Program;
 use drover_core::time::Timestamp;
 use serde::Serialize;
-use std::collections::BTreeMap;
 
 /// The version of Chronos' API that a client uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

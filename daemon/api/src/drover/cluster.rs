@@ -1,10 +1,9 @@
 //! The cluster as a whole: its status, nodes, masters and join tokens.
 
 use super::{ApiVersion, ListCounts, NodeCordon, Pressure, Time, Use, Warning, is_zero};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::{agent, resources};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 /// Response of `GET /status`.

@@ -2,10 +2,9 @@
 
 use super::file::FileChange;
 use super::{ApiVersion, SubjectKind};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Response of `POST /plan`. The request changes nothing.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -3,12 +3,11 @@
 use super::{ApiVersion, Resources, ValidationError};
 use crate::quota;
 use drover_core::ids;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::quota::{Limit, Quota, QuotaResource};
 use drover_core::resources::{ResourceName, Scalars};
 use drover_core::role_change::{RoleChange, RoleField};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// Response of `GET /roles`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

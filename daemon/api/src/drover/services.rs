@@ -2,11 +2,11 @@
 
 use super::ApiVersion;
 use drover_core::ids::{AgentId, AppId, TaskId};
+use drover_core::ordered::BTreeMap;
 use drover_core::services::{
     InstanceState, RoutingError, Service, ServiceChange, ServiceInstance, ServicePort, Services, Target,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 

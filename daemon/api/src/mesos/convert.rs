@@ -25,11 +25,10 @@ pub use task::task_info;
 use super::messages as wire;
 use drover_core::framework::{Capability, FrameworkInfo};
 use drover_core::ids::{FrameworkId, FrameworkTaskId, Role};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::sandbox;
 use drover_core::time::Millis;
 use prost::Message as _;
-use std::collections::BTreeSet;
 use std::fmt::Display;
 
 const NOT_SUPPORTED: &str = "is not supported";

@@ -11,10 +11,9 @@ use drover_core::framework::EXECUTOR_DATA_BYTES_MAX;
 use drover_core::health::cut;
 use drover_core::ids::{AgentId, FrameworkTaskId};
 use drover_core::node::ExecutorStatus;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::task::{ExecutorPart, ExecutorUpdate, TaskSpec, Workload};
 use prost::{DecodeError, Message as _};
-use std::collections::BTreeSet;
 
 /// Maximum length of the message of a status, in bytes. A longer one is cut.
 const MESSAGE_BYTES_MAX: usize = 4096;

@@ -28,12 +28,11 @@ pub use task::task_id;
 use agent::{Agent, AgentDetails, AgentSummary, registered_agents};
 use cluster::{Empty, seconds};
 use drover_core::ids::FrameworkId;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::ClusterState;
 use framework::{Framework, FrameworkSummary, frameworks_with_tasks};
 use role::list_roles;
 use serde::Serialize;
-use std::collections::BTreeMap;
 use task::TaskList;
 use v1::message::One;
 

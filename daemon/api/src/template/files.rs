@@ -8,12 +8,11 @@ use crate::validation::ValidationErrors;
 use drover_core::file::{FileContent, PATH_BYTES_MAX, TaskFile};
 use drover_core::ids::ContentHash;
 use drover_core::image::Container;
-use drover_core::ordered::Order;
+use drover_core::ordered::{BTreeMap, Order};
 use drover_core::permissions::is_within;
 use drover_core::task_options::TaskOptions;
 use drover_core::unit::check_file_path;
 use serde::Serialize;
-use std::collections::BTreeMap;
 
 /// Longest name of a file or directory in Linux, in bytes.
 const NAME_BYTES_MAX: usize = 255;

@@ -6,10 +6,9 @@ use drover_core::container::{ContainerOptions, Network, PortMapping};
 use drover_core::ids::GroupId;
 use drover_core::image::Container;
 use drover_core::network::{ClusterNetwork, REACHABLE_FROM_MAX, Scope};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::sandbox;
 use drover_core::task_options::TaskOptions;
-use std::collections::BTreeMap;
 
 /// The name of the cluster network, for the APIs in which networks have names. In a request, every name means it.
 pub(crate) const CLUSTER_NETWORK: &str = "cluster";

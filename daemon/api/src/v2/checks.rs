@@ -11,12 +11,11 @@ use drover_core::health::{
 };
 use drover_core::ids::{AppId, TaskId};
 use drover_core::kernel_limits;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::ClusterState;
 use drover_core::task;
 use drover_core::time::Millis;
 use serde::Serialize;
-use std::collections::BTreeSet;
 
 /// Most health checks of one app.
 const CHECKS_MAX: usize = 10;

@@ -17,6 +17,7 @@ use drover_core::ids::{AppId, GroupId, Role};
 use drover_core::kernel_limits::TooLarge;
 use drover_core::notifier::Notify;
 use drover_core::one_off::OneOffCommand;
+use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::rollout::RolloutPolicy;
 use drover_core::route::Route;
 use drover_core::services::ServiceDefinition;
@@ -26,7 +27,6 @@ use drover_core::time::{Millis, Timestamp};
 use drover_core::volume::{VolumeOwner, VolumeRequest};
 use drover_core::{app_spec, kernel_limits, sandbox, store_paths};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Most instances of one app.
 pub const INSTANCES_MAX: u32 = 100_000;

@@ -4,9 +4,9 @@ use super::Time;
 use super::checks::{self, ReadinessCheckResult};
 use drover_core::deployment::{Action, ActionKind, Deployment};
 use drover_core::ids::{AppId, DeploymentId};
+use drover_core::ordered::BTreeSet;
 use drover_core::state::ClusterState;
 use serde::Serialize;
-use std::collections::BTreeSet;
 
 /// An item of `/v2/deployments`.
 #[derive(Debug, Clone, Serialize)]

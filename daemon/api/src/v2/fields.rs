@@ -5,9 +5,8 @@ use crate::read::JsonField;
 use crate::template::read_seconds;
 use drover_core::app::{KillSelection, PortDefinition, UnreachableStrategy, UpgradeStrategy};
 use drover_core::ids::Role;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::time::Millis;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Members for custom executors, which apps do not have. They are accepted if they are blank.
 pub(crate) const UNSUPPORTED: [&str; 1] = ["executorResources"];

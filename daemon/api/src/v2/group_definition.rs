@@ -9,12 +9,11 @@ use drover_core::app::App;
 use drover_core::group::{DEPENDENCIES_MAX, GROUPS_MAX};
 use drover_core::group_change::{GroupEdit, Outline};
 use drover_core::ids::{AppId, GroupId};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::permissions::is_within;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The members that define a group.
 const STRUCTURE: [&str; 3] = ["apps", "groups", "dependencies"];

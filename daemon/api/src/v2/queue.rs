@@ -6,11 +6,10 @@ use super::embed::Embed;
 use drover_core::ids::AgentId;
 use drover_core::leader::{LaunchKey, LaunchQueue};
 use drover_core::matcher::NoMatchReason;
-use drover_core::ordered::Order;
+use drover_core::ordered::{BTreeMap, Order};
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 use serde::Serialize;
-use std::collections::BTreeMap;
 
 /// The launch queue.
 #[derive(Debug, Clone, Serialize)]

@@ -13,10 +13,9 @@ use drover_core::container::HostVolume;
 use drover_core::file::{FileContent, TaskFile};
 use drover_core::ids::{AppId, GroupId, SecretName};
 use drover_core::image::SANDBOX;
-use drover_core::ordered::{Collect, Order};
+use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::secret::SecretRef;
 use serde::Serialize;
-use std::collections::BTreeMap;
 
 /// The beginning of the paths of a [`placeholder`].
 const PLACEHOLDER: &str = "/.drover-secret";

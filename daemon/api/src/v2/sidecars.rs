@@ -16,14 +16,13 @@ use drover_core::container::{ContainerOptions, Network};
 use drover_core::ids::TaskId;
 use drover_core::image::SANDBOX;
 use drover_core::kernel_limits::{self, TooLarge};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::permissions::{is_within, overlaps};
 use drover_core::sidecar::{ENTRIES_MAX, Mount, SCRATCH, Sidecar, StepKind};
 use drover_core::task::{Program, TaskSpec};
 use drover_core::unit::{check_file_path, check_volume_path};
 use drover_core::{app_spec, sandbox};
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// What a sidecar reserves unless it says otherwise.

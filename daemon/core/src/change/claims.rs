@@ -5,10 +5,9 @@ use super::overlay::Overlay;
 use crate::app::App;
 use crate::ids::AppId;
 use crate::network::Scope;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::services::labels::{Claim, Labels, Rule};
 use crate::services::{RoutingError, ServiceDefinition};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The errors by app, for changed apps that request a claim of another app. An app keeps the claims that it already has, including those that
 /// it has shared with another app since before this check existed. If two apps in one request want the same claim, the first by

@@ -1,10 +1,9 @@
 //! `docker.parameters`: the options of `docker run` that have a meaning here (docs/images.md#parameters).
 
 use super::paths::check_target;
-use crate::ordered::Order;
+use crate::ordered::{BTreeMap, BTreeSet, Order};
 use crate::sandbox::{all_capabilities, check_capability, check_env, check_user, is_capability_of_its_own};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 /// Maximum length of a value.

@@ -7,9 +7,8 @@ use crate::ids::AppId;
 use crate::job::Job;
 use crate::leader::placement_preview;
 use crate::matcher::NoMatchReason;
+use crate::ordered::BTreeMap;
 use crate::state::ClusterState;
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 
 /// Most checks of a definition against a node, in one request: for example, 250 apps on 200 nodes.
 const CHECKS_MAX: usize = 50_000;
@@ -32,15 +31,14 @@ impl Fits {
 
     /// The fit of one more instance. `stops_first`: the current instances terminate before it starts. `None` at the limit.
     pub fn of_app(&mut self, state: &ClusterState, app: &App, stops_first: bool) -> Option<&Fit> {
-        let is_exhausted = self.is_exhausted(state);
-        match self.apps.entry((app.id.clone(), stops_first)) {
-            Entry::Occupied(known) => Some(known.into_mut()),
-            Entry::Vacant(_) if is_exhausted => None,
-            Entry::Vacant(unknown) => {
-                self.checks += state.agents.len();
-                Some(unknown.insert(by_name(placement_preview::for_app(state, app, stops_first))))
-            }
+        let key = (app.id.clone(), stops_first);
+        if self.is_exhausted(state) {
+            return self.apps.get(&key);
         }
+        Some(self.apps.entry(key).or_insert_with(|| {
+            self.checks += state.agents.len();
+            by_name(placement_preview::for_app(state, app, stops_first))
+        }))
     }
 
     /// The fit of a one-off task of `app`, whose own definition is `one_off`. `None` at the limit.

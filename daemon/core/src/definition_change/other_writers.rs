@@ -3,10 +3,9 @@
 use crate::app::{App, Constraint};
 use crate::data_nodes::{allowed_by_name, with_data};
 use crate::ids::AppId;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use crate::state::{AppChange, ClusterState};
 use crate::written_paths::{SHARED_LABEL, WrittenPaths, with_parents};
-use std::collections::BTreeMap;
 use std::ops::Bound;
 
 /// Most other apps that are compared with one.

@@ -7,11 +7,10 @@ use crate::app::{App, PortDefinition, Program};
 use crate::data_nodes::{allowed_by_name, names, warn_if_shared, with_data};
 use crate::feature::Feature;
 use crate::ids::AppId;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeSet, Collect};
 use crate::services::renamed_port;
 use crate::state::{AppChange, ClusterState};
 use crate::written_paths::{SHARED_LABEL, WrittenPaths};
-use std::collections::BTreeSet;
 use std::ops::Bound;
 
 /// The warnings about these changes.

@@ -3,11 +3,10 @@
 
 use crate::app::App;
 use crate::ids::AppId;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use crate::services::ServiceDefinition;
 use crate::services::labels::{Labels, Origin};
 use crate::state::{AppChange, ClusterState};
-use std::collections::BTreeMap;
 
 /// Most apps with the same port that one port is compared with.
 const COMPARED_MAX: usize = 16;

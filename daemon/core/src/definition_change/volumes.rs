@@ -3,10 +3,9 @@
 
 use crate::app::App;
 use crate::job::Job;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::state::{ClusterState, Command};
 use crate::volume::{Volume, VolumeOwner, VolumeRequest};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of volumes that a warning names.
 const NAMED_MAX: usize = 3;

@@ -228,11 +228,11 @@ fn document(depth: u8) -> BoxedStrategy<Document> {
     use proptest::collection::{btree_map, btree_set};
     use proptest::option::weighted;
     use proptest::sample::select;
-    let apps = weighted(0.8, btree_map(select(vec!["a", "b"]), (0..3u8, 0..3u32), 0..=2));
-    let dependencies = weighted(0.3, btree_set(select(GROUPS[1..].to_vec()), 0..=1));
+    let apps = weighted(0.8, btree_map(select(vec!["a", "b"]), (0..3u8, 0..3u32), 0..=2).prop_map(BTreeMap::from_iter));
+    let dependencies = weighted(0.3, btree_set(select(GROUPS[1..].to_vec()), 0..=1).prop_map(BTreeSet::from_iter));
     let groups = match depth {
         0 => Just(None).boxed(),
-        _ => weighted(0.8, btree_map(select(vec!["g", "h"]), document(depth - 1), 0..=2)).boxed(),
+        _ => weighted(0.8, btree_map(select(vec!["g", "h"]), document(depth - 1), 0..=2).prop_map(BTreeMap::from_iter)).boxed(),
     };
     (apps, groups, dependencies).prop_map(|(apps, groups, dependencies)| Document { apps, groups, dependencies }).boxed()
 }

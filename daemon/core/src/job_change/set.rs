@@ -3,11 +3,10 @@
 use super::{JobChangeError, cycles, define, fill_in_secrets, parents_of, version};
 use crate::ids::JobName;
 use crate::job::Job;
-use crate::ordered::{Collect, Order};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use crate::runs::PastStart;
 use crate::state::{ClusterState, Command};
 use crate::time::{Millis, Timestamp};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Plans the definitions of `jobs`, which may depend on each other in any order, together with the removal of `removed`.
 /// Returns `None` for each job that does not change.

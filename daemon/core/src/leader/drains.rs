@@ -15,7 +15,7 @@ use crate::agent::Reachability;
 use crate::draining;
 use crate::framework::Launch;
 use crate::ids::{AgentId, AppId, JobName};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::quota::unreserved_part;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::Scalars;
@@ -26,7 +26,6 @@ use crate::task::{Task, Workload};
 use crate::time::Timestamp;
 use crate::volume::Volume;
 use litemap::LiteMap;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 

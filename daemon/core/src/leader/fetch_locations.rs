@@ -4,10 +4,10 @@
 
 use crate::ids::AgentId;
 use crate::image::ImageName;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeSet, Collect};
 use crate::store_paths::StorePath;
 use litemap::LiteMap;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// Maximum number of images and sets of paths. The one that was recorded longest ago is removed first.
 const ENTRIES_MAX: usize = 1000;

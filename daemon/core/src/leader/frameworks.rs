@@ -17,7 +17,7 @@ use crate::health::Verdict;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
 use crate::json::json_bytes;
 use crate::kernel_limits;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::reservation::{RESERVATIONS_MAX, ReservationChange, Transfer, VOLUMES_MAX};
 use crate::resources::Scalars;
 use crate::state::{ClusterState, Command};
@@ -25,7 +25,6 @@ use crate::task::{ExecutorPart, Task, TaskSpec, Workload};
 use crate::time::{Millis, Now, Timestamp};
 use litemap::LiteMap;
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -12,13 +12,12 @@ use crate::data_nodes::DataNodes;
 use crate::every_node::NodeFit;
 use crate::ids::{AgentId, AppId, Role};
 use crate::matcher::{PortRequest, port_requests};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::resources::{Ports, Scalars};
 use crate::state::ClusterState;
 use crate::task::Task;
 use crate::time::Timestamp;
 use crate::volume::VolumeOwner;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// What the instances of an app need on an agent to return to their data.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -10,6 +10,7 @@ use crate::framework::Launch;
 use crate::ids::{AgentId, Role};
 use crate::job_policies::PoolId;
 use crate::json::json_bytes;
+use crate::ordered::{BTreeMap, BTreeSet};
 use crate::quota::Limit;
 use crate::resources::Scalars;
 use crate::scaling::LAUNCH_TIMEOUT;
@@ -18,7 +19,7 @@ use crate::time::Timestamp;
 use crate::volume::VolumeOwner;
 use crate::volume_places::VolumePlaces;
 use litemap::LiteMap;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// Upper limit for the size of a `LaunchTask` command without the values of its launch, in bytes of JSON.
 const COMMAND_BYTES: u64 = 100;

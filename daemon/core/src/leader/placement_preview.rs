@@ -12,14 +12,13 @@ use crate::ids::{AgentId, Role};
 use crate::job::Job;
 use crate::matcher::{NoMatchReason, Offered, Requirements, count_tasks, no_match_reasons};
 use crate::network::NoAddress;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use crate::quota::{QuotaReason, unreserved_part};
 use crate::resources::{Pools, Scalars};
 use crate::state::ClusterState;
 use crate::task::Task;
 use crate::volume::VolumeOwner;
 use crate::volume_places::VolumePlaces;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Returns for each agent why one more instance of `app` does not fit there; empty if it does. The definition need not be the

@@ -10,7 +10,7 @@ use crate::ids::{AgentId, AppId, JobName, Role, RunId, TaskId};
 use crate::instance::Instance;
 use crate::job_policies::PoolId;
 use crate::matcher::{NoMatchReason, no_match_reasons};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::quota::{Limit, QuotaReason};
 use crate::released_ports::ReleasedPorts;
 use crate::resources::Scalars;
@@ -20,7 +20,6 @@ use crate::table::Table;
 use crate::task::Task;
 use crate::time::Timestamp;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 

@@ -10,13 +10,12 @@
 
 use super::offers::Offer;
 use crate::ids::Role;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use crate::quota::{Limit, Quota, QuotaReason, QuotaResource, unreserved_part};
 use crate::resource_sum::ResourceSum;
 use crate::resources::{Allocation, Scalars};
 use crate::state::{ClusterState, RoleRecord};
 use crate::table::Table;
-use std::collections::BTreeMap;
 
 /// The quotas, with what counts for them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

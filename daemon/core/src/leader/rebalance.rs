@@ -11,14 +11,13 @@ use super::quotas::Quotas;
 use crate::agent::Agent;
 use crate::app::{App, Operator};
 use crate::ids::{AgentId, AppId, TaskId};
-use crate::ordered::Order;
+use crate::ordered::{BTreeMap, Order};
 use crate::scaling::{MOVED, ReplacementLimits, is_fully_up};
 use crate::state::{ClusterState, Command};
 use crate::task::{Reason, TaskState, TaskStatus};
 use crate::time::Timestamp;
 use crate::written_paths::WrittenPaths;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 /// Maximum number of moves in a plan.
 pub const MOVES_MAX: usize = 1000;

@@ -13,14 +13,13 @@ use crate::feature::Feature;
 use crate::health::Health;
 use crate::ids::{AgentId, TaskId, UNIT_NAME_BYTES_MAX};
 use crate::job::{LEAD_MAX, Run};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::reservation::volume_keys;
 use crate::state::{ClusterState, ClusterVersion, Command, supported_version};
 use crate::task::{Task, TaskSpec, TaskState, TaskStatus};
 use crate::time::{Millis, Now, Timestamp};
 use crate::unit::{Assignment, TaskAssignment};
 use crate::written_paths::WrittenPaths;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -6,10 +6,9 @@ use crate::agent::Agent;
 use crate::feature::Feature;
 use crate::ids::AgentId;
 use crate::network::{NetworkSettings, Numbers};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeSet, Collect};
 use crate::state::{ClusterState, Command};
 use crate::time::Timestamp;
-use std::collections::BTreeSet;
 
 /// What the scheduler keeps about the cluster network.
 #[derive(Debug, Clone, Default)]

@@ -1,6 +1,6 @@
 //! A set of deadlines, at most one per key.
 
-use std::collections::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet};
 
 /// Deadlines of type `T` by key.
 #[derive(Debug, Clone)]

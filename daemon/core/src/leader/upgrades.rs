@@ -14,13 +14,12 @@ use crate::node_upgrade::{
     Advance, BootState, LINE_BYTES_MAX, LOG_LINES_MAX, RUNS_COMMAND, Reboot, SWITCHES_CLOSURE, UNIT, Upgrade, UpgradeChange,
     UpgradeFailure, UpgradeReport, UpgradeSettings, UpgradeStep, UpgradedNode,
 };
-use crate::ordered::{Collect, Order};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use crate::settling::Settling;
 use crate::state::{ClusterState, Command};
 use crate::task::Task;
 use crate::time::{Millis, Timestamp, clock_was_set_back};
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// No step times out this soon after a change of leader, because agents and masters have to connect first.
 const LEADER_GRACE: Millis = Millis::from_secs(30);

@@ -4,6 +4,7 @@ use super::changes::{ChangedApp, Changes, WorkloadId};
 use super::queue::QueuePosition;
 use super::{LaunchKey, QueuedLaunch, Scheduler, role_of_app, role_of_jobs};
 use crate::ids::{AgentId, AppId, Role, TaskId};
+use crate::ordered::BTreeSet;
 use crate::resources::Scalars;
 use crate::runs::{self, RunDecision};
 use crate::scaling::{self, Scaling};
@@ -11,7 +12,6 @@ use crate::state::{AppRecord, ClusterState, Command};
 use crate::time::{Millis, Now, Timestamp};
 use crate::{alarms, one_off_steps, rollout_steps};
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// What the changed apps and jobs need. The commands are kept apart, because launches come between them.

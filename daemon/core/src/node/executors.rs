@@ -16,12 +16,11 @@ use super::effect::ExecutorEffect;
 use super::input::{ExecutorEvent, ExecutorStatus};
 use super::units::Units;
 use crate::ids::{FrameworkTaskId, TaskId};
-use crate::ordered::{Collect, Order};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use crate::resources::Scalars;
 use crate::task::{ExecutorUpdate, Reason, TaskState, TaskStatus, Workload};
 use crate::time::Now;
 use crate::unit::{ActiveState, Ledger, LedgerTask, ObservedUnit, Phase, UnitAction, unit_name};
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// How long an executor may have no subscription, or a new one no task, before it is stopped. In Mesos it also has a minute to

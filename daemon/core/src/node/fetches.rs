@@ -13,7 +13,7 @@
 use super::effect::Effect;
 use crate::ids::TaskId;
 use crate::image::ImageSource;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::secret::SecretRef;
 use crate::sidecar::StepKind;
 use crate::store_paths::{self, StorePath};
@@ -22,7 +22,6 @@ use crate::unit::{
     Fetch, Ledger, NodeFacts, Phase, download_unit_name, fetch_unit_name, has_contents, plan_contents, plan_download,
     plan_fetch, plan_pull, pull_unit_name,
 };
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 

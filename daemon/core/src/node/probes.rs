@@ -10,10 +10,10 @@ use crate::health::{
     ProbeResult, Response, cut,
 };
 use crate::ids::TaskId;
+use crate::ordered::{BTreeMap, BTreeSet};
 use crate::task::{TaskSpec, TaskState, Workload};
 use crate::time::{Millis, Now};
 use crate::unit::{Ledger, LedgerTask};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -9,7 +9,7 @@ use super::status_texts::StatusTexts;
 use super::units::Units;
 use crate::health::Health;
 use crate::ids::TaskId;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::permissions::Permissions;
 use crate::reservation::VolumeKey;
 use crate::restarts::MASTERS_AWAY;
@@ -21,7 +21,6 @@ use crate::unit::{
     Assignment, JournalResult, LEFTOVER_PROCESSES_GRACE, Ledger, LedgerTask, ListedUnit, NodeFacts, ObservedUnit,
     ReconcileInput, Record, StartError, TaskAssignment, UnitAction, counting_slice, reconcile,
 };
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Maximum number of starts in progress. More would only add latency, because PID 1 handles them one by one.

@@ -5,11 +5,10 @@
 use super::effect::Effect;
 use super::input::CallError;
 use crate::ids::TaskId;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::task::Usage;
 use crate::time::Timestamp;
 use crate::unit::{ActiveState, Ledger, ListedUnit, ObservedUnit, UnitPatch, UnitPlan, is_unit_of_a_task, unit_name};
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 /// The list does not show that a main process has exited while others of its unit keep running. With each list, this

@@ -5,9 +5,9 @@
 //! agents, so they count for shares and quotas. The items of ranges and sets belong to one agent, like ports.
 
 use super::ports::Ports;
+use crate::ordered::{BTreeMap, BTreeSet};
 use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::mem::discriminant;
 use std::sync::Arc;
@@ -120,7 +120,7 @@ impl CustomValue {
         match (self, other) {
             (Self::Milli(own), Self::Milli(other)) => Self::Milli(own.saturating_add(*other)),
             (Self::Ranges(own), Self::Ranges(other)) => Self::Ranges(own.plus(other)),
-            (Self::Set(own), Self::Set(other)) => Self::Set(Arc::new(&**own | other)),
+            (Self::Set(own), Self::Set(other)) => Self::Set(Arc::new(own.union(other).cloned().collect())),
             _ => self.clone(),
         }
     }
@@ -129,7 +129,7 @@ impl CustomValue {
         match (self, other) {
             (Self::Milli(own), Self::Milli(other)) => Self::Milli(own.saturating_sub(*other)),
             (Self::Ranges(own), Self::Ranges(other)) => Self::Ranges(own.minus(other)),
-            (Self::Set(own), Self::Set(other)) => Self::Set(Arc::new(&**own - other)),
+            (Self::Set(own), Self::Set(other)) => Self::Set(Arc::new(own.difference(other).cloned().collect())),
             _ => self.clone(),
         }
     }

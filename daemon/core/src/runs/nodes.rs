@@ -9,9 +9,9 @@ use crate::constraint::CompiledConstraint;
 use crate::ids::AgentId;
 use crate::job::{Cause, Job, Run, RunState};
 use crate::job_policies::Overlap;
+use crate::ordered::BTreeMap;
 use crate::state::{ClusterState, Command, JobEntry};
 use crate::time::Timestamp;
-use std::collections::BTreeMap;
 
 /// Whether runs for this node are made and kept. An agent that restarts misses none.
 pub(crate) fn is_usable(agent: &Agent) -> bool {

@@ -3,12 +3,11 @@
 use super::{callbacks, nodes};
 use crate::ids::{RunId, TaskId};
 use crate::job::{Job, Run, RunState, StopReason};
-use crate::ordered::Order;
+use crate::ordered::{BTreeMap, Order};
 use crate::run_spec::task_id;
 use crate::state::ClusterState;
 use crate::time::Timestamp;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::fmt;
 
 /// Number of holders of a pool that a sentence names.

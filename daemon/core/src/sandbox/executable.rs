@@ -6,8 +6,8 @@
 use super::hidden::add;
 use super::paths::plain;
 use super::value::PropertyValue;
+use crate::ordered::BTreeMap;
 use crate::permissions::is_within;
-use std::collections::BTreeMap;
 
 /// The first systemd version that needs it.
 const SYSTEMD_NOEXEC: u32 = 257;

@@ -7,8 +7,7 @@
 use super::paths::{OF_DROVER, SERVICES, SYSTEMD, plain};
 use super::property::may_notify;
 use super::value::PropertyValue;
-use crate::ordered::Collect;
-use std::collections::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 
 /// The parts that stay visible: the journal, and lookups of hosts and users.
 pub const KEPT_OF_SYSTEMD: &[&str] = &["journal", "resolve", "userdb"];

@@ -4,7 +4,7 @@
 use super::property::{PropertyError, look_up};
 use super::value::PropertyValue;
 use super::{DEFAULTS, check, check_user};
-use std::collections::BTreeMap;
+use crate::ordered::BTreeMap;
 
 /// The properties that a task with an image may set.
 const ALLOWED: &[&str] = &[

@@ -5,9 +5,8 @@ use super::capabilities::{CAPABILITIES_KEPT, capabilities, is_capability_of_its_
 use super::paths::{SERVICES, plain};
 use super::property::{credentials, look_up};
 use super::value::{PropertyValue, parse_bool};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::permissions::Privilege;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Protections that keep root and other privileged tasks from writing, with the path that each protects. Unprivileged
 /// tasks may turn them off, because file permissions still stop a dynamic user.

@@ -2,8 +2,8 @@
 
 use super::table::{KNOWN, Known, REFUSED, known};
 use super::value::PropertyValue;
+use crate::ordered::BTreeMap;
 use crate::time::Millis;
-use std::collections::BTreeMap;
 
 /// Properties that contain credentials.
 const PROPERTIES: &[&str] = &["LoadCredential", "LoadCredentialEncrypted"];

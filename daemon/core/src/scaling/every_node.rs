@@ -14,11 +14,10 @@ use crate::failures_by_agent::FailuresByAgent;
 use crate::health::Verdict;
 use crate::ids::AgentId;
 use crate::instance::Instance;
-use crate::ordered::Order;
+use crate::ordered::{BTreeSet, Order};
 use crate::settling::{Settling, is_current};
 use crate::state::{AppRecord, ClusterState};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
-use std::collections::BTreeSet;
 
 /// Why instances on other nodes are killed.
 const NOT_ITS_NODE: &str = "its node does not fit the constraints";

@@ -10,9 +10,8 @@
 
 use super::{RoutingError, ServiceDefinition, ServicePort, Target};
 use crate::ids::AppId;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::route::is_of_path;
-use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::ops::Bound;
 use values::{ValueError, auth, boolean, host, list, path, port, prefix, seconds};

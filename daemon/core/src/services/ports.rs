@@ -2,11 +2,11 @@
 //! removed in between. `change` uses this to keep service ports, and the tracker to find the host ports of old instances.
 
 use crate::app::{App, PortDefinition};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeSet, Collect};
 use crate::state::AppRecord;
 use crate::task::{Task, Workload};
 use litemap::LiteMap;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 /// The name of the port of an app that defines no ports. The user has not chosen it, so it identifies nothing.
 const DEFAULT_NAME: &str = "default";

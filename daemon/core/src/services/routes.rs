@@ -4,9 +4,8 @@ use super::labels::{Labels, has_labels};
 use super::{RoutingError, ServiceDefinition, Target};
 use crate::app::App;
 use crate::container::Network;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeSet, Collect};
 use crate::route::{Route, RoutePort};
-use std::collections::BTreeSet;
 
 /// The errors of an app's routes that their fields alone do not show: a port that the app lacks, a redirect without HTTPS, and
 /// a host name with a path that the app already has.

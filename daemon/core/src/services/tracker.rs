@@ -14,14 +14,13 @@ use crate::event::{Event, EventKind};
 use crate::health::Probe;
 use crate::ids::{AgentId, AppId, JobName, TaskId};
 use crate::network::{Subnet, Transport};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::route::Route;
 use crate::settling::Settling;
 use crate::state::{AppRecord, ClusterState};
 use crate::table::Table;
 use crate::task::{Task, TaskState, Workload};
 use crate::time::Timestamp;
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 

@@ -7,9 +7,9 @@ use crate::event::EventKind;
 use crate::feature::Feature;
 use crate::ids::{AgentId, TaskId};
 use crate::notice::Subject;
+use crate::ordered::BTreeMap;
 use crate::task::{Reason, Task, TaskState};
 use crate::time::{Millis, Timestamp};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl ClusterState {

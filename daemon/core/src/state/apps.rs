@@ -11,10 +11,9 @@ use crate::feature::Feature;
 use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::notice::{Cause, Notice, Subject};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeSet, Collect};
 use crate::task::Task;
 use crate::time::Timestamp;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl ClusterState {

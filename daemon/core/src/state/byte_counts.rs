@@ -13,14 +13,13 @@ use crate::ids::{AppId, ContentHash, JobName};
 use crate::image::Container;
 use crate::job::{Job, Run};
 use crate::json::json_bytes;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use crate::reservation::Reservation;
 use crate::secret::SealedValue;
 use crate::table::{Key, Table};
 use crate::task::{Task, Workload};
 use crate::task_options::TaskOptions;
 use imbl::OrdSet;
-use std::collections::BTreeMap;
 
 /// Added for each task and run: its ids, states, times, and the messages of agents, which are limited.
 const RECORD_BYTES: u64 = 512;

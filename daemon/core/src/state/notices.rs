@@ -9,10 +9,9 @@ use crate::job::{Job, Run};
 use crate::json::json_bytes;
 use crate::notice::{Alarm, Cause, Notice, Queue, Receipt, Subject};
 use crate::notifier::{NAMED_MAX, is_mail_address};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeSet, Collect};
 use crate::run_spec;
 use crate::time::{Millis, Timestamp};
-use std::collections::BTreeSet;
 
 /// Most waiting notices of one notifier.
 pub const NOTICES_MAX: usize = 2000;

@@ -10,8 +10,9 @@ use crate::ids::{AppId, JobName, NotifierName, SecretName};
 use crate::job::{Job, Trigger};
 use crate::notice::Subject;
 use crate::notifier::{Channel, NOTIFIERS_MAX, Notifier, Notify, Setting};
+use crate::ordered::BTreeMap;
 use crate::time::Timestamp;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// Most apps and jobs in the message about a notifier that is in use.
 const USERS_SHOWN: usize = 5;

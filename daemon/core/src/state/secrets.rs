@@ -11,9 +11,9 @@ use crate::event::EventKind;
 use crate::file::FileContent;
 use crate::ids::{SecretName, TaskId};
 use crate::job::Job;
+use crate::ordered::BTreeMap;
 use crate::secret::{SealedValue, SecretError, SecretRecord, SecretRef};
 use crate::task_options::TaskOptions;
-use std::collections::BTreeMap;
 
 impl ClusterState {
     /// The value that a task or a definition names.

@@ -7,12 +7,11 @@
 use super::{ClusterState, Rejection};
 use crate::framework::Launch;
 use crate::ids::{AgentId, VolumeId};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeSet, Collect};
 use crate::task::Task;
 use crate::time::Timestamp;
 use crate::volume::{BoundVolume, VOLUMES_MAX, Volume, VolumeOwner, VolumeRequest};
 use crate::volume_transfer::Phase;
-use std::collections::BTreeSet;
 use std::fmt;
 
 /// What the volumes of an instance mean for its next task.

@@ -17,12 +17,11 @@ use crate::container::{HostVolume, Network};
 use crate::file::TaskFile;
 use crate::ids::TaskId;
 use crate::image::{SANDBOX, TaskImage};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use crate::sandbox::{OF_DROVER, PropertyError, PropertyValue};
 use crate::sidecar::{Mount, StepKind};
 use crate::task::TaskSpec;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 

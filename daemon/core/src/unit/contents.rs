@@ -20,10 +20,10 @@ use super::facts::NodeFacts;
 use super::file_place::{FILES_VIEW, FilePlace, place_of};
 use super::name::{container_name, sandbox_directory};
 use crate::ids::TaskId;
+use crate::ordered::{BTreeMap, BTreeSet};
 use crate::permissions::is_within;
 use crate::sandbox::{self, Manager, PropertyError, PropertyValue};
 use crate::task::TaskSpec;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// The file with the variables, in a task's [`contents_directory`].
 pub const CONTENTS_VARIABLES: &str = "variables";

@@ -12,11 +12,10 @@ use super::name::unit_name;
 use super::observed::ObservedUnit;
 use crate::device::{self, GPUS, NodeDevice};
 use crate::ids::TaskId;
-use crate::ordered::Order;
+use crate::ordered::{BTreeMap, Order};
 use crate::permissions::is_within;
 use crate::sandbox::{self, Manager, PropertyValue};
 use crate::task::TaskSpec;
-use std::collections::BTreeMap;
 
 /// Journal field with the paths of a task's devices, separated by commas.
 pub const FIELD_DEVICES: &str = "DROVER_DEVICES";

@@ -10,10 +10,9 @@ use super::plan::SKELETON;
 use super::volumes::disk_limit;
 use crate::download::Download;
 use crate::ids::TaskId;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use crate::sandbox::{self, Manager, PropertyValue};
 use crate::task::{TaskSpec, Workload};
-use std::collections::BTreeMap;
 
 /// The downloads of a task, and the unit that makes them.
 #[derive(Debug, Clone, PartialEq, Eq)]

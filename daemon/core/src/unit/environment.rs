@@ -7,7 +7,7 @@
 use super::facts::NodeFacts;
 use super::name::sandbox_directory;
 use crate::ids::TaskId;
-use std::collections::BTreeMap;
+use crate::ordered::BTreeMap;
 
 /// Directory of the files, below [`NodeFacts::runtime`].
 pub const ENVIRONMENTS: &str = "environment";

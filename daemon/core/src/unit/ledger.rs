@@ -13,12 +13,11 @@
 
 use crate::app::Backoff;
 use crate::ids::{AgentId, TaskId};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::reservation::VolumeKey;
 use crate::task::{Reason, Restarts, TaskSpec, TaskState, TaskStatus};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Version of the format of [`Record`]. An agent rejects a ledger of a newer version.

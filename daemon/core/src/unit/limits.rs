@@ -8,12 +8,11 @@ use super::facts::NodeFacts;
 use super::ledger::Ledger;
 use super::name::{slice_for_one, slice_of, unit_name};
 use super::observed::ObservedUnit;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use crate::resource_limits::UNLIMITED;
 use crate::resources::Scalars;
 use crate::sandbox::PropertyValue;
 use crate::task::TaskSpec;
-use std::collections::BTreeMap;
 
 /// The properties that limit a unit to these resources.
 pub fn limits(resources: Scalars) -> Vec<(String, PropertyValue)> {

@@ -3,11 +3,11 @@
 
 use crate::ids::{AppId, JobName, TaskId};
 use crate::image::ImageSource;
+use crate::ordered::BTreeSet;
 use crate::reservation::VolumeKey;
 use crate::secret::SecretRef;
 use crate::store_paths::StorePath;
 use crate::task::Workload;
-use std::collections::BTreeSet;
 
 const PREFIX: &str = "drover-";
 const SUFFIX: &str = ".service";

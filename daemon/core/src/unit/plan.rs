@@ -15,7 +15,7 @@ use super::shared;
 use super::volumes::{check_volumes, mount_volumes};
 use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK};
 use crate::ids::TaskId;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, Collect};
 use crate::permissions::overlaps;
 use crate::reservation::check_container_paths;
 use crate::sandbox::{self, Manager, PropertyError, PropertyValue};
@@ -23,7 +23,6 @@ use crate::sidecar_spec::lasting;
 use crate::task::{Program, TaskSpec, VolumeMount, Workload};
 use crate::task_options::TaskOptions;
 use crate::time::Millis;
-use std::collections::BTreeMap;
 
 /// Maximum number of units in one slice. PID 1 needs more time to start a unit that has more siblings, so further units go to
 /// the next part of the slice.

@@ -6,11 +6,11 @@ use super::facts::NodeFacts;
 use super::volumes::{bind, check_volume_path, real_sandbox};
 use crate::container::HostVolume;
 use crate::ids::TaskId;
+use crate::ordered::{BTreeMap, BTreeSet};
 use crate::permissions::{EVERYTHING, Permissions, is_within, overlaps};
 use crate::sandbox::{self, Manager, OF_DROVER, PropertyError, PropertyValue, SERVICES, plain_path};
 use crate::task::{TaskSpec, Workload};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// What the sandbox replaces or protects, besides the files of drover and the sockets of services.
 const OF_SANDBOX: &[&str] = &["/dev", "/proc", "/sys", "/tmp", "/var/tmp", "/var/lib/drover", "/var/lib/private"];

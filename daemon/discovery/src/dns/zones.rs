@@ -24,11 +24,10 @@
 //! and its published ports, and nothing if it has none.
 
 use drover_core::ids::{AppId, TaskId};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::services::{InstanceState, Service, ServiceDefinition, ServiceInstance, ServiceNode, Services, Target};
 use hickory_proto::rr::rdata::{PTR, SOA, SRV};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 

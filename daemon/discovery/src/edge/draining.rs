@@ -3,9 +3,9 @@
 use crate::render::routes_prefix;
 use crate::worker::Worker;
 use drover_core::ids::TaskId;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::services::{InstanceState, Services};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 
 /// Draining instances with all their addresses.

@@ -5,12 +5,11 @@ use super::values::{address, fit, host_and_port, meant_as_megabytes, ports, set,
 use drover_agent::{AgentConfig, ApiListen, Manager, MetricsListen};
 use drover_core::agent::{ABSENCE_MAX, ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX};
 use drover_core::ids::{GroupId, JobName, Role};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::permissions::{ANY_USER, EVERYTHING, Permissions, is_within};
 use drover_core::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, ResourceName};
 use drover_core::sandbox;
 use drover_core::unit::check_shared_directory;
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
 

@@ -2,11 +2,10 @@
 
 use super::reader::{Reader, boolean, duration, text, texts};
 use super::values::{absolute, address, ports, set, unless_off};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::services::labels::network;
 use drover_core::time::Millis;
 use drover_discovery::{EdgeConfig, LabelPermissions};
-use std::collections::BTreeSet;
 use std::convert::identity;
 use std::net::IpAddr;
 use std::path::PathBuf;

@@ -2,9 +2,8 @@
 //! never read are unknown, which is also an error.
 
 use drover_api::units;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::time::Millis;
-use std::collections::BTreeMap;
 use toml::{Table, Value};
 
 /// An invalid setting.

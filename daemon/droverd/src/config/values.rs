@@ -1,9 +1,8 @@
 //! Reads and validates values that several tables use.
 
 use super::reader::{duration, size, text, texts};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::resources::Ports;
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 

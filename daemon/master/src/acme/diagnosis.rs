@@ -1,8 +1,7 @@
 //! Explains a failed challenge: where the name leads, and where the edges are.
 
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::ClusterState;
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 

@@ -3,11 +3,10 @@
 use drover_api::agent::{CgroupUsage, UsageReport, VolumeUsage};
 use drover_api::drover::Use;
 use drover_core::ids::{AgentId, TaskId, VolumeId};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
 use drover_core::unit::is_volume_id;
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The resource usage on all connected agents. Cheap to clone: the values are shared.

@@ -5,7 +5,7 @@
 //! [`MIN_TIME`] and no node has completed a handshake for [`STALL_TIME`]; the oldest is then closed. So ten thousand nodes can connect at the
 //! same time, and clients that keep connections open cannot block the port.
 
-use std::collections::BTreeMap;
+use drover_core::ordered::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -70,16 +70,17 @@ impl UnauthenticatedLimiter {
     fn try_acquire(&self, now: Instant) -> Result<UnauthenticatedPermit, Instant> {
         let mut open = self.connections.open.lock().expect("nothing panics while it holds this");
         if open.len() >= self.max
-            && let Some(oldest) = open.first_entry()
+            && let Some((_, oldest)) = open.first_key_value()
         {
             let authenticated_at = *self.connections.authenticated_at.lock().expect("nothing panics while it holds this");
             let retry_at =
-                authenticated_at.map(|at| at + STALL_TIME).into_iter().fold(oldest.get().opened_at + MIN_TIME, Instant::max);
+                authenticated_at.map(|at| at + STALL_TIME).into_iter().fold(oldest.opened_at + MIN_TIME, Instant::max);
             if retry_at > now {
                 return Err(retry_at);
             }
             crate::metrics::CONNECTIONS_REFUSED.inc(["cluster", "cluster_strangers"]);
-            oldest.remove().must_close.cancel();
+            oldest.must_close.cancel();
+            open.pop_first();
         }
         let (number, must_close) = (open.last_key_value().map_or(0, |(last, _)| last + 1), CancellationToken::new());
         open.insert(number, Connection { opened_at: now, must_close: must_close.clone() });

@@ -4,7 +4,7 @@ use super::mask::Mask;
 use super::text;
 use drover_api::drover::{ApiVersion, ExitStatus, Notification, NotificationItem};
 use drover_core::notice::{Cause, Notice, Subject};
-use std::collections::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet};
 
 /// Number of lines of a log in a notice.
 pub(crate) const LOG_LINES: u64 = 20;

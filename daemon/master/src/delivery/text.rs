@@ -1,8 +1,7 @@
 //! A message as text: for mail, for chats and for ntfy. Its parts are single lines already ([`super::mask`]).
 
 use drover_api::drover::{Notification, NotificationItem};
-use drover_core::ordered::Order;
-use std::collections::BTreeMap;
+use drover_core::ordered::{BTreeMap, Order};
 
 /// Size limit of a text for a chat or ntfy, in bytes. Slack splits a message at 4,000 characters, and ntfy makes a file of it at 4,096 bytes.
 const SHORT_BYTES_MAX: usize = 3800;

@@ -4,11 +4,11 @@ use crate::config::Anonymous;
 use drover_api::drover::{AccessRole, WhoAmI};
 use drover_core::access::{Object, Verb, check};
 use drover_core::ids::{GroupId, Role};
+use drover_core::ordered::BTreeSet;
 use drover_core::principal::Grant;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 use hyper::header::{HeaderName, HeaderValue};
-use std::collections::BTreeSet;
 
 /// Names the caller in a forwarded request. Only masters may send it.
 pub(super) const CALLER_HEADER: HeaderName = HeaderName::from_static("drover-caller");

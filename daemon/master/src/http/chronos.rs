@@ -42,7 +42,7 @@ use drover_core::access::check_all;
 use drover_core::ids::{JobName, TaskId};
 use drover_core::job::{AttemptReport, Job, Trigger};
 use drover_core::job_change::{self, Children, DefinitionRules, JobChangeError};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::principal::Grant;
 use drover_core::runs::{self, PastStart, ReportError};
 use drover_core::state::{ClusterState, Command, JobEntry};
@@ -54,7 +54,6 @@ use hyper::{Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 /// Handles one request.

@@ -3,9 +3,8 @@
 
 use super::problem::ProblemResponse;
 use drover_api::drover::{ListCounts, ValidationError};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum value of `limit`.
 const LIMIT_MAX: usize = 1000;

@@ -13,7 +13,7 @@
 use super::request::is_read;
 use super::response::{empty, text};
 use bytes::Bytes;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_pki::Sha256;
 use drover_pki::client::{self, Body};
 use flate2::{Compression, write::GzEncoder};
@@ -23,7 +23,6 @@ use hyper::header::{
 };
 use hyper::{Request, Response, StatusCode};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};

@@ -7,6 +7,7 @@ mod sandbox;
 
 use anyhow::{Context, Result, bail, ensure};
 use drover_core::ids::{AppId, TaskId};
+use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::resources::Scalars;
 use drover_core::sandbox::Manager;
 use drover_core::task::{Exit, Program, Reason, TaskSpec, TaskState, Workload};
@@ -14,7 +15,6 @@ use drover_core::time::{Millis, Timestamp};
 use drover_core::unit::{self, JournalResult, NodeFacts, ObservedUnit, UnitPlan, UnitsPerSlice};
 use drover_systemd::journal::Item;
 use drover_systemd::{StartResult, Systemd, UnitChangeReceiver, journal};
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 #[tokio::main]

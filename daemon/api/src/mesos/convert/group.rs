@@ -7,8 +7,8 @@ use super::{Errors, NOT_SUPPORTED, wire};
 use drover_core::framework::{CustomGroup, ExecutorInfo, GROUP_TASKS_MAX, GroupInfo, TaskInfo};
 use drover_core::health::cut;
 use drover_core::ids::FrameworkTaskId;
+use drover_core::ordered::BTreeSet;
 use prost::Message as _;
-use std::collections::BTreeSet;
 
 /// Maximum length of the text about a group that is repeated for each of its tasks, in bytes.
 const SHARED_ERROR_BYTES_MAX: usize = 512;

@@ -11,6 +11,7 @@ use drover_core::download::{DOWNLOADS_MAX, Download, DownloadPart};
 use drover_core::framework::{EXECUTOR_DATA_BYTES_MAX, ExecutorInfo, TaskInfo};
 use drover_core::health::{AddressKind, Checks, Endpoint, HealthCheck, HttpRequest, PortRef, Probe};
 use drover_core::ids::{AgentId, FrameworkTaskId};
+use drover_core::ordered::BTreeMap;
 use drover_core::reservation::{NamedResources, check_container_paths};
 use drover_core::resource_limits::{ResourceLimits, UNLIMITED};
 use drover_core::resources::{Ports, Scalars};
@@ -20,7 +21,6 @@ use drover_core::task_options::TaskOptions;
 use drover_core::time::Millis;
 use drover_core::variables::Variables;
 use prost::Message;
-use std::collections::BTreeMap;
 
 /// Maximum length of the id of an agent in a task, in bytes. Those of drover's agents are shorter.
 const AGENT_ID_BYTES_MAX: usize = 255;
@@ -138,7 +138,11 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
     })
 }
 
-fn read_limits(limits: &BTreeMap<String, wire::Scalar>, reserved: &Scalars, errors: &mut Errors) -> ResourceLimits {
+fn read_limits(
+    limits: &std::collections::BTreeMap<String, wire::Scalar>,
+    reserved: &Scalars,
+    errors: &mut Errors,
+) -> ResourceLimits {
     errors.add_if(limits.keys().any(|name| name != "cpus" && name != "mem"), "limits", "must only have cpus and mem");
     let mut read = |name: &str, unit: f64, max: f64| {
         let limit = match limits.get(name)?.value {

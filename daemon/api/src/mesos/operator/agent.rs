@@ -9,13 +9,12 @@ use crate::mesos::messages::{DomainInfo, Nanoseconds, Resource};
 use drover_core::ability::Ability;
 use drover_core::agent;
 use drover_core::ids::{AgentId, FrameworkId, Role};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::resources::{Pool, Pools};
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
 use drover_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// What drover's agents support, of the things for which Mesos has names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration, Serialize, Deserialize)]

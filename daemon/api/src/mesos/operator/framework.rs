@@ -7,13 +7,12 @@ use drover_core::framework::{self, Capability, FrameworkInfo};
 use drover_core::ids::{AgentId, FrameworkId, OfferId, Role};
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{role_of_app, role_of_jobs};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::resources::Scalars;
 use drover_core::state::ClusterState;
 use drover_core::task::{Task, TaskState};
 use drover_core::time::Millis;
 use serde::{Serialize, Serializer};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// A framework with what the responses about it are made of.
 pub(super) struct FrameworkRow<'a> {

@@ -6,13 +6,12 @@ use crate::mesos::messages::Resource;
 use crate::quota;
 use crate::v2::Decimal;
 use drover_core::ids::Role;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::quota::{Quota, QuotaResource};
 use drover_core::resources::Scalars;
 use drover_core::role_change::{RoleChange, RoleField};
 use drover_core::state::{ClusterState, WEIGHT_DEFAULT};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// Amounts by the name of their resource.
 type Amounts = BTreeMap<String, Decimal>;

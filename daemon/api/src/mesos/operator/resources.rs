@@ -5,11 +5,10 @@ use crate::mesos::messages::{Resource, Scalar, ValueType};
 use crate::v2::Decimal;
 use drover_core::agent::Agent;
 use drover_core::ids::Role;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::reservation::reservations_of;
 use drover_core::resources::{Allocation, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
 use serde::Serialize;
-use std::collections::BTreeMap;
 
 /// Amounts by name. Memory and disk are in MiB.
 #[derive(Debug, Clone, Serialize)]

@@ -6,11 +6,10 @@ use super::quota::RoleQuota;
 use super::resources::Resources;
 use crate::v2::Decimal;
 use drover_core::ids::{self, FrameworkId};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::resources::Scalars;
 use drover_core::role_change::weight_milli;
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// A role.
 #[derive(Debug, Clone, Serialize)]

@@ -8,13 +8,12 @@ use crate::mesos::messages::{self as wire, ContainerStatus, Labels};
 use drover_core::app::App;
 use drover_core::container::PortMapping;
 use drover_core::ids::{AgentId, AppId, FrameworkId, Role};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::resource_limits::{ResourceLimits, UNLIMITED};
 use drover_core::state::ClusterState;
 use drover_core::task::{self, TaskState, Workload};
 use drover_core::time::Timestamp;
 use serde::{Deserialize, Serialize, Serializer};
-use std::collections::BTreeMap;
 
 /// A list of tasks. Each is converted only when it is written, because there can be a hundred thousand.
 #[derive(Debug, Clone)]

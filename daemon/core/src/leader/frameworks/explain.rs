@@ -7,11 +7,10 @@ use crate::ids::{AgentId, FrameworkId, Role};
 use crate::leader::capacities::AgentCapacity;
 use crate::leader::offers::{Filters, Offer};
 use crate::leader::{LaunchQueue, Scheduler};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::quota::Limit;
 use crate::resources::Ports;
 use crate::table::Table;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 

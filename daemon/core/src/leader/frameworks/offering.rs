@@ -21,7 +21,7 @@ use crate::leader::launch::scalars_of;
 use crate::leader::offers::Offer;
 use crate::leader::queue::QueuePosition;
 use crate::leader::{LAUNCHES_MAX, Scheduler};
-use crate::ordered::Collect;
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::quota::{Limit, unreserved_part};
 use crate::released_ports::ReleasedPorts;
 use crate::resources::{CustomResources, Pool, Pools, Ports, Scalars};
@@ -29,7 +29,6 @@ use crate::role_change::weight_milli;
 use crate::state::ClusterState;
 use crate::time::Now;
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
@@ -252,7 +251,7 @@ impl Scheduler {
     fn update_shares(&self, state: &ClusterState, clients: &mut Clients, role: &Role) {
         let outermost = role.top_level();
         let tree =
-            clients.shares.range_mut(outermost.clone()..).take_while(|(role, _)| role.as_str().starts_with(outermost.as_str()));
+            clients.shares.iter_mut_from(&outermost).take_while(|(role, _)| role.as_str().starts_with(outermost.as_str()));
         for (role, share) in tree.filter(|(role, _)| role.is_within(&outermost)) {
             let before = std::mem::replace(share, self.share_of_role(state, role));
             clients.roles.remove(&(before, role.clone()));

@@ -2,9 +2,9 @@
 
 use crate::ids::{AgentId, Role};
 use crate::leader::queue::QueuePosition;
+use crate::ordered::{BTreeMap, BTreeSet};
 use crate::quota::Limit;
 use crate::state::ClusterState;
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The agents whose free resources are offered in the next round.

@@ -5,10 +5,9 @@ use super::messages::FrameworkEvent;
 use crate::framework::StatusUpdates;
 use crate::ids::TaskId;
 use crate::leader::timers::Timers;
-use crate::ordered::Collect;
+use crate::ordered::{BTreeSet, Collect};
 use crate::state::ClusterState;
 use crate::table::Table;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 

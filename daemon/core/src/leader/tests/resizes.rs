@@ -40,7 +40,7 @@ fn kept_by(sim: &mut Sim, change: Change) -> usize {
         assert_eq!((&task.spec.resources, task.allocation.total()), (&app.resources, app.resources.clone()));
         assert_eq!((task.spec.options.limits, task.app_version()), (app.options.limits, Some(app.version)));
     }
-    assert_eq!(planned, &before & &ids(sim));
+    assert_eq!(planned, before.intersection(&ids(sim)).cloned().collect());
     planned.len()
 }
 

@@ -8,9 +8,8 @@ use super::super::plan::UnitsPerSlice;
 use super::steps::Instance;
 use super::{ReconcileInput, StartBudget, StartCandidate, TaskInput, UnitAction};
 use crate::ids::TaskId;
-use crate::ordered::{Collect, Order};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the actions: first those of tasks in the order of their ids, then those of instances with steps, then starts, then those of units without a task.
 /// They can be executed concurrently, because each concerns a different unit or only the ledger.

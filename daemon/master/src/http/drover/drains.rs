@@ -16,7 +16,7 @@ use drover_core::ids::{AgentId, AppId};
 use drover_core::instance::Instance;
 use drover_core::leader::drains::{for_drain, waits_for};
 use drover_core::leader::placement_preview;
-use drover_core::ordered::{Collect, Order};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use drover_core::scaling::ReplacementLimits;
 use drover_core::settling::Settling;
 use drover_core::state::{ClusterState, Command};
@@ -24,7 +24,6 @@ use drover_core::task::{Task, Workload};
 use drover_core::time::{Millis, Timestamp};
 use drover_core::written_paths::WrittenPaths;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// When the tasks are killed that are still on a draining node, if the request does not contain a time.

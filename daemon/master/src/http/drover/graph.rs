@@ -7,10 +7,9 @@ use drover_api::drover::{ApiVersion, GraphEdge, GraphJob, JobGraph};
 use drover_core::graph_layout::lay_out;
 use drover_core::ids::JobName;
 use drover_core::job_change::parents_of;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
-use std::collections::BTreeMap;
 
 /// Default and maximum number of jobs in one graph. A larger drawing is useless and takes long to compute.
 const JOBS_MAX: usize = 5000;

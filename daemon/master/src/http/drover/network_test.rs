@@ -11,12 +11,11 @@ use drover_api::drover::{ApiVersion, NetworkPath, NetworkTest, Severity, Subject
 use drover_core::agent::{Agent, Reachability};
 use drover_core::ids::AgentId;
 use drover_core::network::{NetworkSettings, Transport};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::run_spec;
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
 use futures_util::future::join_all;
-use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 /// Most nodes that send packets in one test. Together they reach all 2,048 nodes of the default range.

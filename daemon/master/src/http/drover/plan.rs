@@ -15,10 +15,9 @@ use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{
     ApiVersion, Change, ChangeKind, FieldChange, OwnerChange, Plan, PlannedChange, SubjectKind, changed_fields,
 };
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::{ClusterState, Command};
 use effect::Effects;
-use std::collections::BTreeSet;
 
 pub(super) fn plan(api: &Api, caller: &Caller, body: &[u8]) -> Result<Plan, ProblemResponse> {
     let request = parse(body)?;

@@ -10,11 +10,11 @@ use crate::metrics;
 use drover_api::drover::{AccessGrant, AccessList, AccessPrincipal, AccessRequest, AccessRole, ApiVersion, ValidationError};
 use drover_consensus::ProposeError;
 use drover_core::ids::{GroupId, PrincipalName, Role};
+use drover_core::ordered::BTreeSet;
 use drover_core::principal::{Grant, Principal};
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::Millis;
 use hyper::StatusCode;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// How long a token is valid by default.

@@ -9,10 +9,10 @@ use crate::http::caller::Caller;
 use crate::http::problem::{ProblemResponse, parse};
 use drover_api::drover::{RoleRequest, RolesRequest, ValidationError};
 use drover_core::ids::Role;
+use drover_core::ordered::BTreeMap;
 use drover_core::role_change::{self, CHANGES_MAX, RoleChange, RoleChangeError};
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
-use std::collections::BTreeMap;
 
 pub(super) async fn change(api: &Api, caller: &Caller, body: &[u8]) -> Result<(), ProblemResponse> {
     let request = read(body)?;

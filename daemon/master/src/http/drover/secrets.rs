@@ -12,14 +12,13 @@ use drover_api::drover::{
 };
 use drover_consensus::ProposeError;
 use drover_core::ids::{DeploymentId, GroupId, SecretKeyId, SecretName};
-use drover_core::ordered::{Collect, Order};
+use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::secret::{SealedValue, SecretRef};
 use drover_core::secret_change;
 use drover_core::state::{ClusterState, Command};
 use drover_pki::sealing::{SealingKey, random_value};
 use hyper::StatusCode;
 use serde_json::Value;
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// The number of characters of a generated value. The default has 190 bits.

@@ -13,12 +13,11 @@ use drover_core::feature::Feature;
 use drover_core::ids::AgentId;
 use drover_core::leader::upgrades::{self, Voter};
 use drover_core::node_upgrade::{PARALLEL_MAX, Reboot, Upgrade, UpgradeChange, UpgradeSettings, UpgradeStep, UpgradedNode};
-use drover_core::ordered::{Collect, Order};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use drover_core::state::{ClusterState, Command};
 use drover_core::store_paths::is_whole_path;
 use drover_core::time::{Millis, Timestamp};
 use hyper::StatusCode;
-use std::collections::{BTreeMap, BTreeSet};
 
 const DEADLINE_DEFAULT: Millis = Millis::from_secs(3600);
 const TIMEOUT_DEFAULT: Millis = Millis::from_secs(1800);

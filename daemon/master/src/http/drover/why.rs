@@ -23,7 +23,7 @@ use drover_core::job_change::parents_of;
 use drover_core::job_policies::RunOn;
 use drover_core::leader::{self, LaunchKey, LaunchQueue, recent_failures};
 use drover_core::matcher::NoMatchReason;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::quota::QuotaReason;
 use drover_core::resources::Scalars;
 use drover_core::run_spec;
@@ -33,7 +33,6 @@ use drover_core::settling;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
 use drover_core::task::{Task, Workload};
 use drover_core::time::{Millis, Timestamp};
-use std::collections::BTreeMap;
 
 /// An older failure does not explain why an instance is starting.
 const RECENT: Millis = Millis::from_secs(60);

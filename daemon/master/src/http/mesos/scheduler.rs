@@ -35,7 +35,7 @@ use drover_core::framework::{self, Framework};
 use drover_core::health::cut;
 use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role};
 use drover_core::leader::frameworks::{FrameworkCall, LaunchError, NamedTask};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::Task;
 use drover_core::time::Millis;
@@ -43,7 +43,6 @@ use drover_pki::client::Body;
 use hyper::{HeaderMap, Response, StatusCode};
 use registration::Registration;
 use request::{CallError, find_framework, read_call};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use tracing::{Instrument, debug};
 

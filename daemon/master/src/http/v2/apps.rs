@@ -17,13 +17,12 @@ use drover_api::v2::{Error, ValidationErrors};
 use drover_core::app;
 use drover_core::change::{Edit, Plan, Request};
 use drover_core::ids::{AppId, GroupId, TaskId};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::state::AppRecord;
 use drover_core::task::Program;
 use drover_core::time::Timestamp;
 use hyper::StatusCode;
 use hyper::header::{ETAG, LOCATION};
-use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn list(request: &ParsedRequest, context: &RequestContext<'_>) -> HandlerResult {
     let selector = match request.value("label").map(Selector::parse).transpose() {

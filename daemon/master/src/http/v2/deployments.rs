@@ -12,11 +12,10 @@ use drover_core::change::{self, Edit};
 use drover_core::deployment::Deployment;
 use drover_core::group_change;
 use drover_core::ids::OwnerName;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::ownership::Ownership;
 use drover_core::state::{AppChange, ClusterState, Command};
 use hyper::StatusCode;
-use std::collections::BTreeSet;
 
 pub(super) fn list(context: &RequestContext<'_>) -> HandlerResult {
     let deployments = context.state.deployments.values().map(|deployment| Progress::of(context.state, deployment));

@@ -12,12 +12,12 @@ use drover_api::v2::task::{self, app_and_version};
 use drover_api::v2::{Error, ValidationErrors};
 use drover_core::app::App;
 use drover_core::ids::{AppId, GroupId, TaskId};
+use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_core::state::Command;
 use drover_core::task::{Task, TaskState};
 use drover_core::volume_change::VolumeChange;
 use hyper::StatusCode;
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) fn list_all(request: &ParsedRequest, context: &RequestContext<'_>) -> HandlerResult {
     if request.wants_text {

@@ -9,10 +9,9 @@ use drover_api::v2::definition::{AppUpdate, Mode, read_app, read_apps};
 use drover_api::v2::pod::{Origins, read_pod};
 use drover_core::app::App;
 use drover_core::ids::AppId;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::ClusterState;
 use serde_json::Value;
-use std::collections::BTreeMap;
 
 /// The current definitions of the apps in a request; `None` for an app that does not exist.
 pub(in crate::http) struct CurrentApps(BTreeMap<AppId, Option<App>>);

@@ -6,7 +6,6 @@ use crate::mesos::json::{Name, OptionalName};
 use crate::mesos::messages::{ContainerStatus, ExecutorType, Id, Labels, Reason, Resource, Source, TaskState};
 use crate::mesos::operator::resources::list_allocation;
 use crate::mesos::operator::task::{Discovery, Limit, Status, Task as OlderTask, task_id, wire_labels};
-use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::task;
 use drover_core::time::Timestamp;
@@ -134,7 +133,7 @@ impl Task {
             labels: wire_labels(labels),
             discovery,
             user: user.map(str::to_owned),
-            limits: limits.into_iter().map(|(name, Limit(value))| (name.to_owned(), LimitScalar { value })).collect_map(),
+            limits: limits.into_iter().map(|(name, Limit(value))| (name.to_owned(), LimitScalar { value })).collect(),
         }
     }
 }

@@ -11,13 +11,12 @@ use drover_core::definition_change;
 use drover_core::ids::{AppId, JobName, NotifierName};
 use drover_core::job::Job;
 use drover_core::notifier::Notifier;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::ownership::Ownership;
 use drover_core::state::{ClusterState, Command, JobEntry};
 use drover_core::task::Program;
 use serde::Serialize;
 use serde_json::{Map, Value};
-use std::collections::BTreeMap;
 
 /// The apps and jobs in the order of the request, and then those that are removed.
 pub(super) fn response(state: &ClusterState, definitions: &Definitions, plan: &definition_change::Plan) -> Applied {

@@ -10,11 +10,10 @@ use drover_core::definition_change::volumes::BadLoan;
 use drover_core::ids::{AppId, DeploymentId, JobName, NotifierName, OwnerName};
 use drover_core::job_change::JobChangeError;
 use drover_core::notice::Subject;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::NotifierConflict;
 use drover_core::volume::VolumeOwner;
 use hyper::StatusCode;
-use std::collections::BTreeMap;
 
 /// More than the readers of apps and jobs report together, so that only conflicts with the state are left out. These can be as
 /// many as the definitions.

@@ -3,9 +3,8 @@
 use drover_core::ids::JobName;
 use drover_core::job::Job;
 use drover_core::job_policies::PoolId;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::{ClusterState, Command};
-use std::collections::BTreeMap;
 
 pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
     let changes = commands.iter().flat_map(Command::members).filter_map(|command| match command {

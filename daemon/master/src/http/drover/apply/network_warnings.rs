@@ -2,10 +2,9 @@
 
 use drover_core::job::Job;
 use drover_core::network::Scope;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::{ClusterState, Command};
 use drover_core::task_options::TaskOptions;
-use std::collections::BTreeSet;
 
 /// At most one warning for each changed app and job.
 pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {

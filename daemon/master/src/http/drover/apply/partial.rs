@@ -2,10 +2,9 @@
 //! own result, and the next attempt makes the remaining changes.
 
 use drover_api::drover::{Applied, Change};
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::Command;
 use drover_core::time::Timestamp;
-use std::collections::BTreeMap;
 
 /// What the earlier attempts of a request have proposed.
 #[derive(Default)]

@@ -5,12 +5,11 @@ use drover_api::files::as_text;
 use drover_consensus::computing;
 use drover_core::file::{Content, FileContent};
 use drover_core::ids::ContentHash;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::state::{ClusterState, Command};
 use drover_core::task_options::TaskOptions;
 use similar::algorithms::{Capture, Compact, Replace, myers};
 use similar::{ChangeTag, DiffOp};
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// Most bytes in the difference of one file, and in all of one plan.

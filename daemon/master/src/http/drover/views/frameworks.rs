@@ -6,11 +6,10 @@ use crate::http::listing::Listed;
 use drover_api::drover::{ApiVersion, Framework, FrameworkState, Frameworks, Offer, Offers, Resources};
 use drover_core::ids::FrameworkId;
 use drover_core::leader::frameworks::SubscribedFrameworks;
-use drover_core::ordered::Order;
+use drover_core::ordered::{BTreeMap, Order};
 use drover_core::resources::{Ports, Scalars};
 use drover_core::state::ClusterState;
 use drover_core::{framework, leader};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -7,11 +7,10 @@ use crate::http::problem::ProblemResponse;
 use drover_api::agent::CgroupUsage;
 use drover_api::drover::{ApiVersion, Node, NodeCordon, NodeState, Nodes, Resources, Use};
 use drover_core::agent::Agent;
-use drover_core::ordered::{Collect, Order};
+use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::resources::{Ports, Scalars};
 use drover_core::state::ClusterState;
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(crate) fn nodes(api: &Api, parameters: &[(String, String)]) -> Result<Nodes, ProblemResponse> {

@@ -8,11 +8,10 @@ use drover_api::drover::{AppState, Instance, Replacement, Rollout, RolloutStep, 
 use drover_core::deployment::{Action, ActionKind, Deployment};
 use drover_core::ids::AppId;
 use drover_core::instance;
-use drover_core::ordered::{Collect, Order};
+use drover_core::ordered::{BTreeSet, Collect, Order};
 use drover_core::scaling::progress::{InstanceReplacement, WaitsFor, replacements};
 use drover_core::time::Millis;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 /// Maximum number of apps in one step.
 const APPS_MAX: usize = 20;

@@ -6,12 +6,11 @@ use drover_api::drover::{ApiVersion, Resources, Role as ApiRole, Roles};
 use drover_core::ids::{AppId, FrameworkId, Role};
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{role_of_app, role_of_jobs};
-use drover_core::ordered::{Collect, Order};
+use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::quota::QuotaResource;
 use drover_core::resources::Scalars;
 use drover_core::role_change::{quota, weight_milli};
 use drover_core::state::ClusterState;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(crate) fn roles(api: &Api) -> Roles {

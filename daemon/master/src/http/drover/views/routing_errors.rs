@@ -3,11 +3,10 @@
 use drover_api::drover::NotServed;
 use drover_core::app::App;
 use drover_core::ids::AgentId;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::services::labels::{Labels, Origin, Rule};
 use drover_core::services::{EdgeReport, RoutingError, ServiceDefinition};
 use drover_core::state::ClusterState;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Errors in an app's labels, errors that edges report for it, and ports that no edge serves.
 pub(in crate::http::drover) fn routing_errors(

@@ -19,12 +19,12 @@ use drover_core::job::Trigger;
 use drover_core::job_policies::RunOn;
 use drover_core::leader::LaunchQueue;
 use drover_core::leader::edges::Edges;
-use drover_core::ordered::{Collect, Order};
+use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::resources::Scalars;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::BinaryHeap;
 
 /// Maximum number of unhealthy apps that are listed.
 const UNHEALTHY_MAX: usize = 10;

@@ -14,14 +14,13 @@ use drover_core::ids::{AppId, JobName};
 use drover_core::job::{Run, RunState};
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch, drains};
-use drover_core::ordered::{Collect, Order};
+use drover_core::ordered::{BTreeSet, Collect, Order};
 use drover_core::runs::{self, Wait};
 use drover_core::scaling;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
 use drover_core::task::{Task, TaskState, Workload};
 use drover_core::time::{Millis, Timestamp};
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 /// Maximum number of warnings of one kind, so that a hundred failed jobs do not hide an unreachable node.
 pub(super) const PER_KIND_MAX: usize = 20;

@@ -10,7 +10,7 @@ use drover_core::feature::Feature;
 use drover_core::ids::{AgentId, VolumeId};
 use drover_core::leader::placement_preview::for_move;
 use drover_core::matcher::NoMatchReason;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::principal::Grant;
 use drover_core::resources::Scalars;
 use drover_core::state::ClusterState;
@@ -20,7 +20,6 @@ use drover_core::volume_change::{VolumeChange, VolumeConflict};
 use drover_core::volume_moves::{companions, room};
 use drover_core::volume_transfer::{Phase, Transfer};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Number of nodes whose reasons are in an error.
 const NODES_SHOWN: usize = 5;

@@ -4,13 +4,12 @@ use crate::metrics::STATUSES;
 use drover_api::drover;
 use drover_api::mesos::operator::Cluster;
 use drover_core::agent::Reachability;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::resources::Scalars;
 use drover_core::state::ClusterState;
 use drover_core::task::TaskState;
 use drover_core::time::Timestamp;
 use drover_telemetry::{Format, Instrument, Samples};
-use std::collections::BTreeMap;
 
 /// The states of tasks that the replicated state contains.
 const LIVE: [TaskState; 5] =

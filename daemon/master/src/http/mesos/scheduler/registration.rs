@@ -22,12 +22,11 @@ use drover_core::feature::Feature;
 use drover_core::framework::{Framework, FrameworkInfo};
 use drover_core::ids::{FrameworkId, Role};
 use drover_core::leader::frameworks::FrameworkCall;
-use drover_core::ordered::Collect;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::Timestamp;
 use drover_pki::client::Body;
 use hyper::{Response, StatusCode};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use tracing::Instrument;
 
@@ -75,7 +74,8 @@ impl Registration {
 fn read_info(subscribe: &Subscribe) -> Result<(FrameworkInfo, BTreeSet<Role>), String> {
     let info = convert::framework_info(&subscribe.framework_info)?;
     let suppressed: BTreeSet<Role> = subscribe.suppressed_roles.iter().map(|role| Role::new(role.as_str())).collect_set();
-    match suppressed.difference(&info.roles).next() {
+    let unknown = suppressed.difference(&info.roles).next();
+    match unknown {
         Some(other) => Err(format!("suppressed_roles contains {other}, which is not a role of the framework")),
         None => Ok((info, suppressed)),
     }
