@@ -214,13 +214,13 @@ pub struct App {
     /// Requested unit properties, checked by [`crate::sandbox`].
     pub properties: BTreeMap<String, String>,
     /// Newer fields that go to its tasks.
-    #[serde(default, skip_serializing_if = "crate::is_default")]
+    #[serde(default, skip_serializing_if = "crate::sparse::is_unset")]
     pub options: TaskOptions,
     /// How its secrets were written.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub secret_notation: SecretNotation,
     /// Which notifiers get its notices.
-    #[serde(default, skip_serializing_if = "crate::is_default")]
+    #[serde(default, skip_serializing_if = "crate::sparse::is_unset")]
     pub notify: Notify,
     /// The host names and paths under which edges serve it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -13,6 +13,7 @@ use crate::time::Timestamp;
 use crate::volume::Volume;
 use crate::volume_change::VolumeEvent;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// Approximate size of the short fields of an app, and of the names of all.
 const APP_BYTES: u64 = 640;
@@ -70,7 +71,7 @@ fn app_bytes(app: &App) -> u64 {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EventKind {
     /// An app was created or updated.
-    AppChanged(Box<App>),
+    AppChanged(Arc<App>),
     /// An app was removed.
     AppRemoved(AppId),
     /// A deployment was started.
@@ -226,7 +227,7 @@ mod tests {
                 kill_first: [].into(),
                 failure: None,
             };
-            for kind in [EventKind::AppChanged(Box::new(app)), EventKind::DeploymentFailed(Box::new(deployment))] {
+            for kind in [EventKind::AppChanged(Arc::new(app)), EventKind::DeploymentFailed(Box::new(deployment))] {
                 let event = Event { at: Timestamp(1), by: None, kind };
                 assert!(event.bytes().abs_diff(json_bytes(&event)) < 500, "{} for {}", event.bytes(), json_bytes(&event));
             }

@@ -102,7 +102,9 @@ pub fn plan_put(state: &ClusterState, mut job: Job, rules: DefinitionRules, now:
     if before.is_none() && state.jobs.len() >= rules.jobs_max {
         return Err(JobChangeError::TooMany(state.jobs.len()));
     }
-    if let Some(cycle) = cycles(state, std::slice::from_ref(&job)).first() {
+    if matches!(job.trigger, Trigger::Parents(_))
+        && let Some(cycle) = cycles(state, std::slice::from_ref(&job)).first()
+    {
         return Err(JobChangeError::Cycle(cycle.iter().copied().cloned().collect()));
     }
     if before.is_some() || !rules.may_precede_parents {

@@ -64,12 +64,15 @@ impl Count {
 
 /// Whether a text needs no escapes. Eight bytes are tested at once.
 fn is_plain(text: &[u8]) -> bool {
-    let are_plain =
-        |bytes: &[u8]| bytes.iter().fold(true, |all, &byte| all & (byte >= b' ') & (byte != b'"') & (byte != b'\\'));
-    match text.last_chunk::<8>() {
-        Some(last) => are_plain(last) && text.as_chunks::<8>().0.iter().all(|chunk| are_plain(chunk)),
-        None => are_plain(text),
-    }
+    const ONES: u64 = u64::MAX / 0xff;
+    let has_below = |word: u64, byte: u8| word.wrapping_sub(ONES * u64::from(byte)) & !word & (ONES << 7);
+    let has = |word: u64, byte: u8| has_below(word ^ (ONES * u64::from(byte)), 1);
+    let Some(last) = text.last_chunk::<8>() else { return text.iter().all(|byte| !matches!(byte, ..b' ' | b'"' | b'\\')) };
+    let found = |chunk: &[u8; 8]| {
+        let word = u64::from_le_bytes(*chunk);
+        has_below(word, b' ') | has(word, b'"') | has(word, b'\\')
+    };
+    text.as_chunks::<8>().0.iter().fold(found(last), |any, chunk| any | found(chunk)) == 0
 }
 
 /// Methods with the same body for several types of scalars.
@@ -255,6 +258,17 @@ mod tests {
                 maps.prop_map(|(by_text, by_number)| Form::Maps(by_text, by_number)),
             ]
         })
+    }
+
+    #[test]
+    fn each_escape_is_found_at_each_position() {
+        for (length, at) in (1..20).flat_map(|length| (0..length).map(move |at| (length, at))) {
+            for byte in 0..=u8::MAX {
+                let mut text = vec![b'#'; length];
+                text[at] = byte;
+                assert_eq!(is_plain(&text), byte >= b' ' && !br#""\"#.contains(&byte), "{text:?}");
+            }
+        }
     }
 
     proptest! {

@@ -29,6 +29,11 @@ macro_rules! unset {
 
 pub(crate) use unset;
 
+/// Whether a value is the default. None is built for the comparison.
+pub(crate) fn is_unset<T: Unset>(value: &T) -> bool {
+    std::ptr::eq(value, T::unset()) || value == T::unset()
+}
+
 impl<T: Unset> From<T> for Sparse<T> {
     fn from(value: T) -> Self {
         Self((value != *T::unset()).then(|| Arc::new(value)))

@@ -57,8 +57,13 @@ fn of<'a>(template: Template<'a>, more: &mut dyn Iterator<Item = &'a str>) -> BT
     let downloads = template.options.downloads.iter().chain(on_node().flat_map(|one| &one.downloads));
     let sources = downloads.filter_map(|download| download.source().ok());
     let copied = sources.filter_map(|source| if let Source::Node(path) = source { Some(path) } else { None });
-    // Most texts are shorter than any path, and a search takes time to prepare.
-    for text in own.map(String::as_str).chain(copied).chain(more).filter(|text| text.len() > STORE.len() + HASH_BYTES) {
+    // Most texts have no path, and a search for all of them takes time to prepare.
+    for text in own
+        .map(String::as_str)
+        .chain(copied)
+        .chain(more)
+        .filter(|text| text.len() > STORE.len() + HASH_BYTES && text.contains(STORE))
+    {
         paths.extend(in_text(text));
     }
     paths

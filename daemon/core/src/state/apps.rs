@@ -92,6 +92,7 @@ impl ClusterState {
                     // A failed rollout has had its notice.
                     let notifies_rollback = change.notifies_rollback && record.failed_rollout.is_none();
                     let replaced = record.versions.insert(app.version, app.clone());
+                    let version = record.versions.share(&app.version).expect("it was just inserted");
                     self.apps.insert(change.id.clone(), record);
                     self.index.byte_counts.define_version(&change.id, app, bytes);
                     replaced.iter().for_each(|replaced| self.index.byte_counts.remove_version(&change.id, replaced));
@@ -103,7 +104,7 @@ impl ClusterState {
                             &notice.because(&events.by.as_ref().map(|by| format!("requested by {by}")).unwrap_or_default()),
                         );
                     }
-                    events.push(EventKind::AppChanged(Box::new(app.clone())));
+                    events.push(EventKind::AppChanged(version));
                 }
             }
         }

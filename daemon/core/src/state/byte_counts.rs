@@ -300,7 +300,7 @@ fn container_bytes(container: Option<&Container>) -> u64 {
 
 /// What a copy of the options takes. Without any it is nothing, as in earlier releases.
 fn options_bytes(options: &TaskOptions) -> u64 {
-    if crate::is_default(options) { 0 } else { json_bytes(options) }
+    if crate::sparse::is_unset(options) { 0 } else { json_bytes(options) }
 }
 
 impl AppBytes {

@@ -68,7 +68,8 @@ pub(super) async fn handle(
     let request = ParsedRequest::new(route, found, head, &body, clock::now());
     let history = OnceLock::new();
     let durations = |entry: &JobEntry| history.get_or_init(|| api.history.reader()).success_times(entry);
-    let (leader, jobs_max) = (api.leader_address(), api.config.limits.jobs);
+    let (leader, jobs_max) =
+        (matches!(route, Chronos::GetLeader).then(|| api.leader_address()).flatten(), api.config.limits.jobs);
     let server = ServerInfo { leader, jobs_max, grant: &caller.grant, durations: &durations };
     // Statistics are read from the disk.
     let work = if matches!(route, Chronos::GetJobStat | Chronos::GetPercentile) { usize::MAX } else { 0 };
@@ -210,7 +211,7 @@ impl<'a> ParsedRequest<'a> {
 
 /// What a decision may depend on, besides the request and the state.
 struct ServerInfo<'a> {
-    /// `host:port` of the leader's API.
+    /// `host:port` of the leader's API, if the request asks for it.
     leader: Option<String>,
     jobs_max: usize,
     /// That of the caller.
