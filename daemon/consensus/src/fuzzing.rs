@@ -66,7 +66,7 @@ pub struct DirectoryContent {
 
 /// The bytes of a log segment that consists of these frames, each with a valid checksum.
 pub fn segment(frames: &[Frame<'_>]) -> Vec<u8> {
-    frames.iter().flat_map(|(kind, payload)| wal::frame(*kind, payload)).collect()
+    frames.iter().flat_map(|(kind, payload)| wal::frame(*kind, &[payload])).collect()
 }
 
 /// Reads a log directory as a start does, with repairs after a power cut, and then every entry of the log.

@@ -30,6 +30,9 @@ const IN_FLIGHT_MAX: usize = 8;
 /// How long a request without entries waits. It only has the commit index, which the next entries would bring too.
 const COMMIT_DELAY: Duration = Duration::from_millis(1);
 
+/// More than what a request adds to the commands of an entry.
+const HEAD_BYTES: usize = 512;
+
 type Request = AppendEntriesRequest<Types>;
 pub(crate) type Requests = BoxStream<'static, Request>;
 pub(crate) type Results = BoxStream<'static, Result<AppendResult<Types>, RPCError<Types>>>;
@@ -44,7 +47,10 @@ pub(crate) async fn append(peer: &Peer, client: &ClusterClient, request: Request
 pub(crate) async fn stream(peer: Arc<Peer>, requests: Requests) -> Result<Results, CallError> {
     let (lines, queue) = mpsc::channel(IN_FLIGHT_MAX);
     // The rest of a stream that has failed would take the bandwidth of the next one.
-    let body = interruptible(queue, |request, to| write_line(&request, to));
+    let body = interruptible(queue, |request: Append, to| {
+        to.reserve(request.entries.iter().map(|entry| types::entry_bytes(entry) + HEAD_BYTES).sum());
+        write_line(&request, to);
+    });
     let opened = timeout(peer.timeout, peer.send(&peer.entries_client, wire::STREAM, body)).await;
     let responses = Lines::new(opened.map_err(|_| peer.timed_out(&peer.entries_client))??, RESPONSE_BYTES_MAX);
     let (in_flight, deadline) = (VecDeque::new(), Instant::now());

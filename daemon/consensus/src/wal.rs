@@ -142,19 +142,18 @@ impl Wal {
             let next_index = self.active().next_index;
             self.start_segment(next_index)?;
         }
-        let mut payload = format!("{first}\n").into_bytes();
-        payload.reserve(entries.iter().map(|entry| entry.len() + 1).sum());
-        let mut starts = Vec::with_capacity(entries.len());
+        let index = format!("{first}\n");
+        let (mut parts, mut starts, mut length) = (vec![index.as_bytes()], Vec::with_capacity(entries.len()), index.len());
         for entry in entries {
-            starts.push((payload.len() as u32, entry.len() as u32));
-            payload.extend_from_slice(entry);
-            payload.push(b'\n');
+            starts.push((length as u32, entry.len() as u32));
+            parts.extend([entry.as_slice(), b"\n"]);
+            length += entry.len() + 1;
         }
-        let frame = self.write_frame(ENTRIES, &payload)?;
+        let frame = self.write_frame(ENTRIES, &parts)?;
         let active = self.active();
         active.next_index = active.next_index.max(first + entries.len() as u64);
         let segment = &active.file;
-        let frame_length = (FRAME_HEAD_BYTES + payload.len()) as u32;
+        let frame_length = (FRAME_HEAD_BYTES + length) as u32;
         Ok(starts
             .into_iter()
             .map(|(start, length)| EntryLocation { segment: segment.clone(), frame, frame_length, start, length })
@@ -163,7 +162,7 @@ impl Wal {
 
     /// Removes the entries from `since` on, and syncs that.
     pub(crate) fn truncate(&mut self, since: u64) -> Result<(), StoreError> {
-        self.write_frame(TRUNCATE, since.to_string().as_bytes()).map(drop)
+        self.write_frame(TRUNCATE, &[since.to_string().as_bytes()]).map(drop)
     }
 
     /// Removes the segments whose entries are all below `first_kept`. The caller has persisted `first_kept` before.
@@ -180,7 +179,7 @@ impl Wal {
         self.segments.back_mut().expect("there is always an active segment")
     }
 
-    fn write_frame(&mut self, kind: u8, payload: &[u8]) -> Result<u64, StoreError> {
+    fn write_frame(&mut self, kind: u8, payload: &[&[u8]]) -> Result<u64, StoreError> {
         let bytes = frame(kind, payload);
         let active = self.active();
         let mut file = &active.file.file;
@@ -195,7 +194,7 @@ impl Wal {
         let number = self.segments.back().map_or(1, |segment| segment.number + 1);
         let path = self.segment_path(number);
         let header = Header { format: FORMAT, identity: self.identity, number };
-        let bytes = frame(HEADER, &serde_json::to_vec(&header).expect("a header is plain data"));
+        let bytes = frame(HEADER, &[&serde_json::to_vec(&header).expect("a header is plain data")]);
         let file = files::write_atomically(&path, &[&bytes])?;
         let file = Arc::new(SegmentFile { path, file });
         self.segments.push_back(Segment { file, number, length: bytes.len() as u64, next_index });
@@ -373,14 +372,15 @@ impl Replay {
     }
 }
 
-pub(crate) fn frame(kind: u8, payload: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(payload.len()).expect("proposals are limited to far less than 4 GiB");
-    let mut bytes = Vec::with_capacity(FRAME_HEAD_BYTES + payload.len());
+/// The frame whose payload consists of these parts.
+pub(crate) fn frame(kind: u8, payload: &[&[u8]]) -> Vec<u8> {
+    let length: usize = payload.iter().map(|part| part.len()).sum();
+    let mut bytes = Vec::with_capacity(FRAME_HEAD_BYTES + length);
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&[kind, 0, 0, 0]);
-    bytes.extend_from_slice(&length.to_le_bytes());
+    bytes.extend_from_slice(&u32::try_from(length).expect("proposals are limited to far less than 4 GiB").to_le_bytes());
     bytes.extend_from_slice(&checksum(&bytes[4..12], payload).to_le_bytes());
-    bytes.extend_from_slice(payload);
+    payload.iter().for_each(|part| bytes.extend_from_slice(part));
     bytes
 }
 
@@ -389,14 +389,14 @@ fn read_frame(bytes: &[u8]) -> Option<(u8, &[u8])> {
     let head = bytes.get(..FRAME_HEAD_BYTES)?;
     let number = |at: usize| u32::from_le_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
     let payload = bytes.get(FRAME_HEAD_BYTES..FRAME_HEAD_BYTES.checked_add(number(8) as usize)?)?;
-    let is_intact = head[..4] == MAGIC && checksum(&head[4..12], payload) == number(12);
+    let is_intact = head[..4] == MAGIC && checksum(&head[4..12], &[payload]) == number(12);
     is_intact.then_some((head[4], payload))
 }
 
-fn checksum(head: &[u8], payload: &[u8]) -> u32 {
+fn checksum(head: &[u8], payload: &[&[u8]]) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
     hasher.update(head);
-    hasher.update(payload);
+    payload.iter().for_each(|part| hasher.update(part));
     hasher.finalize()
 }
 

@@ -212,7 +212,7 @@ fn anothers_log_and_a_newer_one_are_refused() {
     log.append(&batch(0, 1));
     let foreign = LogIdentity { node: 3, ..IDENTITY };
     assert!(matches!(Wal::open(log.dir.path(), foreign, 0, 1), Err(StoreError::Foreign { .. })));
-    let newer = frame(HEADER, br#"{"format":7}"#);
+    let newer = frame(HEADER, &[br#"{"format":7}"#]);
     std::fs::write(&log.segments()[0], newer).unwrap();
     assert!(matches!(Wal::open(log.dir.path(), IDENTITY, 0, 1), Err(StoreError::Newer { found: 7, .. })));
 }
