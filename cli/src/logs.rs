@@ -331,7 +331,8 @@ impl LogTail<'_> {
         let screen = &self.context.screen;
         // Raw output only contains lines of the programs.
         let is_json = screen.is_for_programs() && !self.args.raw;
-        let item: LogItem = serde_json::from_str(line).map_err(|error| {
+        // Nearly all lines are entries. For a `LogItem`, serde copies the members and tries each variant.
+        let item = LogEntry::parse(line).map(LogItem::Entry).or_else(|_| serde_json::from_str(line)).map_err(|error| {
             Failure::new(Exit::Failed, "a line of the stream is invalid")
                 .because(line)
                 .caused_by(&error)

@@ -31,18 +31,20 @@ impl Lines {
     }
 
     /// Adds received bytes.
-    pub(crate) fn push(&mut self, bytes: &[u8]) -> Result<(), LineTooLong> {
-        for byte in bytes {
-            match byte {
-                b'\n' if self.lone_cr_ends && self.after_cr => {}
-                b'\n' => self.end_line(),
-                b'\r' if self.lone_cr_ends => self.end_line(),
-                _ => self.pending.push(*byte),
-            }
-            self.after_cr = *byte == b'\r';
-            if self.pending.len() > LINE_BYTES_MAX {
+    pub(crate) fn push(&mut self, mut bytes: &[u8]) -> Result<(), LineTooLong> {
+        while !bytes.is_empty() {
+            let length = memchr::memchr2(b'\n', if self.lone_cr_ends { b'\r' } else { b'\n' }, bytes);
+            let (text, rest) = bytes.split_at(length.unwrap_or(bytes.len()));
+            if self.pending.len() + text.len() > LINE_BYTES_MAX {
                 return Err(LineTooLong);
             }
+            self.pending.extend_from_slice(text);
+            let completes_crlf = self.after_cr && bytes[0] == b'\n';
+            if length.is_some() && !completes_crlf {
+                self.end_line();
+            }
+            self.after_cr = rest.first() == Some(&b'\r');
+            bytes = rest.get(1..).unwrap_or_default();
         }
         Ok(())
     }
@@ -53,7 +55,8 @@ impl Lines {
             line.pop();
         }
         // Programs may print anything: invalid UTF-8 is replaced.
-        self.ready.push_back(String::from_utf8_lossy(&line).into_owned());
+        self.ready
+            .push_back(String::from_utf8(line).unwrap_or_else(|line| String::from_utf8_lossy(line.as_bytes()).into_owned()));
     }
 
     /// The next complete line.

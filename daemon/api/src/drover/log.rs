@@ -106,6 +106,16 @@ pub struct LogEntry {
     pub cursor: Option<String>,
 }
 
+impl LogEntry {
+    /// Reads a line. It is here because the client's own crate is not optimised.
+    ///
+    /// # Errors
+    /// The line is not an entry.
+    pub fn parse(line: &str) -> serde_json::Result<Self> {
+        serde_json::from_str(line)
+    }
+}
+
 impl From<crate::agent::LogLine> for LogEntry {
     fn from(line: crate::agent::LogLine) -> Self {
         Self {
