@@ -11,15 +11,19 @@ from pathlib import Path
 import agents
 from lab.enclosure import Enclosure
 from local import Master, loopback
-from released import RELEASE, built, prepare
+from released import RELEASE, built
 from report import Ratio, Report, Table, spread
-
-__all__ = ["measure", "prepare"]
 
 NEEDS_CLUSTER = False
 AGENTS, WITH_DNS = 10_000, 100
 ROUNDS = 3
 TARGET = 0.5
+
+
+def prepare() -> list:
+    built(RELEASE)
+    built("HEAD")
+    return []
 
 
 def measure(enclosure: Enclosure) -> Report:

@@ -1,6 +1,6 @@
 """The release build of HEAD beside that of the last release: CPU time of the build, writes of jobs and of apps, decisions and memory.
 
-Both are built from the git history with nothing compiled yet, once for each machine. That takes an hour on two processors, so `./bench`
+Both are built from the git history with nothing compiled yet, once for each HEAD. That takes half an hour on two processors, so `./bench`
 runs this benchmark only by name. Each round of writes has new clusters. The decisions count CPU time, so both programs make them at
 the same time, and share the caches.
 """
@@ -12,7 +12,7 @@ import shutil
 import statistics
 import subprocess
 import tempfile
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from pathlib import Path
 
 from lab import host, releases
@@ -28,15 +28,18 @@ DECIDE_ROUNDS = 7
 CLIENTS = [1, 32, 256]
 KINDS = {"drover": "jobs", "drover-apps": "apps"}
 AGENTS = 10_000
+PROCESSORS = len(os.sched_getaffinity(0))
 # A loss within this is not told from the noise of a shared machine.
 TARGET = 0.95
 
 
-def built(commit: str) -> Path:
-    """The directory with the programs of a commit. Its file `seconds` has the CPU time of the build of droverd and drover."""
-    target = host.CACHE / "optimised" / host.run("git", "rev-parse", commit, cwd=host.REPO).strip()
-    if target.exists():
-        return target
+def kept(commit: str) -> Path:
+    return host.CACHE / "optimised" / host.run("git", "rev-parse", commit, cwd=host.REPO).strip()
+
+
+def build(commit: str, jobs: int) -> float:
+    """Builds the programs of a commit, and keeps them. Returns the CPU time for droverd and drover. Needs a process of its own for that."""
+    target = kept(commit)
     target.parent.mkdir(parents=True, exist_ok=True)
     with host.step(f"building {commit}"), tempfile.TemporaryDirectory(dir=target.parent) as temporary:
         source, programs = Path(temporary, "source"), Path(temporary, "programs")
@@ -46,18 +49,35 @@ def built(commit: str) -> Path:
         host.run("tar", "--extract", f"--file={temporary}/source.tar", f"--directory={source}")
         cargo = ["cargo", "build", "--release", "--locked", "--target-dir=target"]
         before = sum(os.times()[2:4])
-        host.run(*cargo, "--bin=droverd", "--bin=drover", cwd=source)
-        (programs / "seconds").write_text(f"{sum(os.times()[2:4]) - before:.0f}")
-        host.run(*cargo, "--workspace", "--bin=drover-load", cwd=source)
-        for name in (*releases.PROGRAMS, "drover-load"):
-            shutil.copy(source / "target/release" / name, programs)
-        programs.rename(target)
-    return target
+        host.run(*cargo, f"--jobs={jobs}", "--bin=droverd", "--bin=drover", cwd=source)
+        seconds = sum(os.times()[2:4]) - before
+        if not target.exists():
+            host.run(*cargo, "--workspace", "--bin=drover-load", cwd=source)
+            for name in (*releases.PROGRAMS, "drover-load"):
+                shutil.copy(source / "target/release" / name, programs)
+            programs.rename(target)
+    return seconds
+
+
+def built(commit: str) -> Path:
+    """The directory with the programs of a commit."""
+    if not kept(commit).exists():
+        build(commit, PROCESSORS)
+    return kept(commit)
+
+
+def build_times() -> list[float]:
+    """Those of the release and of HEAD. They are built at the same time, because the speed of a shared machine varies by a third."""
+    file = kept("HEAD") / f"beside-{RELEASE}.json"
+    if not file.exists():
+        # At the target, both finish together.
+        with ProcessPoolExecutor(2) as pool:
+            file.write_text(json.dumps(list(pool.map(build, (RELEASE, "HEAD"), (PROCESSORS, max(1, PROCESSORS // 2))))))
+    return json.loads(file.read_text())
 
 
 def prepare() -> list:
-    built(RELEASE)
-    built("HEAD")
+    build_times()
     return []
 
 
@@ -94,7 +114,7 @@ def measure(enclosure: Enclosure) -> Report:
     host.run("ip", "link", "set", "lo", "up")
     old, new = built(RELEASE), built("HEAD")
     report = Report("released")
-    seconds = [float((programs / "seconds").read_text()) for programs in (old, new)]
+    seconds = build_times()
     meaning = f"CPU time of the build, divided by that of {RELEASE}: {seconds[1]:.0f} s and {seconds[0]:.0f} s"
     report.ratios.append(Ratio("released-build", seconds[1] / seconds[0], 0.5, meaning, True))
 
