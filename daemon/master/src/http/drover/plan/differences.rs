@@ -77,7 +77,8 @@ impl Budget {
         let mut change = FileChange { path: path.to_owned(), bytes_before, bytes_after, diff: None, is_cut: false };
         if let (Some(before), Some(after)) = (as_text(before.unwrap_or_default()), after.and_then(as_text)) {
             let mut diff = String::new();
-            change.is_cut = computing(before.len() + after.len(), || self.write_hunks(before, after, &mut diff)).is_none();
+            // The time grows with the square of the lines, so a short file can take long too.
+            change.is_cut = computing(usize::MAX, || self.write_hunks(before, after, &mut diff)).is_none();
             self.bytes = self.bytes.saturating_sub(diff.len());
             change.diff = Some(diff);
         }
