@@ -3,8 +3,11 @@
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-/// JSON of this length takes several milliseconds. A full entry of small commands is shorter: each change of the thread costs time too.
-pub(crate) const LARGE: usize = 256 << 10;
+/// JSON of this length takes a few milliseconds.
+const LARGE: usize = 64 << 10;
+
+/// The same for log entries, which are only decoded and applied. Those of a busy leader, with hundreds of small commands, stay below it.
+pub(crate) const LARGE_ENTRY: usize = 256 << 10;
 
 /// Runs `work`, whose time grows with `bytes` of JSON. If these are many, the runtime's other tasks continue on another thread.
 pub fn computing<R>(bytes: usize, work: impl FnOnce() -> R) -> R {

@@ -36,9 +36,6 @@ const CACHE_BYTES: usize = 2 << 20;
 /// Number of entries that are cached whatever their size: those in flight.
 const CACHE_ENTRIES_MIN: usize = 2;
 
-/// Room for the JSON of an entry around its commands.
-const ENTRY_HEAD_BYTES: usize = 256;
-
 /// Size limit of the entries in one message to a follower. A single entry may be larger.
 const REPLICATION_BYTES: u64 = 1 << 20;
 
@@ -256,7 +253,7 @@ impl Writer {
 
     fn append(&mut self, entries: &[Entry]) -> Result<(), StoreError> {
         let encode = |entry| {
-            let mut bytes = Vec::with_capacity(types::entry_bytes(entry) + ENTRY_HEAD_BYTES);
+            let mut bytes = Vec::with_capacity(types::room_for(entry));
             serde_json::to_writer(&mut bytes, entry).expect("an entry is plain data");
             bytes
         };

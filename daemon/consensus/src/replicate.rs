@@ -30,9 +30,6 @@ const IN_FLIGHT_MAX: usize = 8;
 /// How long a request without entries waits. It only has the commit index, which the next entries would bring too.
 const COMMIT_DELAY: Duration = Duration::from_millis(1);
 
-/// More than what a request adds to the commands of an entry.
-const HEAD_BYTES: usize = 512;
-
 type Request = AppendEntriesRequest<Types>;
 pub(crate) type Requests = BoxStream<'static, Request>;
 pub(crate) type Results = BoxStream<'static, Result<AppendResult<Types>, RPCError<Types>>>;
@@ -48,7 +45,7 @@ pub(crate) async fn stream(peer: Arc<Peer>, requests: Requests) -> Result<Result
     let (lines, queue) = mpsc::channel(IN_FLIGHT_MAX);
     // The rest of a stream that has failed would take the bandwidth of the next one.
     let body = interruptible(queue, |request: Append, to| {
-        to.reserve(request.entries.iter().map(|entry| types::entry_bytes(entry) + HEAD_BYTES).sum());
+        to.reserve(request.entries.iter().map(types::room_for).sum());
         write_line(&request, to);
     });
     let opened = timeout(peer.timeout, peer.send(&peer.entries_client, wire::STREAM, body)).await;

@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use tokio::io::AsyncWriteExt;
 use tokio_util::sync::CancellationToken;
 
-use crate::computing::computing;
+use crate::computing::{LARGE_ENTRY, computing};
 use crate::handle::Consensus;
 use crate::messages::{Append, Appended, Installed, SnapshotHeader, Transfer, VoteRequest, VoteResponse};
 use crate::tasks;
@@ -114,7 +114,8 @@ impl Consensus {
             self.inner.unsupported_entry.send_replace(Some(too_new));
             RpcError::malformed(too_new)
         };
-        let request: Append = computing(message.len(), || serde_json::from_slice(message))
+        let work = if message.len() > LARGE_ENTRY { message.len() } else { 0 };
+        let request: Append = computing(work, || serde_json::from_slice(message))
             .map_err(|error| types::too_new(message).map_or_else(|| RpcError::malformed(error), reject))?;
         check_sender(sender, &request.vote)?;
         request.entries.iter().try_for_each(types::check_entry_version).map_err(reject)?;

@@ -12,7 +12,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, RaftSnapshotBuilder};
 use tokio::sync::watch;
 
-use crate::computing::{LARGE, computing};
+use crate::computing::{LARGE_ENTRY, computing};
 use crate::events::EventLog;
 use crate::progress::{Observer, Progress};
 use crate::snapshot::{Content, Snapshot, SnapshotDir, SnapshotFile};
@@ -119,7 +119,7 @@ impl StateMachine {
         };
         // Readers would block the threads of the runtime while they wait for the lock. So a large entry is applied to a copy.
         let bytes = payload.batch.bytes();
-        let changed = (bytes > LARGE).then(|| {
+        let changed = (bytes > LARGE_ENTRY).then(|| {
             let mut copy = self.shared.read().clone();
             computing(bytes, || apply(&mut copy));
             copy

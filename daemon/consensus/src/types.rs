@@ -93,6 +93,11 @@ pub(crate) fn entry_bytes(entry: &Entry) -> usize {
     }
 }
 
+/// Capacity of a buffer for an entry: its commands, and what the log or a request writes around them.
+pub(crate) fn room_for(entry: &Entry) -> usize {
+    entry_bytes(entry) + 512
+}
+
 /// Id, name and address of a master.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Master {
