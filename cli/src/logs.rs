@@ -183,7 +183,7 @@ pub(crate) async fn newest(context: &CommandContext, key: &str, value: &str, lin
     let read = async {
         let Ok(mut stream) = context.client.open_lines(target, &()).await else { return };
         while let Ok(Some(line)) = stream.next().await {
-            if let Ok(LogItem::Entry(entry)) = serde_json::from_str(&line) {
+            if let Ok(LogItem::Entry(entry)) = LogItem::parse(&line) {
                 newest.push(render(&entry, style, &context.screen.zone, false));
             }
         }
@@ -331,8 +331,7 @@ impl LogTail<'_> {
         let screen = &self.context.screen;
         // Raw output only contains lines of the programs.
         let is_json = screen.is_for_programs() && !self.args.raw;
-        // Nearly all lines are entries. For a `LogItem`, serde copies the members and tries each variant.
-        let item = LogEntry::parse(line).map(LogItem::Entry).or_else(|_| serde_json::from_str(line)).map_err(|error| {
+        let item = LogItem::parse(line).map_err(|error| {
             Failure::new(Exit::Failed, "a line of the stream is invalid")
                 .because(line)
                 .caused_by(&error)

@@ -106,13 +106,14 @@ pub struct LogEntry {
     pub cursor: Option<String>,
 }
 
-impl LogEntry {
+impl LogItem {
     /// Reads a line. It is here because the client's own crate is not optimised.
     ///
     /// # Errors
-    /// The line is not an entry.
+    /// The line is not an item.
     pub fn parse(line: &str) -> serde_json::Result<Self> {
-        serde_json::from_str(line)
+        // Nearly all lines are entries. For the enum, serde copies the members and tries each variant.
+        serde_json::from_str(line).map(Self::Entry).or_else(|_| serde_json::from_str(line))
     }
 }
 
