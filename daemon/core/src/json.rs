@@ -65,6 +65,7 @@ impl Count {
 /// Whether a text needs no escapes. Eight bytes are tested at once.
 fn is_plain(text: &[u8]) -> bool {
     const ONES: u64 = u64::MAX / 0xff;
+    // Not zero if a byte of the word is smaller: the subtraction then sets its highest bit.
     let has_below = |word: u64, byte: u8| word.wrapping_sub(ONES * u64::from(byte)) & !word & (ONES << 7);
     let has = |word: u64, byte: u8| has_below(word ^ (ONES * u64::from(byte)), 1);
     let Some(last) = text.last_chunk::<8>() else { return text.iter().all(|byte| !matches!(byte, ..b' ' | b'"' | b'\\')) };

@@ -29,7 +29,7 @@ macro_rules! unset {
 
 pub(crate) use unset;
 
-/// Whether a value is the default. None is built for the comparison.
+/// Whether a value is the default, without building a default to compare it with.
 pub(crate) fn is_unset<T: Unset>(value: &T) -> bool {
     std::ptr::eq(value, T::unset()) || value == T::unset()
 }

@@ -1,6 +1,7 @@
 //! Maps and sets are written, read and described like those of the standard library.
 
-use crate::{BTreeMap, BTreeSet};
+use crate::map::BTreeMap;
+use crate::set::BTreeSet;
 use serde::de::{MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;

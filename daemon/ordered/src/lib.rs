@@ -17,7 +17,7 @@ pub use map::BTreeMap;
 pub use set::BTreeSet;
 pub use sort::Order;
 
-/// Like `collect`, without a type to name.
+/// Like `collect`, without a type to name, and with one function to compile instead of several.
 pub trait Collect: Iterator + Sized {
     /// Of equal keys, the last value stays.
     fn collect_map<K: Ord, V>(self) -> BTreeMap<K, V>

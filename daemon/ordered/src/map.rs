@@ -8,11 +8,12 @@ use std::hash::{Hash, Hasher};
 use std::ops::{Bound, Index, RangeBounds, RangeFull};
 
 /// Most entries in a leaf. The tests reach many leaves with few entries.
-const LEAF_MAX: usize = if cfg!(test) { 5 } else { 64 };
+pub(crate) const LEAF_MAX: usize = if cfg!(test) { 9 } else { 64 };
 
-/// A B-tree of two levels, with the interface of [`std::collections::BTreeMap`].
+/// A B-tree of two levels, with the methods of [`std::collections::BTreeMap`] that drover uses.
 ///
-/// Its root grows without a limit, and is moved when a leaf is added or removed. So it suits up to about a million entries.
+/// The leaves are in one list, which shifts when one is added or removed. So it suits up to about a million entries.
+/// Of equal keys the first stays, also in `collect`.
 #[derive(Clone)]
 pub struct BTreeMap<K, V>(Root<(K, V)>);
 
@@ -53,7 +54,7 @@ impl<K, V> BTreeMap<K, V> {
 
     /// At least one. Only that of an empty map is empty.
     #[inline]
-    fn leaves(&self) -> &[Vec<(K, V)>] {
+    pub(crate) fn leaves(&self) -> &[Vec<(K, V)>] {
         match &self.0 {
             Root::Leaf(entries) => std::slice::from_ref(entries),
             Root::Branch(branch) => branch.leaves.as_slice(),
@@ -167,6 +168,7 @@ impl<K, V> BTreeMap<K, V> {
     fn insert_at(&mut self, (mut leaf, mut at): Position, entry: (K, V)) -> &mut V {
         if let Root::Leaf(entries) = &mut self.0 {
             if entries.len() == LEAF_MAX {
+                // `insert` is compiled anyway, and `vec!` is not.
                 let mut leaves = Vec::new();
                 leaves.insert(0, std::mem::take(entries));
                 self.0 = Root::Branch(Box::new(Branch { leaves, len: LEAF_MAX }));
@@ -304,25 +306,6 @@ impl<K, V> BTreeMap<K, V> {
         let (Ok((leaf, at)) | Err((leaf, at))) = self.search(key);
         self.leaves_mut()[leaf..].iter_mut().flatten().skip(at).map(|(key, value)| (&*key, value))
     }
-
-    pub fn split_off<Q: Ord + ?Sized>(&mut self, key: &Q) -> Self
-    where
-        K: Borrow<Q>,
-    {
-        let (Ok((leaf, at)) | Err((leaf, at))) = self.search(key);
-        let rest = self.leaves_mut()[leaf].split_off(at);
-        let Root::Branch(branch) = &mut self.0 else { return Self(Root::Leaf(rest)) };
-        let mut after = branch.leaves.split_off(leaf + 1);
-        after.insert(0, rest);
-        *self = Self::of_leaves(std::mem::take(&mut branch.leaves));
-        Self::of_leaves(after)
-    }
-
-    fn of_leaves(mut leaves: Vec<Vec<(K, V)>>) -> Self {
-        leaves.retain(|leaf| !leaf.is_empty());
-        let len = leaves.iter().map(Vec::len).sum();
-        if len == 0 { Self::new() } else { Self(Root::Branch(Box::new(Branch { leaves, len }))) }
-    }
 }
 
 impl<K: Ord, V> BTreeMap<K, V> {
@@ -345,10 +328,6 @@ impl<K: Ord, V> BTreeMap<K, V> {
 
     pub fn entry(&mut self, key: K) -> Entry<'_, K, V> {
         Entry { found: self.search(&key), map: self, key }
-    }
-
-    pub fn append(&mut self, other: &mut Self) {
-        if self.is_empty() { std::mem::swap(self, other) } else { self.extend(std::mem::take(other)) }
     }
 }
 
@@ -466,7 +445,7 @@ impl<K, V> IntoIterator for BTreeMap<K, V> {
     fn into_iter(mut self) -> Self::IntoIter {
         let [first, rest @ ..] = self.leaves_mut() else { unreachable!("a map has a leaf") };
         for leaf in rest {
-            first.append(leaf);
+            first.append(&mut std::mem::take(leaf));
         }
         std::mem::take(first).into_iter()
     }

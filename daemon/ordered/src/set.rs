@@ -1,12 +1,12 @@
 //! The set.
 
 use crate::iter::{IntoItems, Items, Keys};
-use crate::{BTreeMap, Collect};
+use crate::map::BTreeMap;
 use std::borrow::Borrow;
 use std::fmt;
 use std::ops::{RangeBounds, RangeFull};
 
-/// The keys of a [`BTreeMap`], with the interface of [`std::collections::BTreeSet`].
+/// The keys of a [`BTreeMap`], with the methods of [`std::collections::BTreeSet`] that drover uses.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BTreeSet<T>(BTreeMap<T, ()>);
 
@@ -84,22 +84,11 @@ impl<T> BTreeSet<T> {
     {
         self.0.range(range).map(|(item, ())| item)
     }
-
-    pub fn split_off<Q: Ord + ?Sized>(&mut self, item: &Q) -> Self
-    where
-        T: Borrow<Q>,
-    {
-        Self(self.0.split_off(item))
-    }
 }
 
 impl<T: Ord> BTreeSet<T> {
     pub fn insert(&mut self, item: T) -> bool {
         self.0.insert(item, ()).is_none()
-    }
-
-    pub fn append(&mut self, other: &mut Self) {
-        self.0.append(&mut other.0);
     }
 
     pub fn difference<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a T> + Clone {
@@ -112,11 +101,11 @@ impl<T: Ord> BTreeSet<T> {
     }
 
     pub fn union<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a T> {
-        self.iter().chain(other).collect_set().into_iter()
+        self.iter().chain(other).collect::<BTreeSet<_>>().into_iter()
     }
 
     pub fn symmetric_difference<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a T> {
-        self.difference(other).chain(other.difference(self)).collect_set().into_iter()
+        self.difference(other).chain(other.difference(self)).collect::<BTreeSet<_>>().into_iter()
     }
 
     pub fn is_disjoint(&self, other: &Self) -> bool {
@@ -157,7 +146,9 @@ impl<'a, T: Ord + Copy> Extend<&'a T> for BTreeSet<T> {
 
 impl<T: Ord> FromIterator<T> for BTreeSet<T> {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
-        items.into_iter().collect_set()
+        let mut set = Self::new();
+        set.extend(items);
+        set
     }
 }
 

@@ -1,5 +1,6 @@
-//! Everything is compared with the standard library.
+//! Results are compared with the standard library.
 
+use crate::map::LEAF_MAX;
 use crate::{BTreeMap, BTreeSet, Collect, Order};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -47,15 +48,15 @@ proptest! {
                 3 => same!(&mut ours, &mut theirs, |map| map.pop_last()),
                 4 => same!(&mut ours, &mut theirs, |map| map.retain(is_chosen)),
                 5 => same!(&mut ours, &mut theirs, |map| Vec::from_iter(map.extract_if(.., is_chosen).take(key.into()))),
-                6 => same!(&mut ours, &mut theirs, |map| map.split_off(&key)),
-                7 => (ours, theirs) = (ours.split_off(&key), theirs.split_off(&key)),
+                6 if value < 64 => same!(&mut ours, &mut theirs, |map| map.clear()),
+                7 => same!(&ours, &theirs, |map| map.contains_key(&key).then(|| map[&key])),
                 8 => same!(&mut ours, &mut theirs, |map| map.entry(key).and_modify(|old| *old /= 2).or_insert(value)),
                 9 => same!(&mut ours, &mut theirs, |map| map.entry(key).or_default()),
                 10 => same!(&mut ours, &mut theirs, |map| map.get_mut(&key).map(std::mem::take)),
                 11 => same!(&mut ours, &mut theirs, |map| drain(map.iter_mut(), value)),
                 12 => same!(&mut ours, &mut theirs, |map| drain(map.values_mut(), value)),
                 13 => prop_assert!(ours.iter_mut_from(&key).eq(theirs.range_mut(key..))),
-                14 => same!(&mut ours, &mut theirs, |map| map.append(&mut run.clone().collect())),
+                14 => same!(&mut ours, &mut theirs, |map| map.extend(run.clone())),
                 15 | 16 => same!(&mut ours, &mut theirs, |map| map.extend(run.clone().rev())),
                 _ => same!(&mut ours, &mut theirs, |map| map.insert(key, value)),
             }
@@ -81,13 +82,14 @@ proptest! {
         // This one has other leaves.
         let (read, hasher) = (serde_json::from_str::<BTreeMap<u8, u8>>(&json).unwrap(), RandomState::new());
         prop_assert!(read == ours && read.cmp(&ours).is_eq() && hasher.hash_one(&read) == hasher.hash_one(&ours));
-        prop_assert_eq!(ours.iter().map(|(key, value)| (*key, !value)).collect_map() == ours, ours.is_empty());
+        let other = ours.iter().map(|(key, value)| (*key, !value)).collect_map();
+        prop_assert_eq!([other == ours, hasher.hash_one(&other) == hasher.hash_one(&ours)], [ours.is_empty(); 2]);
     }
 
     #[test]
     fn sets_behave_alike(lists in [vec(0..16u8, 0..12), vec(0..16u8, 0..30)], item in 0..16u8, ends: u8) {
         let (mut ours, mut theirs) = (lists.clone().map(BTreeSet::from_iter), lists.map(standard::BTreeSet::from_iter));
-        same!(&ours, &theirs, |[a, b]| (a == b, a.cmp(b), a.partial_cmp(b), a.is_subset(b), a.is_disjoint(b)));
+        same!(&ours, &theirs, |[a, b]| (a == b, a.cmp(b), a.partial_cmp(b), a.is_subset(b), a.is_subset(a), a.get(&item), a.is_disjoint(b)));
         same!(&ours, &theirs, |[a, b]| (Vec::from_iter(a.union(b)), Vec::from_iter(a.intersection(b))));
         same!(&ours, &theirs, |[a, b]| (Vec::from_iter(a.difference(b)), Vec::from_iter(a.symmetric_difference(b))));
         same!(&ours, &theirs, |[_, b]| (b.first(), b.last(), drain(b.range(item..), ends), drain(b.clone().into_iter(), ends)));
@@ -97,6 +99,14 @@ proptest! {
         prop_assert_eq!(&serde_json::to_string(&ours).unwrap(), &json);
         prop_assert_eq!(serde_json::from_str::<[BTreeSet<u8>; 2]>(&json).unwrap(), ours);
     }
+}
+
+#[test]
+fn ascending_keys_fill_their_leaves_and_removals_free_them() {
+    let mut map = (0..3 * LEAF_MAX).map(|key| (key, ())).collect_map();
+    assert_eq!(Vec::from_iter(map.leaves().iter().map(Vec::len)), [LEAF_MAX; 3]);
+    map.retain(|key, ()| *key == 0);
+    assert!(matches!(map.leaves(), [leaf] if leaf.capacity() < LEAF_MAX));
 }
 
 #[test]

@@ -253,8 +253,7 @@ impl Changes {
             self.deployments.insert(id.clone());
             apps.extend(Deployment::affected_apps(old, new));
         }
-        // They are nearly in order, so this takes a fraction of the time for inserting each.
-        self.apps.append(&mut apps.into_iter().cloned().collect());
+        self.apps.extend(apps.into_iter().cloned());
     }
 
     /// Whether an app, a job or a deployment must be checked, or the tasks of a framework use other resources.

@@ -240,7 +240,7 @@ impl Queue {
         self.due.extend(share.delayed.pop_first());
         if share.running == 0 {
             // No running probe is left that could release these when it finishes.
-            self.due.append(&mut share.delayed);
+            self.due.extend(std::mem::take(&mut share.delayed));
             self.shares.remove(&app);
         }
         Some(started_at)

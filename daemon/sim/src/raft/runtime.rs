@@ -3,13 +3,13 @@
 //! Ready tasks run in the order in which they were spawned. The order in which Tokio's channels wake them differs between runs.
 
 use crate::plan::{Ms, millis};
-use drover_core::ordered::{BTreeMap, BTreeSet};
 use futures_util::future::BoxFuture;
 use openraft::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot, TokioWatch};
 use rand::SeedableRng;
 use rand::rngs::Xoshiro256PlusPlus;
 use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard};
