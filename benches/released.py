@@ -5,6 +5,7 @@ runs this benchmark only by name. Each round of writes has new clusters. The dec
 the same time, and share the caches.
 """
 
+import functools
 import itertools
 import json
 import os
@@ -33,13 +34,14 @@ PROCESSORS = len(os.sched_getaffinity(0))
 TARGET = 0.95
 
 
-def kept(commit: str) -> Path:
+@functools.cache
+def directory_of(commit: str) -> Path:
     return host.CACHE / "optimised" / host.run("git", "rev-parse", commit, cwd=host.REPO).strip()
 
 
 def build(commit: str, jobs: int) -> float:
     """Builds the programs of a commit, and keeps them. Returns the CPU time for droverd and drover. Needs a process of its own for that."""
-    target = kept(commit)
+    target = directory_of(commit)
     target.parent.mkdir(parents=True, exist_ok=True)
     with host.step(f"building {commit}"), tempfile.TemporaryDirectory(dir=target.parent) as temporary:
         source, programs = Path(temporary, "source"), Path(temporary, "programs")
@@ -61,14 +63,14 @@ def build(commit: str, jobs: int) -> float:
 
 def built(commit: str) -> Path:
     """The directory with the programs of a commit."""
-    if not kept(commit).exists():
+    if not directory_of(commit).exists():
         build(commit, PROCESSORS)
-    return kept(commit)
+    return directory_of(commit)
 
 
 def build_times() -> list[float]:
     """Those of the release and of HEAD. They are built at the same time, because the speed of a shared machine varies by a third."""
-    file = kept("HEAD") / f"beside-{RELEASE}.json"
+    file = directory_of("HEAD") / f"beside-{RELEASE}.json"
     if not file.exists():
         # At the target, both finish together.
         with ProcessPoolExecutor(2) as pool:
