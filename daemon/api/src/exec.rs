@@ -179,10 +179,10 @@ impl Frame {
             bytes.freeze()
         };
         match self {
-            Self::Open(open) => with(0, &serde_json::to_vec(open).expect("plain data encodes")),
+            Self::Open(open) => with(0, &drover_json::to_vec(open)),
             Self::Stdin(bytes) => with(1, bytes),
             Self::StdinEnd => with(2, &[]),
-            Self::Resize(size) => with(3, &serde_json::to_vec(size).expect("plain data encodes")),
+            Self::Resize(size) => with(3, &drover_json::to_vec(size)),
             Self::Signal(signal) => with(4, &[*signal]),
             Self::Started => with(5, &[]),
             Self::Stdout(bytes) => with(6, bytes),

@@ -2,21 +2,21 @@
 //! the text.
 
 use drover_core::state::Command;
+use drover_json::Encoded;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use serde_json::value::{RawValue, to_raw_value};
 
 /// A list of commands. Serializes as the JSON array of them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Batch {
     commands: Vec<Command>,
     /// That of each command. The text of a whole list could only be joined to another by parsing both.
-    json: Vec<Box<RawValue>>,
+    json: Vec<Encoded>,
 }
 
 impl Batch {
     pub(crate) fn new(commands: Vec<Command>) -> Self {
-        let json = commands.iter().map(|command| to_raw_value(command).expect("commands are plain data")).collect();
+        let json = commands.iter().map(Encoded::new).collect();
         Self { commands, json }
     }
 
@@ -44,10 +44,10 @@ impl Serialize for Batch {
 
 impl<'de> Deserialize<'de> for Batch {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let json = Vec::<Box<RawValue>>::deserialize(deserializer)?;
+        let json = Vec::<Encoded>::deserialize(deserializer)?;
         let mut commands = Vec::with_capacity(json.len());
         for command in &json {
-            commands.push(serde_json::from_str(command.get()).map_err(D::Error::custom)?);
+            commands.push(drover_json::from_str(command.get()).map_err(D::Error::custom)?);
         }
         Ok(Self { commands, json })
     }

@@ -161,7 +161,7 @@ pub(crate) fn first_kept(dir: &Path, purged: Option<LogId>) -> Result<u64, Store
 
 fn read_value<T: serde::de::DeserializeOwned>(path: &Path, kind: &str, identity: LogIdentity) -> Result<Option<T>, StoreError> {
     let Some(bytes) = files::read_with_checksum(path, kind, Some(identity))? else { return Ok(None) };
-    serde_json::from_slice(&bytes).map(Some).map_err(|error| StoreError::corrupt(path, 0, error.to_string()))
+    drover_json::from_slice(&bytes).map(Some).map_err(|error| StoreError::corrupt(path, 0, error.to_string()))
 }
 
 fn write_value(
@@ -171,13 +171,13 @@ fn write_value(
     kind: &str,
     value: &impl serde::Serialize,
 ) -> Result<(), StoreError> {
-    let bytes = serde_json::to_vec(value).expect("votes and log ids are plain data");
+    let bytes = drover_json::to_vec(value);
     files::write_with_checksum(&dir.join(name), kind, identity, &bytes)
 }
 
 /// Decodes an entry. Fails if it is of a later version, even if it could be decoded.
 pub(crate) fn decode(dir: &Path, bytes: &[u8]) -> Result<Entry, StoreError> {
-    let entry: Entry = serde_json::from_slice(bytes).map_err(|error| match types::too_new(bytes) {
+    let entry: Entry = drover_json::from_slice(bytes).map_err(|error| match types::too_new(bytes) {
         Some(too_new) => StoreError::TooNew { path: dir.to_owned(), too_new },
         None => StoreError::corrupt(dir, 0, format!("an entry of the log cannot be read: {error}")),
     })?;
@@ -254,7 +254,7 @@ impl Writer {
     fn append(&mut self, entries: &[Entry]) -> Result<(), StoreError> {
         let encode = |entry| {
             let mut bytes = Vec::with_capacity(types::room_for(entry));
-            serde_json::to_writer(&mut bytes, entry).expect("an entry is plain data");
+            drover_json::append(&mut bytes, entry);
             bytes
         };
         let bytes: Vec<Vec<u8>> = entries.iter().map(encode).collect();

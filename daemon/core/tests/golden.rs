@@ -1,6 +1,5 @@
 //! What masters replicate, and what agents keep on disk.
 
-use drover_core::json::json_bytes;
 use drover_core::state::{ClusterState, Command};
 use drover_core::unit::Record;
 use serde::{Deserialize, Serialize};
@@ -15,15 +14,6 @@ enum Replicated {
 #[test]
 fn golden_replicated_state() {
     drover_golden::check::<Replicated>("golden/replicated.json");
-}
-
-#[test]
-fn golden_values_are_measured_as_the_length_of_their_json() {
-    let values: Vec<Replicated> = serde_json::from_str(include_str!("../golden/replicated.json")).unwrap();
-    for value in values {
-        let json = serde_json::to_string(&value).unwrap();
-        assert_eq!(json_bytes(&value), json.len() as u64, "{json}");
-    }
 }
 
 #[test]

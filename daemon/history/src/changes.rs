@@ -32,7 +32,7 @@ impl Changes {
     pub(crate) const SPAN: Millis = Millis(100);
 
     /// `list` is not empty.
-    pub(crate) fn new(list: &[RecordedChange]) -> serde_json::Result<Self> {
+    pub(crate) fn new(list: &[RecordedChange]) -> Self {
         let mut names = String::new();
         for RecordedChange { event, .. } in list {
             for (name, end) in [(&event.app, '\t'), (&event.job, '\t'), (&event.by, '\n')] {
@@ -41,8 +41,8 @@ impl Changes {
             }
         }
         // The commands of `exec` are hidden when a viewer's response is encoded.
-        let encoded = drover_api::secret::reveal(true, || serde_json::value::to_raw_value(list))?;
-        Ok(Self { at: Timestamp(list[0].event.at.millis()), names, list: encoded })
+        let encoded = drover_api::secret::reveal(true, || drover_json::Encoded::new(list));
+        Self { at: Timestamp(list[0].event.at.millis()), names, list: encoded }
     }
 }
 
@@ -87,6 +87,6 @@ impl Reader {
 
     fn changes_at(&self, position: Position) -> Option<Vec<RecordedChange>> {
         let Record::Changes(changes) = self.record(position)? else { return None };
-        self.read(|_| Ok(serde_json::from_slice(changes.list.get().as_bytes())?))
+        self.read(|_| Ok(drover_json::from_slice(changes.list.get().as_bytes())?))
     }
 }

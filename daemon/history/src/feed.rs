@@ -12,8 +12,6 @@ use drover_core::state::{AppRecord, ClusterState, JobEntry, Replaced};
 use drover_core::time::Timestamp;
 use serde::Serialize;
 use serde_json::Value;
-use serde_json::ser::Formatter;
-use std::io::{self, Write};
 use std::sync::Arc;
 
 /// Most fields that a change names, and the most characters of each.
@@ -145,29 +143,10 @@ fn compare<T>(recorded: &mut RecordedChange, definitions: &[Option<Arc<T>>; 2], 
 /// An object as a line of JSON for each member. Most are equal in two definitions, and to compare their text is ten times faster than
 /// to compare values.
 fn lines(object: &impl Serialize) -> Vec<u8> {
-    let mut text = Vec::with_capacity(4096);
-    let written = object.serialize(&mut serde_json::Serializer::with_formatter(&mut text, MemberLines { depth: 0 }));
-    if written.is_ok() { text } else { Vec::new() }
-}
-
-struct MemberLines {
-    depth: usize,
-}
-
-impl Formatter for MemberLines {
-    fn begin_object<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
-        self.depth += 1;
-        if self.depth > 1 { writer.write_all(b"{") } else { Ok(()) }
-    }
-
-    fn end_object<W: ?Sized + Write>(&mut self, writer: &mut W) -> io::Result<()> {
-        self.depth -= 1;
-        if self.depth > 0 { writer.write_all(b"}") } else { Ok(()) }
-    }
-
-    fn begin_object_key<W: ?Sized + Write>(&mut self, writer: &mut W, is_first: bool) -> io::Result<()> {
-        if is_first { Ok(()) } else { writer.write_all(if self.depth > 1 { b"," } else { b"\n" }) }
-    }
+    let mut text = drover_json::to_lines(object);
+    text.pop();
+    text.remove(0);
+    text
 }
 
 /// The members in two results of [`lines`], without those with which both begin and end.
@@ -195,7 +174,7 @@ fn without(members: &[&[u8]], others: &[&[u8]]) -> Value {
         }
     }
     json.push(b'}');
-    serde_json::from_slice(&json).unwrap_or_default()
+    drover_json::from_slice(&json).unwrap_or_default()
 }
 
 #[cfg(test)]

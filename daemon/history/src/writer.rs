@@ -225,7 +225,7 @@ fn add_facts(tables: &mut Tables<'_>, index: u64, facts: Vec<Fact>) -> Result<()
                 {
                     list.push(next.into_recorded());
                 }
-                tables.insert(Position(index, number), &Record::Changes(Changes::new(&list)?))?;
+                tables.insert(Position(index, number), &Record::Changes(Changes::new(&list)))?;
             }
             Fact::JobRemoved(subject) => tables.remove_oldest(&subject, usize::MAX)?,
         }

@@ -11,6 +11,7 @@ use drover_core::task::Usage;
 use drover_core::unit::{
     ActiveState, FIELD_DEVICES, FIELD_TASK, ListedUnit, ObservedUnit, PropertyValue, StartError, UnitPlan,
 };
+use futures_util::future::BoxFuture;
 use serde::Serialize;
 use std::num::NonZeroUsize;
 use std::os::fd::BorrowedFd;
@@ -192,7 +193,13 @@ impl Systemd {
     ///
     /// # Errors
     /// The bus or systemd is unreachable.
-    pub async fn connect(manager: Manager) -> Result<(Self, UnitChangeReceiver), Error> {
+    #[inline(never)]
+    pub fn connect(manager: Manager) -> BoxFuture<'static, Result<(Self, UnitChangeReceiver), Error>> {
+        // Without the box, each crate that calls it would compile the handshake of zbus.
+        Box::pin(Self::connect_and_subscribe(manager))
+    }
+
+    async fn connect_and_subscribe(manager: Manager) -> Result<(Self, UnitChangeReceiver), Error> {
         let (bus, builder) = match manager {
             Manager::System => ("system", Builder::system()),
             Manager::User => ("session", Builder::session()),

@@ -1,7 +1,7 @@
 //! Service changes in the form in which they are sent. Thousands of agents get the same ones, so they are encoded once.
 
 use drover_core::services::ServiceChange;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::value::RawValue;
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ pub struct EncodedChanges(Arc<RawValue>);
 impl EncodedChanges {
     /// Encodes changes in arrays of about 64 KiB. Without changes there is one empty array.
     pub fn encode(changes: &[ServiceChange]) -> Vec<Self> {
-        Self::pack(&mut changes.iter().map(|change| serde_json::to_string(change).expect("plain data encodes")))
+        Self::pack(&mut changes.iter().map(drover_json::to_string))
     }
 
     /// Returns the same changes in as few arrays as possible.
@@ -57,24 +57,18 @@ impl EncodedChanges {
 }
 
 /// A [`MasterMessage::Services`](super::MasterMessage::Services) with encoded changes.
-pub type EncodedServices = ServicesMessage<EncodedChanges>;
-
-/// The members of that message, with its changes in some form.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize)]
 #[serde(tag = "type", rename = "services")]
-pub struct ServicesMessage<C> {
-    pub(super) revision: u64,
+pub struct EncodedServices {
+    revision: u64,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) full: bool,
-    pub(super) changes: C,
+    full: bool,
+    changes: EncodedChanges,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) more: bool,
+    more: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(super) confirm: bool,
+    confirm: bool,
 }
-
-/// How the leader's encoding of such a message starts.
-pub(super) const SERVICES_START: &str = r#"{"type":"services","#;
 
 impl EncodedServices {
     /// The messages that bring an agent to `revision`. `full`: whether the changes describe all services. `confirm`: whether
@@ -99,14 +93,8 @@ mod tests {
 
     fn messages(revision: u64, full: bool, changes: &[ServiceChange]) -> Vec<(usize, MasterMessage)> {
         let messages = EncodedServices::messages(revision, full, EncodedChanges::encode(changes), true);
-        let lines = messages.map(|message| serde_json::to_string(&message).unwrap());
-        let decode = |line: String| {
-            assert!(line.starts_with(SERVICES_START));
-            let message = MasterMessage::decode(line.as_bytes()).unwrap();
-            assert_eq!(message, serde_json::from_str(&line).unwrap());
-            (line.len(), message)
-        };
-        lines.map(decode).collect()
+        let lines = messages.map(|message| drover_json::to_string(&message));
+        lines.map(|line| (line.len(), drover_json::from_str(&line).unwrap())).collect()
     }
 
     #[test]

@@ -113,7 +113,7 @@ impl LogItem {
     /// The line is not an item.
     pub fn parse(line: &str) -> serde_json::Result<Self> {
         // Nearly all lines are entries. For the enum, serde copies the members and tries each variant.
-        serde_json::from_str(line).map(Self::Entry).or_else(|_| serde_json::from_str(line))
+        drover_json::from_str(line).map(Self::Entry).or_else(|_| drover_json::from_str(line))
     }
 }
 

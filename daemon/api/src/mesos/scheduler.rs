@@ -108,7 +108,7 @@ impl Event {
     /// The record of the event in a stream.
     pub fn to_record(&self, encoding: Encoding) -> Vec<u8> {
         record::encode(&match encoding {
-            Encoding::Json => serde_json::to_vec(self).expect("plain data can be encoded"),
+            Encoding::Json => drover_json::to_vec(self),
             Encoding::Protobuf => self.encode_to_vec(),
         })
     }

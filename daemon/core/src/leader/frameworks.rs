@@ -15,7 +15,6 @@ use crate::framework::{ExecutorInfo, Launch, Operation, ReservationRequest, Task
 use crate::framework_spec;
 use crate::health::Verdict;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
-use crate::json::json_bytes;
 use crate::kernel_limits;
 use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::reservation::{RESERVATIONS_MAX, ReservationChange, Transfer, VOLUMES_MAX};
@@ -23,6 +22,7 @@ use crate::resources::Scalars;
 use crate::state::{ClusterState, Command};
 use crate::task::{ExecutorPart, Task, TaskSpec, Workload};
 use crate::time::{Millis, Now, Timestamp};
+use drover_json::json_bytes;
 use litemap::LiteMap;
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -9,7 +9,6 @@ use super::{LAUNCHES_MAX, Scheduler};
 use crate::framework::Launch;
 use crate::ids::{AgentId, Role};
 use crate::job_policies::PoolId;
-use crate::json::json_bytes;
 use crate::ordered::{BTreeMap, BTreeSet};
 use crate::quota::Limit;
 use crate::resources::Scalars;
@@ -18,6 +17,7 @@ use crate::state::{ClusterState, Command};
 use crate::time::Timestamp;
 use crate::volume::VolumeOwner;
 use crate::volume_places::VolumePlaces;
+use drover_json::json_bytes;
 use litemap::LiteMap;
 use std::collections::VecDeque;
 

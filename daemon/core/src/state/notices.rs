@@ -6,12 +6,12 @@
 use super::{ClusterState, Rejection, RunOutcome};
 use crate::ids::{AgentId, JobName, NotifierName};
 use crate::job::{Job, Run};
-use crate::json::json_bytes;
 use crate::notice::{Alarm, Cause, Notice, Queue, Receipt, Subject};
 use crate::notifier::{NAMED_MAX, is_mail_address};
 use crate::ordered::{BTreeSet, Collect};
 use crate::run_spec;
 use crate::time::{Millis, Timestamp};
+use drover_json::json_bytes;
 
 /// Most waiting notices of one notifier.
 pub const NOTICES_MAX: usize = 2000;

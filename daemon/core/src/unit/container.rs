@@ -173,7 +173,7 @@ pub(super) fn run_image(
         scratch: planned_scratch(task, spec, facts),
         step: spec.step_kind(),
     };
-    let content = serde_json::to_string(&plan).expect("all keys are strings");
+    let content = drover_json::to_string(&plan);
     let file = EnvironmentFile { path: EnvironmentFile::path_of(task, facts), content };
     // systemd would give the task's directory to root. `droverd image run` creates it for the user in the image.
     properties.retain(|name, _| !["StateDirectory", "StateDirectoryMode", "WorkingDirectory"].contains(name));

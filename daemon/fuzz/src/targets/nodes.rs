@@ -58,9 +58,7 @@ pub(super) fn master_messages(bytes: &[u8]) {
     run_effects(&mut agent, 0);
     for (number, line) in lines(bytes).take(MESSAGES_MAX).enumerate() {
         let at = 20 * (number as u64 + 1);
-        let decoded = MasterMessage::decode(line).ok();
         let Some(message) = check_round_trip::<MasterMessage>(line) else { return };
-        assert_eq!(decoded.as_ref(), Some(&message), "the agent reads another message than serde");
         let input = match message {
             MasterMessage::Welcome { heartbeat, masters, .. } => {
                 let mut keepalive = drover_core::node::Keepalive::new(fixture::after(at).monotonic);

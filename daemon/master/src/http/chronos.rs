@@ -156,7 +156,7 @@ impl Definition {
         if self.document["command"].as_str() != Some(api::command(&entry.job).0) {
             return false;
         }
-        let current = serde_json::to_value(api::job(entry, version)).expect("plain data encodes");
+        let current = drover_json::to_value(&api::job(entry, version));
         (self.kind == Kind::Scheduled) == matches!(entry.job.trigger, Trigger::Schedule(_))
             && changed_fields(&current, &self.document).iter().all(|field| field.path == "/disabled")
     }

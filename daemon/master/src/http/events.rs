@@ -242,7 +242,7 @@ impl EventStream {
     }
 
     fn encode(&self, event_type: &'static str, data: &impl Serialize) -> EncodedEvent {
-        let text = serde_json::to_string(data).expect("plain data encodes");
+        let text = drover_json::to_string(data);
         let text = if self.sees_environments { text } else { without_outputs(text) };
         (event_type, frame_text(event_type, &text).into())
     }

@@ -30,7 +30,7 @@ pub(super) struct ApiResponse {
 
 impl ApiResponse {
     pub(super) fn json(status: StatusCode, body: &impl Serialize) -> Self {
-        let body = serde_json::to_vec(body).expect("plain data encodes");
+        let body = drover_json::to_vec(body);
         Self { body, ..Self::empty(status) }.with_header(CONTENT_TYPE, "application/json")
     }
 

@@ -114,7 +114,7 @@ async fn redeem(api: &Arc<Api>, link: String) -> Result<String, Response<Body>> 
     // The link itself is the credential.
     let caller = Caller { name: String::new(), grant: Grant::Viewer, auth_method: AuthMethod::Anonymous };
     let (head, ()) = Request::post(RedeemLink::at().as_str()).body(()).expect("a constant path makes a request").into_parts();
-    let body = serde_json::to_vec(&LinkUse { link: link.clone() }).expect("plain data encodes");
+    let body = drover_json::to_vec(&LinkUse { link: link.clone() });
     let Some(response) =
         api.forwarder.forward(&caller, RedeemLink::ID.route(), &head, &body.into(), Dialect::Drover, false).await
     else {

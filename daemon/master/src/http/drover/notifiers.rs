@@ -30,7 +30,7 @@ pub(super) fn show(api: &Api, name: &str) -> Result<NotifierDetail, ProblemRespo
         Ok(NotifierDetail {
             api_version: ApiVersion,
             notifier: item(api, state, notifier),
-            definition: serde_json::to_value(NotifierDefinition::from(notifier)).expect("plain data encodes"),
+            definition: drover_json::to_value(&NotifierDefinition::from(notifier)),
             notices: waiting[waiting.len().saturating_sub(NOTICES_SHOWN)..].iter().map(shown).collect(),
         })
     })

@@ -130,5 +130,5 @@ pub(in crate::http::drover) fn without_unchanged(mut applied: Applied) -> Applie
 }
 
 fn to_json(definition: &impl Serialize) -> Value {
-    serde_json::to_value(definition).expect("plain data encodes")
+    drover_json::to_value(&definition)
 }

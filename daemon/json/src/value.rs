@@ -1,0 +1,39 @@
+//! Turns plain data into a [`Value`] by way of its text.
+
+use crate::scanner::Scanner;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Result, Value};
+
+/// Like `serde_json::to_value`, which is faster, but compiles the type and all types in it once more.
+pub fn to_value<T: Serialize + ?Sized>(value: &T) -> Value {
+    read(&mut Scanner::new(&crate::to_string(value))).expect("it is JSON")
+}
+
+/// `Value::deserialize` would round long fractions, and take a user's key for the mark of a `RawValue`.
+fn read(scanner: &mut Scanner<'_>) -> Result<Value> {
+    match scanner.peek() {
+        Some(b'[') => {
+            let mut items = Vec::new();
+            scanner.open(b'[', &"a list")?;
+            while scanner.has_next() {
+                items.push(read(scanner)?);
+            }
+            scanner.close(b']').map(|()| Value::Array(items))
+        }
+        Some(b'{') => {
+            let mut members = Map::new();
+            scanner.open(b'{', &"an object")?;
+            while scanner.has_key() {
+                let name = scanner.name()?.to_owned();
+                scanner.colon()?;
+                members.insert(name, read(scanner)?);
+            }
+            scanner.close(b'}').map(|()| Value::Object(members))
+        }
+        Some(b'-' | b'0'..=b'9') => match scanner.skip()? {
+            fraction if fraction.contains(['.', 'e']) => Ok(fraction.parse::<f64>().ok().into()),
+            whole => crate::from_str(whole),
+        },
+        _ => Value::deserialize(scanner),
+    }
+}
