@@ -5,7 +5,7 @@
 //! only the node itself reaches its tasks.
 
 use crate::background;
-use drover_core::ordered::Order;
+use drover_core::ordered::{Order, PushAll};
 use drover_core::services::ServicesRevision;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::time::Duration;
@@ -79,7 +79,7 @@ async fn resolve(masters: &[String]) -> Vec<IpAddr> {
     let all = async {
         for master in masters {
             // A name that does not resolve does not affect the others.
-            found.extend(tokio::net::lookup_host(master).await.into_iter().flatten().map(|address| address.ip()));
+            found.push_all(tokio::net::lookup_host(master).await.into_iter().flatten().map(|address| address.ip()));
         }
     };
     // After a timeout, the addresses found so far are used.

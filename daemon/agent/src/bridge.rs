@@ -8,6 +8,7 @@
 
 use crate::background;
 use crate::programs;
+use drover_core::ordered::Collect;
 use drover_core::unit::{PropertyValue, container_directory, exec};
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
@@ -79,7 +80,7 @@ impl NodeBridge {
     /// Finds the programs, or returns which one is missing.
     pub(crate) fn find(config: &BridgeConfig) -> Result<Self, String> {
         let directories =
-            config.plugins.clone().map_or_else(|| PLUGIN_DIRECTORIES.iter().map(Into::into).collect(), |one| vec![one]);
+            config.plugins.clone().map_or_else(|| PLUGIN_DIRECTORIES.iter().map(Into::into).collect_vec(), |one| vec![one]);
         let plugins = directories.iter().find(|directory| PLUGINS.iter().all(|name| directory.join(name).exists()));
         let plugins = plugins.ok_or_else(|| format!("the CNI plugins {} are not in {directories:?}", PLUGINS.join(", ")))?;
         let iptables = programs::find("iptables", config.iptables.as_deref())?;

@@ -7,7 +7,7 @@ use crate::background;
 use crate::streams::StreamOpener;
 use drover_api::agent::CERTIFICATE_PATH;
 use drover_core::certificate::CHAIN_BYTES_MAX;
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::services::ServicesRevision;
 use drover_core::table::Table;
 use drover_pki::client::{error_chain, full};
@@ -113,7 +113,7 @@ impl Store {
         fetch: &(dyn Fn(String) -> BoxFuture<'static, Fetched> + Sync),
     ) -> Option<String> {
         let mut failure = None;
-        let unused: Vec<String> = self.versions.keys().filter(|host| !wanted.contains_key(*host)).cloned().collect();
+        let unused: Vec<String> = self.versions.keys().filter(|host| !wanted.contains_key(*host)).cloned().collect_vec();
         for host in unused {
             match fs::remove_file(self.path(&host)) {
                 Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -123,7 +123,7 @@ impl Store {
             }
         }
         let missing = wanted.iter().filter(|(host, version)| **version != 0 && self.versions.get(*host) != Some(*version));
-        let missing: Vec<(String, u64)> = missing.map(|(host, version)| (host.clone(), *version)).collect();
+        let missing: Vec<(String, u64)> = missing.map(|(host, version)| (host.clone(), *version)).collect_vec();
         for (host, version) in missing {
             let written = match fetch(host.clone()).await {
                 Ok(pem) => {

@@ -66,7 +66,7 @@ impl Companion {
         let has_devices = !task.devices.is_empty() && spec.image.is_none() && facts.manager == Manager::System;
         let planned =
             plan_with_devices(task.id, &spec, &NodeFacts { cat: None, ..facts.clone() }, &UnitsPerSlice::new(), &grant)
-                .map_err(|errors| errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))?;
+                .map_err(|errors| errors.iter().map(ToString::to_string).collect_vec().join("; "))?;
         let mut properties: BTreeMap<String, V> = planned.properties.into_iter().collect_map();
         properties.retain(|name, _| !EXCLUDED_PROPERTIES.contains(&name.as_str()));
         let mut companion = Self { properties, task_unit: unit_name(task.id), has_devices };
@@ -82,7 +82,7 @@ impl Companion {
         ]);
         if let (Some(_), Some(images)) = (&spec.image, &facts.images) {
             let words = [images.droverd.as_str(), "image", "--runtime", &facts.runtime];
-            companion.set(vec![("ExecStart", exec(words.iter().chain(in_image).map(|word| (*word).to_owned()).collect()))]);
+            companion.set(vec![("ExecStart", exec(words.iter().chain(in_image).map(|word| (*word).to_owned()).collect_vec()))]);
         }
         Ok(companion)
     }
@@ -102,7 +102,7 @@ impl Companion {
 
     /// The arguments of `StartTransientUnit`, with what only systemd knows about the task's unit.
     pub(crate) async fn complete(&self, systemd: &Systemd) -> Result<Vec<(String, PropertyValue)>, Error> {
-        let mut properties: Vec<_> = self.properties.iter().map(|(name, value)| (name.clone(), value.clone())).collect();
+        let mut properties = self.properties.iter().map(|(name, value)| (name.clone(), value.clone())).collect_vec();
         if self.properties.contains_key("DynamicUser") {
             // systemd names a dynamic user after its unit. Two units with the same user name share the user.
             properties.push(("User".to_owned(), PropertyValue::Text(systemd.user_of(&self.task_unit).await?)));

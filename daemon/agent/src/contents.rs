@@ -86,7 +86,7 @@ impl Contents {
             match head.status {
                 StatusCode::OK => {
                     let write = || match split_contents(&body).filter(|all| all.len() == wanted.len()) {
-                        Some(all) => store(&spec, &plan, &wanted.iter().zip(all).collect::<Vec<_>>()),
+                        Some(all) => store(&spec, &plan, &wanted.iter().zip(all).collect_vec()),
                         None => Err("the leader's response is invalid".to_owned()),
                     };
                     return background::block_in_place(write).map_or_else(FetchOutcome::Failed, |()| FetchOutcome::Present);
@@ -143,7 +143,7 @@ fn store(spec: &TaskSpec, plan: &ContentsPlan, received: &[(&FileContent, &[u8])
         }
         DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
         own.iter().try_for_each(|(name, text)| write_file(&directory.join(name), text.as_bytes(), 0o600))?;
-        let bytes: Vec<&[u8]> = options.files.iter().map(|file| bytes_of(&file.content)).collect();
+        let bytes: Vec<&[u8]> = options.files.iter().map(|file| bytes_of(&file.content)).collect_vec();
         if has_copies(spec) {
             fs::create_dir(directory.join(COPIES))?;
             let path = |index: usize| directory.join(COPIES).join(index.to_string());
@@ -166,7 +166,7 @@ pub(crate) fn restore(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -> io::
     for old in [CONTENTS_FILES, CONTENTS_VIEW].map(|name| directory.join(name)).iter().filter(|old| old.exists()) {
         fs::remove_dir_all(old)?;
     }
-    write_files(spec, &plan, &copies.iter().map(Vec::as_slice).collect::<Vec<_>>())
+    write_files(spec, &plan, &copies.iter().map(Vec::as_slice).collect_vec())
 }
 
 /// Whether a task may be restarted, and systemd gives its files to its user and removes them with its unit.

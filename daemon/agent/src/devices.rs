@@ -3,6 +3,7 @@
 
 use crate::programs;
 use drover_core::ids::TaskId;
+use drover_core::ordered::Collect;
 use drover_core::sandbox::Manager;
 use drover_core::unit::{NodeFacts, StartError, UnitPlan, device_properties, devices_unit_name, exec};
 use drover_systemd::Systemd;
@@ -34,11 +35,11 @@ impl Devices {
         if plan.devices.is_empty() || plan.has_container || self.manager == Manager::User {
             return Ok(());
         }
-        let argv = [self.droverd.clone(), "device".to_owned()].into_iter().chain(plan.devices.iter().cloned()).collect();
+        let argv = [self.droverd.clone(), "device".to_owned()].into_iter().chain(plan.devices.iter().cloned()).collect_vec();
         let properties =
             programs::oneshot("drover: the devices of a task", &self.slice, TIMEOUT, vec![("ExecStart", exec(argv))]);
         let output = programs::output_of(&devices_unit_name(task), &properties, OUTPUT_BYTES_MAX, systemd).await;
-        let nodes: Vec<String> = output.map_err(StartError::Missing)?.lines().map(str::to_owned).collect();
+        let nodes: Vec<String> = output.map_err(StartError::Missing)?.lines().map(str::to_owned).collect_vec();
         plan.properties.extend(device_properties(&nodes));
         Ok(())
     }

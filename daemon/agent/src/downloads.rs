@@ -106,7 +106,7 @@ impl Downloads {
     pub(crate) async fn fetch(&self, plan: DownloadPlan, systemd: Systemd) -> FetchOutcome {
         let _permits = self.0.limits.acquire(&plan.workload_slice).await;
         let in_cache = |download: &Download| Some(format!("{CACHE}/{}", cache_name(&plan.owner, download)?));
-        let cached: Vec<_> = plan.downloads.iter().map(in_cache).collect();
+        let cached = plan.downloads.iter().map(in_cache).collect_vec();
         let order = match background::block_in_place(|| self.order(&plan, &cached)) {
             Ok(order) => order,
             Err(why) => return FetchOutcome::Failed(why),
@@ -173,7 +173,7 @@ impl Downloads {
         let entries = background::block_in_place(|| entries(Path::new(&self.0.state_root)));
         let (names, is_enough) = surplus(entries, needed, self.0.config.max_cache_bytes);
         if !names.is_empty() {
-            let directories = names.iter().map(|name| format!("{CACHE}/{name}")).collect();
+            let directories = names.iter().map(|name| format!("{CACHE}/{name}")).collect_vec();
             systemd.remove_state_directories(UNIT, &self.0.task_slice, directories).await?;
             // systemd removes them in the background.
             systemd.wait_while(UNIT, |unit| unit.sub == "cleaning").await?;
@@ -190,7 +190,7 @@ impl Downloads {
         let root = Path::new(state_root);
         let mut order = DownloadOrder::new(Settings { directory: root.join(&plan.directory), ..config.settings.clone() })?;
         let directories = cached.iter().map(|directory| directory.as_ref().map(|directory| root.join(directory)));
-        order.downloads = plan.downloads.iter().cloned().zip(directories).collect();
+        order.downloads = plan.downloads.iter().cloned().zip(directories).collect_vec();
         (order.max_cache_bytes, order.mount_points) = (config.max_cache_bytes, plan.mount_points.clone());
         order.disk_limit = plan.disk_limit;
         let write = || {
@@ -207,12 +207,12 @@ impl Downloads {
         let Shared { droverd, state_root, .. } = &*self.0;
         let exec = |arguments: &[&str]| {
             let argv = [droverd.as_str(), "download"].into_iter().chain(arguments.iter().copied());
-            drover_core::unit::exec(argv.map(str::to_owned).collect())
+            drover_core::unit::exec(argv.map(str::to_owned).collect_vec())
         };
         let directories: BTreeSet<String> = cached.into_iter().flatten().chain([plan.directory.clone()]).collect_set();
         let is_dynamic = plan.properties.contains_key("DynamicUser");
         let mut own = vec![
-            ("StateDirectory", V::Texts(directories.into_iter().collect())),
+            ("StateDirectory", V::Texts(directories.into_iter().collect_vec())),
             ("ExecStart", exec(if is_dynamic || plan.properties.contains_key("User") { &[] } else { &["--any-user"] })),
             // Also after a kill.
             ("ExecStopPost", exec(&["--clear", &format!("{state_root}/{}", plan.directory)])),
@@ -221,7 +221,7 @@ impl Downloads {
             // Units with the same name of a dynamic user share it, and so can share the cache.
             own.push(("User", V::Text(format!("drover-dl-{:.20}", Digest::of(plan.owner.as_bytes()).hex()))));
         }
-        plan.properties.clone().into_iter().chain(own.into_iter().map(|(name, value)| (name.to_owned(), value))).collect()
+        plan.properties.clone().into_iter().chain(own.into_iter().map(|(name, value)| (name.to_owned(), value))).collect_vec()
     }
 }
 
@@ -240,7 +240,7 @@ fn entries(state_root: &Path) -> Vec<Entry> {
         let (name, bytes) = (found.file_name().into_string().ok()?, file.map_or(0, |file| file.len()));
         Some(Entry { unused_for: unused_for.unwrap_or(Duration::MAX), name, bytes })
     };
-    state_root.join(CACHE).read_dir().into_iter().flatten().flatten().filter_map(entry).collect()
+    state_root.join(CACHE).read_dir().into_iter().flatten().flatten().filter_map(entry).collect_vec()
 }
 
 /// The names to remove now, and whether the rest is within the limits. What was used last stays.

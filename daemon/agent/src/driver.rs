@@ -161,7 +161,7 @@ impl Driver {
             .then(ForkWatch::new)
             .and_then(|watch| watch.inspect_err(|error| warn!(%error, "cannot watch for TasksMax failures")).ok());
         let offered = info.resources.ports.values().flat_map(|ports| ports.ranges().to_vec());
-        let ports = PortWatch::new(Ports::from_ranges(offered.collect::<Vec<_>>()));
+        let ports = PortWatch::new(Ports::from_ranges(offered.collect_vec()));
         let environments = Path::new(&facts.runtime).join(ENVIRONMENTS);
         let task_slice = facts.task_slice.clone();
         let prober = Prober::new(facts.clone(), address.clone());
@@ -383,7 +383,7 @@ impl Driver {
                 // The reply to this agent's Goodbye, handled by `send_goodbye`.
                 | MasterMessage::Goodbye { .. } => return,
                 MasterMessage::Assign { generation, full, tasks, removed, volumes } => {
-                    let tasks = tasks.into_iter().map(TaskAssignment::from).collect();
+                    let tasks = tasks.into_iter().map(TaskAssignment::from).collect_vec();
                     Input::Assigned(Assignment { generation, full, tasks, removed, volumes })
                 }
                 MasterMessage::Acknowledge { statuses } => Input::Acknowledged(statuses),

@@ -4,6 +4,7 @@
 //! Only what is certain is reported: a task is not started after it.
 
 use crate::background;
+use drover_core::ordered::Collect;
 use drover_core::task::{Program, TaskSpec};
 use drover_core::unit::StartError;
 use nix::errno::Errno;
@@ -62,7 +63,7 @@ pub(crate) async fn check(spec: Arc<TaskSpec>) -> Result<(), StartError> {
     let look = move || {
         let arguments = match &spec.program {
             Program::Shell(line) => vec!["/bin/sh", "-c", line],
-            Program::Argv(words) => words.iter().map(String::as_str).collect(),
+            Program::Argv(words) => words.iter().map(String::as_str).collect_vec(),
         };
         let directory = spec.properties.get("WorkingDirectory").map(String::as_str).filter(|path| path.starts_with('/'));
         let path = spec.env.get("PATH").unwrap_or(SYSTEMD_PATH);
@@ -86,7 +87,7 @@ impl Execution<'_> {
         };
         let candidates: Vec<PathBuf> = match program.contains('/') {
             true => vec![program.into()],
-            false => self.path.split(':').map(|directory| Path::new(directory).join(program)).collect(),
+            false => self.path.split(':').map(|directory| Path::new(directory).join(program)).collect_vec(),
         };
         // The search continues after a file that cannot be executed.
         let mut first = None;
@@ -110,7 +111,8 @@ impl Execution<'_> {
         let (needed, why) = match head.strip_prefix(b"#!") {
             Some(rest) => {
                 let line = &rest[..rest.iter().take(LINE_BYTES_MAX - 2).position(|byte| *byte == b'\n')?];
-                let words: Vec<&str> = std::str::from_utf8(line).ok()?.split([' ', '\t']).filter(|w| !w.is_empty()).collect();
+                let words: Vec<&str> =
+                    std::str::from_utf8(line).ok()?.split([' ', '\t']).filter(|w| !w.is_empty()).collect_vec();
                 let interpreter = *words.first()?;
                 // After an option, a carriage return may be harmless.
                 if line.ends_with(b"\r") && (words.len() == 1 || (words.len() == 2 && interpreter.ends_with("/env"))) {

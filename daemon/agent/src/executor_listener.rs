@@ -15,6 +15,7 @@ use drover_api::mesos::Encoding;
 use drover_api::mesos::executor::{Request as ExecutorCall, decode_call, request as read_request};
 use drover_api::mesos::operator::MESOS_VERSION;
 use drover_core::ids::TaskId;
+use drover_core::ordered::Collect;
 use drover_core::unit::unit_name;
 use drover_pki::batch::batched;
 use drover_pki::client::{Body, error_chain, full};
@@ -203,7 +204,7 @@ async fn with_users(server: SocketAddrV4, clients: Vec<TcpStream>) -> Vec<(TcpSt
             return Vec::new();
         }
     };
-    clients.into_iter().filter_map(|client| users.get(&address(&client)?).copied().map(|uid| (client, uid))).collect()
+    clients.into_iter().filter_map(|client| users.get(&address(&client)?).copied().map(|uid| (client, uid))).collect_vec()
 }
 
 /// A connection of a client.

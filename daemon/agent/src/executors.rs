@@ -8,6 +8,7 @@ use drover_api::mesos::messages::executor::Event;
 use drover_core::agent::AgentInfo;
 use drover_core::ids::{AgentId, TaskId};
 use drover_core::node::{ExecutorEffect, ExecutorEvent, ExecutorStatus, Input};
+use drover_core::ordered::Collect;
 use drover_core::task::{TaskStatus, Workload};
 use drover_core::unit::{Ledger, LedgerTask};
 use drover_systemd::Systemd;
@@ -135,7 +136,7 @@ impl Executors {
                 self.subscribe(&executor, encoding, connection, ledger).map(|(subscription, events)| {
                     let updates = updates.into_iter().map(|status| ExecutorEvent::Updated(Box::new(status)));
                     let subscribed = ExecutorEvent::Subscribed { subscription, tasks };
-                    (Reply::Subscribed(events), [subscribed].into_iter().chain(updates).collect())
+                    (Reply::Subscribed(events), [subscribed].into_iter().chain(updates).collect_vec())
                 })
             }
             _ if !self.subscriptions.contains_key(&executor) => {
@@ -150,7 +151,7 @@ impl Executors {
             Reply::Accepted(delay) => self.unwritten.push((reply, delay)),
             answer => _ = reply.send(answer),
         }
-        events.into_iter().map(|event| Input::Executor { executor: executor.clone(), event }).collect()
+        events.into_iter().map(|event| Input::Executor { executor: executor.clone(), event }).collect_vec()
     }
 
     fn subscribe(
@@ -235,7 +236,7 @@ impl Executors {
             executor,
             event: ExecutorEvent::Disconnected { subscription: subscription.number },
         };
-        ended.map(disconnected).collect()
+        ended.map(disconnected).collect_vec()
     }
 }
 

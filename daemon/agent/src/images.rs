@@ -16,7 +16,7 @@ use crate::bridge::{self, BridgeConfig, NodeBridge, of_stopped_containers};
 use crate::programs;
 use crate::store::{FetchLimits, run};
 use drover_core::node::FetchOutcome;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use drover_core::sandbox::{self, Manager};
 use drover_core::secret::SecretRef;
 use drover_core::task::TaskState;
@@ -143,7 +143,7 @@ impl NodeImages {
         let used = registries.iter_mut().filter(|(host, _)| is_used(host));
         let files = used.flat_map(|(_, registry)| [&mut registry.credentials_file, &mut registry.ca_file]);
         let files = files.chain([proxy_credentials_file]).flatten();
-        files.enumerate().map(|(number, path)| (format!("file-{number}"), path)).collect()
+        files.enumerate().map(|(number, path)| (format!("file-{number}"), path)).collect_vec()
     }
 }
 
@@ -223,14 +223,14 @@ impl Images {
         }
         let mut node = self.0.node.clone().with_secret(&reference, secret.clone().zip(secret_file));
         let files = node.files_of_pull(&reference).into_iter();
-        let files: Vec<_> = files.map(|(name, path)| (name, path.to_string_lossy().into_owned())).collect();
+        let files = files.map(|(name, path)| (name, path.to_string_lossy().into_owned())).collect_vec();
         if let Some((_, path)) = files.iter().find(|(_, path)| matches!(Path::new(path).try_exists(), Ok(false))) {
             return FetchOutcome::Failed(format!("{path}, which [agent.images] names, does not exist on the node"));
         }
         let secret = secret.map(|name| format!("--secret={name}"));
         let force = plan.source.force_pull.then_some("--force");
         let arguments = ["pull"].into_iter().chain(force).chain(secret.as_deref()).chain(["--", &plan.source.reference]);
-        let mut properties: Vec<_> = plan.properties.into_iter().chain(self.writer(arguments, files)).collect();
+        let mut properties = plan.properties.into_iter().chain(self.writer(arguments, files)).collect_vec();
         // For its progress. The directory has the name of the unit, and ends with it.
         properties.push(("RuntimeDirectory".to_owned(), PropertyValue::Texts(vec![plan.unit.clone()])));
         run(&plan.unit, &properties, None, &systemd, |lines| lines.last().cloned().unwrap_or_default()).await
@@ -300,7 +300,7 @@ impl Images {
         let mut properties =
             programs::oneshot("drover: unused images and layers", &self.0.facts.task_slice, COLLECT_TIMEOUT, own);
         let arguments = ["collect"].into_iter().chain(options.iter().map(String::as_str)).chain(["--"]);
-        properties.extend(self.writer(arguments.chain(layers.iter().map(String::as_str)), Vec::new()));
+        properties.push_all(self.writer(arguments.chain(layers.iter().map(String::as_str)), Vec::new()));
         loop {
             match systemd.run(UNIT, &properties).await.map_err(|error| error_chain(&error))? {
                 RunResult::Succeeded => return Ok(()),
@@ -334,7 +334,7 @@ impl Images {
         };
         credentials.push((IMAGES_FILE.to_owned(), format!("{}/{IMAGES_FILE}", facts.runtime)));
         let mut argv = vec![droverd.clone(), "image".to_owned()];
-        argv.extend(arguments.map(str::to_owned));
+        argv.push_all(arguments.map(str::to_owned));
         let own = [
             (name, PropertyValue::Texts(vec![path.to_string_lossy().into_owned()])),
             ("StateDirectoryMode", PropertyValue::U32(0o700)),
@@ -349,7 +349,7 @@ impl Images {
 
 /// The layers that the next collection removes.
 fn stopped_layers(node: &NodeImages) -> Vec<String> {
-    background::block_in_place(|| of_stopped_containers(&node.layers()).take(LAYERS_PER_COLLECTION_MAX).collect())
+    background::block_in_place(|| of_stopped_containers(&node.layers()).take(LAYERS_PER_COLLECTION_MAX).collect_vec())
 }
 
 /// The references of the tasks that are to start. The layer of a running task names its image, which may no longer be the one that

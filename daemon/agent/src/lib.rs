@@ -118,6 +118,7 @@ use driver::Driver;
 use drover_core::ability::Ability;
 use drover_core::agent::{AgentInfo, UsedPorts};
 use drover_core::ids::AgentId;
+use drover_core::ordered::Collect;
 use drover_core::permissions::Permissions;
 use drover_core::unit::{NodeFacts, NodeMemory};
 use drover_pki::client::error_chain;
@@ -206,7 +207,7 @@ pub fn run(
         let stop_helpers = CancellationToken::new();
         let helpers_guard = stop_helpers.clone().drop_guard();
         let learned = LearnedMasters::open(&config.data_dir.join("agent"));
-        let masters = config.masters.iter().chain(&credentials.identity.peers).cloned().collect();
+        let masters = config.masters.iter().chain(&credentials.identity.peers).cloned().collect_vec();
         let of_edge = nodes.clone().filter(|_| is_edge);
         let network = network::Network::start(&config.network, id.clone(), &facts, nodes.clone());
         let address = address::follow(config.address, masters, learned.subscribe(), nodes, stop_helpers.clone()).await;

@@ -7,6 +7,7 @@ use crate::journal_health::JournalHealth;
 use crate::metrics;
 use crate::streams::StreamOpener;
 use drover_api::agent::{JOURNAL_UNREADABLE, LogLine, LogNote, LogQuery};
+use drover_core::ordered::Collect;
 use drover_pki::batch::{BATCH_BYTES, write_line};
 use drover_systemd::journal::{self, Entry, Gap, Item, Query};
 use drover_systemd::journald;
@@ -188,7 +189,7 @@ pub fn to_query(query: LogQuery) -> Query {
     let microseconds = |ms: i64| u64::try_from(ms).unwrap_or(0).saturating_mul(1000);
     Query {
         // Other entries of the node's journal must not leave the node.
-        any_of: query.matches.into_iter().filter(|(field, _)| field.starts_with("DROVER_")).collect(),
+        any_of: query.matches.into_iter().filter(|(field, _)| field.starts_with("DROVER_")).collect_vec(),
         lines: query.lines,
         since_us: query.since_ms.map(microseconds),
         started_us: query.began_ms.map(microseconds),

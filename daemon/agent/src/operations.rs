@@ -351,7 +351,7 @@ impl Operations {
     fn collect_garbage(&self, unit: String, slice: String, tasks: Vec<TaskId>, volumes: Vec<VolumeKey>) {
         let systemd = self.systemd();
         self.run(Some(&self.calls), async move {
-            let directories = tasks.iter().map(sandbox_directory).chain(volumes.iter().map(volume_directory)).collect();
+            let directories = tasks.iter().map(sandbox_directory).chain(volumes.iter().map(volume_directory)).collect_vec();
             let succeeded = match count_errors("sweep", systemd.remove_state_directories(&unit, &slice, directories).await) {
                 Ok(()) => {
                     info!(
@@ -617,5 +617,5 @@ async fn connect(manager: Manager) -> Result<Connection, Error> {
         .buffer_unordered(OBSERVATIONS_MAX)
         .try_collect()
         .await?;
-    Ok(Connection { systemd, changes, manager_started_at, units: units.into_iter().flatten().collect() })
+    Ok(Connection { systemd, changes, manager_started_at, units: units.into_iter().flatten().collect_vec() })
 }

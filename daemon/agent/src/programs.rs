@@ -1,6 +1,7 @@
 //! Other programs that the agent has systemd run for images, volumes and devices.
 
 use crate::prober::output::Output;
+use drover_core::ordered::Collect;
 use drover_core::unit::PropertyValue;
 use drover_pki::client::error_chain;
 use drover_systemd::{RunResult, Systemd};
@@ -50,7 +51,7 @@ pub(crate) fn oneshot(
         ("SyslogLevel", V::I32(5)),
         ("LogLevelMax", V::I32(5)),
     ];
-    common.into_iter().chain(own).map(|(name, value)| (name.to_owned(), value)).collect()
+    common.into_iter().chain(own).map(|(name, value)| (name.to_owned(), value)).collect_vec()
 }
 
 /// Runs such a unit, and returns the last `bytes_max` of its output. The error is the last line of that.

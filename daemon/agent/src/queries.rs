@@ -15,6 +15,7 @@ use drover_api::agent::{FileError, NodeQuery, NodeReply};
 use drover_api::drover::{TaskProcess, TaskUnit};
 use drover_core::ids::{TaskId, VolumeId};
 use drover_core::node::AgentState;
+use drover_core::ordered::Collect;
 use drover_core::unit::{Ledger, NodeFacts, unit_name, user_of_volume};
 use drover_pki::batch::write_line;
 use drover_pki::client::error_chain;
@@ -265,7 +266,7 @@ async fn lookup(systemd: Systemd, tree: Option<Tree>, task: TaskId, with_argumen
             control_group: unit.control_group,
             tasks_current: unit.tasks_current,
         }),
-        processes: processes.into_iter().map(process).collect(),
+        processes: processes.into_iter().map(process).collect_vec(),
     }
 }
 

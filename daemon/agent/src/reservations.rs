@@ -2,7 +2,7 @@
 //! such task on the node, and continues until the agent stops, so that a frequent job does not change all units each time.
 
 use crate::background;
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::unit::{Ledger, NodeFacts, ObservedUnit, memory_reservations};
 use drover_pki::client::error_chain;
 use drover_systemd::Systemd;
@@ -38,8 +38,7 @@ impl Reservations {
         let reserved = memory_reservations(ledger, units, task_slice);
         // A slice without tasks has nothing to protect, whatever its value is.
         protected.retain(|unit, bytes| reserved.get(unit) == Some(&*bytes));
-        let changes: Vec<_> =
-            reserved.into_iter().filter(|(unit, _)| !protected.contains_key(unit)).take(CHANGES_MAX).collect();
+        let changes = reserved.into_iter().filter(|(unit, _)| !protected.contains_key(unit)).take(CHANGES_MAX).collect_vec();
         if changes.is_empty() {
             return;
         }

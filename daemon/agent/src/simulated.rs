@@ -98,7 +98,7 @@ pub async fn simulate(
                     });
                 }
                 Some(FromLeader::Message(MasterMessage::Acknowledge { statuses: acknowledged })) => {
-                    statuses = acknowledged.iter().filter_map(|(id, _)| tasks.exit(id)).collect();
+                    statuses = acknowledged.iter().filter_map(|(id, _)| tasks.exit(id)).collect_vec();
                 }
                 Some(FromLeader::Message(_)) => {}
             },
@@ -156,7 +156,7 @@ impl Tasks {
     /// Returns the status of every task, for a leader that has just admitted this agent.
     fn all_statuses(&mut self) -> Vec<TaskStatus> {
         self.tasks.values_mut().for_each(|task| task.is_reported = false);
-        self.tasks.values().map(|task| task.status.clone()).collect()
+        self.tasks.values().map(|task| task.status.clone()).collect_vec()
     }
 
     /// Applies an assignment and returns the resulting statuses.
@@ -229,7 +229,7 @@ impl Tasks {
 
     /// Returns the usage of the tasks for which it has changed since the last report, if any.
     fn report(&mut self) -> Option<UsageReport> {
-        let ids: Vec<TaskId> = self.tasks.keys().cloned().collect();
+        let ids: Vec<TaskId> = self.tasks.keys().cloned().collect_vec();
         let mut tasks = Vec::new();
         for id in ids {
             let usage = (self.random_below(TASKS_PER_CHANGE) == 0).then(|| self.random_usage());

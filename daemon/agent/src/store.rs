@@ -286,7 +286,7 @@ async fn failure_reason(unit: ObservedUnit, summarize: fn(&[String]) -> String) 
 fn summarize(lines: &[String]) -> String {
     let is_progress = |line: &str| [" ", "this ", "these ", "copying "].iter().any(|start| line.starts_with(start));
     let sentences = lines.iter().filter(|line| !is_progress(line)).rev().take(LINES_REPORTED);
-    let mut sentences: Vec<&str> = sentences.map(|line| cut(line.trim_end_matches(':'), LINE_BYTES_MAX)).collect();
+    let mut sentences: Vec<&str> = sentences.map(|line| cut(line.trim_end_matches(':'), LINE_BYTES_MAX)).collect_vec();
     sentences.reverse();
     sentences.join("; ")
 }

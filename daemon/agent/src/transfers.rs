@@ -14,6 +14,7 @@ use crate::streams::StreamOpener;
 use bytes::BytesMut;
 use drover_api::agent::{NodeTransfer, TRANSFERS_PATH, TransferOrder, TransferReport};
 use drover_core::ids::VolumeId;
+use drover_core::ordered::Collect;
 use drover_core::sandbox::Manager;
 use drover_core::unit::{Ledger, NodeFacts, PropertyValue, exec, is_volume_id, unit_name, volume_path};
 use drover_core::volume::VolumeRequest;
@@ -104,7 +105,7 @@ impl Transfers {
     pub(crate) fn start(&self, name: String, transfer: NodeTransfer, ledger: &Ledger, systemd: Option<Systemd>) {
         let writes = |request: &VolumeRequest| request.id() == Some(&transfer.volume) && request.may_write();
         let writers = ledger.tasks.iter().filter(|(_, task)| task.spec.options.volumes.iter().any(writes));
-        let writers = writers.map(|(task, _)| unit_name(task)).collect();
+        let writers = writers.map(|(task, _)| unit_name(task)).collect_vec();
         let shared = Arc::clone(&self.0);
         background::spawn(async move {
             let (reports, lines) = mpsc::channel(4);
@@ -237,7 +238,7 @@ impl Running {
         use PropertyValue as V;
         let Shared { facts, droverd, .. } = &*self.shared;
         let job_text = drover_json::to_string(job);
-        let command = |words: &[&str]| exec(words.iter().map(|word| (*word).to_owned()).collect());
+        let command = |words: &[&str]| exec(words.iter().map(|word| (*word).to_owned()).collect_vec());
         let mut all = vec![("ExecStart", command(&[droverd, "transfer", &job_text]))];
         if job.order == TransferOrder::Export {
             // systemd runs it however the program has ended, so no task stays frozen.

@@ -10,6 +10,7 @@
 use crate::{background, programs};
 use drover_api::agent::NodeReply;
 use drover_core::node_upgrade::{BootState, LOG_LINES_MAX, RUNS_COMMAND, SWITCHES_CLOSURE, UNIT, UpgradeOrder, UpgradeReport};
+use drover_core::ordered::Collect;
 use drover_core::store_paths;
 use drover_core::unit::PropertyValue as V;
 use drover_pki::client::error_chain;
@@ -209,7 +210,7 @@ async fn reboot(systemd: &Systemd) -> anyhow::Result<UpgradeReport> {
 
 /// The invocation and the reason, unless `result` is that of a success. It is empty if the unit has written none.
 fn failure_in(result: &str) -> Option<(&str, String)> {
-    Some(match result.split_whitespace().collect::<Vec<_>>()[..] {
+    Some(match result.split_whitespace().collect_vec()[..] {
         // systemd also counts a command as successful that was stopped with SIGTERM.
         [_, "success", "0"] => return None,
         [invocation, "exit-code", status] => (invocation, format!("{UNIT} has exited with status {status}")),
@@ -227,12 +228,12 @@ fn read(path: &Path) -> io::Result<Option<String>> {
 }
 
 fn shell(command: &str, argument: Option<&str>) -> Vec<String> {
-    ["/bin/sh", "-c", command, "droverd-upgrade"].into_iter().chain(argument).map(str::to_owned).collect()
+    ["/bin/sh", "-c", command, "droverd-upgrade"].into_iter().chain(argument).map(str::to_owned).collect_vec()
 }
 
 /// For systemd, `$$` is a literal dollar.
 fn exec(argv: Vec<String>) -> V {
-    V::Exec { path: argv[0].clone(), argv: argv.iter().map(|word| word.replace('$', "$$")).collect() }
+    V::Exec { path: argv[0].clone(), argv: argv.iter().map(|word| word.replace('$', "$$")).collect_vec() }
 }
 
 fn failed(why: impl Into<String>) -> UpgradeReport {

@@ -12,7 +12,7 @@ mod ring;
 use drover_api::agent::{CgroupUsage, NodeReply, TaskCounters, UsageReport};
 use drover_api::drover::UsageSeries;
 use drover_core::ids::TaskId;
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::time::{Millis, Now};
 use drover_core::unit::{Ledger, ObservedUnit};
 use drover_systemd::cgroup::{Counters, Tree, group_of_slice};
@@ -125,7 +125,7 @@ impl UsageMeter {
         // Lists of tasks show only the memory pressure of a task.
         let of_task = |usage| CgroupUsage { cpu_pressure: None, io_pressure: None, ..usage };
         let tasks = self.tasks.iter_mut().filter_map(|(id, meter)| Some((id.clone(), meter.take_change(of_task)?)));
-        let report = UsageReport { node, tasks: tasks.collect(), volumes: None };
+        let report = UsageReport { node, tasks: tasks.collect_vec(), volumes: None };
         (report != UsageReport::default()).then_some(report)
     }
 
@@ -138,7 +138,7 @@ impl UsageMeter {
             let (at, Counters { cpu_user_us, cpu_system_us, mem_bytes, .. }) = meter.last_reading?;
             Some(TaskCounters { task: task.clone(), at_ms: time_ms(at, now), cpu_user_us, cpu_system_us, mem_bytes })
         });
-        NodeReply::Counters { tasks: tasks.collect() }
+        NodeReply::Counters { tasks: tasks.collect_vec() }
     }
 
     /// Returns the usage history of a task, or of all tasks together.
@@ -261,7 +261,7 @@ fn is_similar(before: &CgroupUsage, now: &CgroupUsage) -> bool {
 fn series(ring: &Ring<SERIES>) -> UsageSeries {
     let values = |number: usize, scale: f32| {
         let values = ring.points().map(|point| Some((point[number] * scale).round() / scale).filter(|value| !value.is_nan()));
-        Some(values.collect::<Vec<_>>()).filter(|values| values.iter().any(Option::is_some)).unwrap_or_default()
+        Some(values.collect_vec()).filter(|values| values.iter().any(Option::is_some)).unwrap_or_default()
     };
     UsageSeries {
         cpus: values(0, 1e3),

@@ -24,6 +24,7 @@ use crate::background;
 use crate::programs;
 use drover_api::agent::{NodeReply, VolumeUsage};
 use drover_core::ids::{TaskId, VolumeId};
+use drover_core::ordered::Collect;
 use drover_core::sandbox::Manager;
 use drover_core::task::TaskSpec;
 use drover_core::unit::{
@@ -148,7 +149,7 @@ impl Volumes {
 
     async fn make_scratch(&self, task: &TaskId, spec: &TaskSpec, systemd: &Systemd) -> Result<(), StartError> {
         let planned = planned_scratch(task, spec, &self.0.facts);
-        let directories: Vec<PathBuf> = planned.into_iter().map(|(directory, _)| directory.into()).collect();
+        let directories: Vec<PathBuf> = planned.into_iter().map(|(directory, _)| directory.into()).collect_vec();
         // Its mode is the last thing that a directory gets.
         let is_made = |path: &PathBuf| path.metadata().is_ok_and(|found| found.mode() & 0o777 == 0o777);
         if directories.is_empty() || background::block_in_place(|| directories.iter().all(is_made)) {
@@ -338,7 +339,7 @@ impl Volumes {
 
     async fn release(&self, directory: &Path, systemd: &Systemd) -> Result<(), String> {
         let views: Vec<fs::DirEntry> =
-            background::block_in_place(|| directory.join(VIEWS).read_dir().into_iter().flatten().flatten().collect());
+            background::block_in_place(|| directory.join(VIEWS).read_dir().into_iter().flatten().flatten().collect_vec());
         let has_no_users = {
             let mut memory = self.memory();
             memory.needed_at.retain(|_, at| at.elapsed() < KEPT_FOR);
@@ -347,13 +348,13 @@ impl Volumes {
         let Some(_users) = self.0.users.try_write().ok().filter(|_| !has_no_users || !views.is_empty()) else { return Ok(()) };
         let is_unneeded = |name: &str| !self.memory().needed_at.contains_key(name);
         let views = views.iter().filter(|view| is_unneeded(&view.file_name().to_string_lossy()));
-        let views: Vec<PathBuf> = views.map(fs::DirEntry::path).take(RELEASES_MAX).collect();
+        let views: Vec<PathBuf> = views.map(fs::DirEntry::path).take(RELEASES_MAX).collect_vec();
         if !views.is_empty() {
             self.run("droverd-release.service", &VolumeOrder::Release(views), systemd).await?;
         }
         let users = systemd.list(&["droverd-user-*.service"]).await.map_err(|error| error_chain(&error))?;
         self.memory().has_no_users = users.is_empty();
-        let users: Vec<_> = users.into_iter().filter(|unit| is_unneeded(&unit.name)).take(RELEASES_MAX).collect();
+        let users = users.into_iter().filter(|unit| is_unneeded(&unit.name)).take(RELEASES_MAX).collect_vec();
         for unit in users {
             stop(&unit.name, systemd).await?;
         }

@@ -116,7 +116,7 @@ pub(crate) fn decode<'a>(name: &str, value: &'a Value) -> Result<Cow<'a, [u8]>, 
         return check_size(text.len() as u64).map(|()| Cow::Borrowed(text.as_bytes()));
     }
     // Programs break base64 into lines.
-    let letters: Vec<u8> = text.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect();
+    let letters: Vec<u8> = text.bytes().filter(|byte| !byte.is_ascii_whitespace()).collect_vec();
     let bytes = BASE64.decode(&letters).map_err(|error| format!("must be base64 with padding: {error}"))?;
     check_size(bytes.len() as u64).map(|()| Cow::Owned(bytes))
 }

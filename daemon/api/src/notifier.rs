@@ -85,7 +85,7 @@ impl<'a> From<&'a Notifier> for NotifierDefinition<'a> {
                     server: if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") },
                     tls: tls.as_str(),
                     from: view(from),
-                    to: to.iter().map(view).collect(),
+                    to: to.iter().map(view).collect_vec(),
                     user: user.as_ref().map(view),
                     password: password.as_ref().map(view),
                     owners,
@@ -101,7 +101,7 @@ impl<'a> NotifyView<'a> {
         let seconds =
             |Millis(span)| if span % 1000 == 0 { Some((span / 1000).into()) } else { Number::from_f64(span as f64 / 1000.0) };
         Self {
-            notify: notifiers.iter().map(NotifierName::as_str).collect(),
+            notify: notifiers.iter().map(NotifierName::as_str).collect_vec(),
             notify_after: after.and_then(seconds),
             ping: ping.as_ref().map(view),
         }
@@ -186,7 +186,7 @@ fn read_mail(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Mail> 
         }
         if to.value.is_array() { to.list_up_to(ADDRESSES_MAX, errors) } else { Some(vec![to]) }
     });
-    let to: Option<Vec<Setting>> = to.map(|to| to.iter().filter_map(|to| address(to, errors)).collect());
+    let to: Option<Vec<Setting>> = to.map(|to| to.iter().filter_map(|to| address(to, errors)).collect_vec());
     let is_line = |text: &str| !text.is_empty() && !text.contains(char::is_control);
     let [user, password] =
         ["user", "password"].map(|name| read_setting(&at.get(name)?, is_line, "must be one line of text", errors));

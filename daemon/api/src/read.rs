@@ -276,12 +276,12 @@ impl<'a> JsonField<'a> {
     pub(crate) fn list_up_to(&self, max: usize, errors: &mut ValidationErrors) -> Option<Vec<Self>> {
         let items = self.expect_type(self.value.as_array(), errors, "a list")?;
         let item = |(index, value)| Self { path: self.dialect().item_path(&self.path, index), value, reading: self.reading };
-        errors.check_count(&self.path, items.len(), max).then(|| items.iter().enumerate().map(item).collect())
+        errors.check_count(&self.path, items.len(), max).then(|| items.iter().enumerate().map(item).collect_vec())
     }
 
     /// A list of [words](Self::word).
     pub(crate) fn words(&self, errors: &mut ValidationErrors) -> Option<Vec<String>> {
-        Some(self.list(errors)?.iter().filter_map(|item| item.word(errors)).collect())
+        Some(self.list(errors)?.iter().filter_map(|item| item.word(errors)).collect_vec())
     }
 
     /// The members of an object that is used as a map, without those that are `null`.
@@ -289,7 +289,7 @@ impl<'a> JsonField<'a> {
         let members = self.expect_type(self.value.as_object(), errors, "an object")?;
         let entries = members.iter().filter(|(_, value)| !value.is_null());
         let entries = entries.map(|(name, value)| (name.as_str(), self.member(name, value)));
-        errors.check_count(&self.path, members.len(), ITEMS_MAX).then(|| entries.collect())
+        errors.check_count(&self.path, members.len(), ITEMS_MAX).then(|| entries.collect_vec())
     }
 
     /// A map of [words](Self::word).

@@ -2,6 +2,7 @@
 //! names and types; the reader checks the rest. A test compares their members with those that the reader asks for.
 
 use crate::{chronos, v2};
+use drover_core::ordered::Collect;
 use serde_json::{Map, Value, json};
 
 /// The name of a member, its schema, and its description.
@@ -518,7 +519,7 @@ fn word() -> Value {
 }
 
 fn words(all: &str) -> Value {
-    json!({ "type": "string", "enum": all.split(' ').collect::<Vec<_>>() })
+    json!({ "type": "string", "enum": all.split(' ').collect_vec() })
 }
 
 fn boolean() -> Value {

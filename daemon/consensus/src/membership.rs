@@ -8,6 +8,7 @@
 
 use drover_core::feature::Feature;
 use drover_core::ordered::Collect;
+use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -192,9 +193,10 @@ impl Consensus {
     }
 
     /// Changes the membership. A voter that is removed leaves it: with `retain`, openraft would keep it as a learner.
-    async fn change_members(&self, change: ChangeMembers<u64, MasterNode>) -> Result<(), MembershipError> {
+    #[inline(never)]
+    fn change_members(&self, change: ChangeMembers<u64, MasterNode>) -> BoxFuture<'_, Result<(), MembershipError>> {
         let retain = false;
-        self.inner.raft.change_membership(change, retain).await.map(drop).map_err(membership_error)
+        Box::pin(async move { self.inner.raft.change_membership(change, retain).await.map(drop).map_err(membership_error) })
     }
 
     /// Whether a member may be removed because another master wants its name or address. Only an unreachable learner may.

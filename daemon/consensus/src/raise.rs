@@ -6,9 +6,9 @@
 
 use std::time::Instant;
 
+use crate::tasks::join_all;
 use drover_core::state::{ClusterVersion, Command, supported_version};
 use drover_core::time::Timestamp;
-use futures_util::future::join_all;
 
 use crate::handle::Consensus;
 use crate::membership::CHANGE_TIMEOUT;

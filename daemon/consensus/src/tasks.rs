@@ -2,6 +2,7 @@
 
 use std::any::Any;
 
+use drover_core::ordered::Collect;
 use futures_util::future::BoxFuture;
 use tokio::task::{JoinError, JoinHandle};
 use tokio_util::task::TaskTracker;
@@ -25,6 +26,23 @@ pub fn spawn_in(tracker: &TaskTracker, task: impl Future<Output = ()> + Send + '
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
     let output = spawn_blocking_boxed(Box::new(move || -> Output { Box::new(work()) })).await?;
     Ok(*output.downcast::<T>().expect("`work` returns this type"))
+}
+
+/// As [`futures_util::future::join_all`].
+pub fn join_all<'a, F: Future<Output: Send> + Send + 'a>(
+    futures: impl IntoIterator<Item = F>,
+) -> BoxFuture<'a, Vec<F::Output>> {
+    let futures = futures.into_iter().collect_vec();
+    Box::pin(async move {
+        let mut outputs = Vec::new();
+        outputs.resize_with(futures.len(), || None);
+        let mut boxed: Vec<BoxFuture<'_, ()>> = Vec::new();
+        for (future, output) in futures.into_iter().zip(&mut outputs) {
+            boxed.push(Box::pin(async { *output = Some(future.await) }));
+        }
+        futures_util::future::join_all(boxed).await;
+        outputs.into_iter().map(|output| output.expect("all have ended")).collect_vec()
+    })
 }
 
 #[inline(never)]

@@ -27,7 +27,7 @@ use crate::ids::{AppId, DeploymentId, GroupId, JobName, Role, SecretName, Volume
 use crate::job::Job;
 use crate::job_change::parents_of;
 use crate::notifier::Notify;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::permissions::is_within;
 use crate::principal::Grant;
 use crate::state::{ClusterState, Command};
@@ -204,7 +204,7 @@ pub fn check_all<'a>(
     }
     let written: BTreeSet<Object<'a>> = commands.into_iter().flat_map(|command| written_objects(command, state)).collect_set();
     let forbidden = written.into_iter().filter_map(|object| Some((object, check(grant, Verb::Write, object).err()?)));
-    let forbidden: Vec<(Object<'_>, RequiredGrant)> = forbidden.collect();
+    let forbidden: Vec<(Object<'_>, RequiredGrant)> = forbidden.collect_vec();
     match forbidden.first() {
         None => Ok(()),
         Some((_, missing)) => Err(Forbidden {
@@ -234,7 +234,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
     };
     match command {
         Command::By { command, .. } => written_objects(command, state),
-        Command::Atomic(commands) => commands.iter().flat_map(|command| written_objects(command, state)).collect(),
+        Command::Atomic(commands) => commands.iter().flat_map(|command| written_objects(command, state)).collect_vec(),
         Command::ChangeApps { changes, deployment, force, .. } => {
             let mut apps: BTreeSet<&AppId> = changes.iter().map(|change| &change.id).collect_set();
             apps.extend(deployment.apps());
@@ -253,31 +253,33 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
             let redefined = with_secrets.filter(|app| state.apps.get(&app.id).is_none_or(|now| !now.app.same_config(app)));
             let objects =
                 apps.into_iter().map(Object::App).chain(roles).chain(borrowing.map(|app| Object::Neighbours(&app.id)));
-            objects.chain(notifying).chain(redefined.flat_map(|app| secrets(&app.options))).collect()
+            objects.chain(notifying).chain(redefined.flat_map(|app| secrets(&app.options))).collect_vec()
         }
-        Command::ChangeGroups { changes, .. } => changes.keys().map(Object::Group).collect(),
+        Command::ChangeGroups { changes, .. } => changes.keys().map(Object::Group).collect_vec(),
         // They only stay if a definition in the same list names them.
         Command::PutContents { .. } => Vec::new(),
         Command::CancelDeployment { id, .. } => {
             let apps = state.deployments.get(id).map(|deployment| deployment.apps()).unwrap_or_default();
-            apps.into_iter().map(Object::App).collect()
+            apps.into_iter().map(Object::App).collect_vec()
         }
-        Command::SetOwners { apps, jobs, .. } => apps.keys().map(Object::App).chain(jobs.keys().map(named)).collect(),
+        Command::SetOwners { apps, jobs, .. } => apps.keys().map(Object::App).chain(jobs.keys().map(named)).collect_vec(),
         Command::ChangeVolumes { change, .. } => {
             let of = |id: &VolumeId| state.volumes.get(id).map_or(Object::Cluster, Object::of_volume);
             // The contents of a volume can change what the program does.
             let imported = |volume: &'a Volume| -> Vec<Object<'a>> {
                 let of_owner = state.options_of(&volume.owner).into_iter().flat_map(secrets);
-                of_owner.chain([Object::of_volume(volume)]).collect()
+                of_owner.chain([Object::of_volume(volume)]).collect_vec()
             };
             match change.as_ref() {
                 VolumeChange::DeleteVolume { volume, .. } | VolumeChange::Wipe { volume } => vec![of(volume)],
                 VolumeChange::StartImport { volume, .. } => state.volumes.get(volume).map_or(vec![Object::Cluster], imported),
                 VolumeChange::StartMove { volumes, .. } | VolumeChange::Reattach { volumes, .. } => {
-                    volumes.iter().map(of).collect()
+                    volumes.iter().map(of).collect_vec()
                 }
                 VolumeChange::StartFirstImport { volume, .. } => imported(volume),
-                VolumeChange::Abort { transfer, .. } => state.volumes_in_transfer(transfer).map(Object::of_volume).collect(),
+                VolumeChange::Abort { transfer, .. } => {
+                    state.volumes_in_transfer(transfer).map(Object::of_volume).collect_vec()
+                }
                 VolumeChange::ConfirmDeletion { .. } | VolumeChange::StopTasks { .. } | VolumeChange::Switch { .. } => {
                     vec![Object::Cluster]
                 }
@@ -286,7 +288,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
         Command::RecordExec { task, .. } => {
             let Some(task) = state.tasks.get(task) else { return vec![Object::Cluster] };
             let options = &task.spec.options;
-            let mut objects: Vec<Object<'a>> = secrets(options).chain([Object::Exec]).collect();
+            let mut objects: Vec<Object<'a>> = secrets(options).chain([Object::Exec]).collect_vec();
             match &task.spec.workload {
                 Workload::App { app, .. } => {
                     objects.push(Object::App(app));
@@ -302,7 +304,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
         Command::QueueOneOff { app, .. } => {
             let mut objects = vec![Object::App(app), Object::Exec];
             if let Some(now) = state.apps.get(app).map(|record| &record.app) {
-                objects.extend(secrets(&now.options).chain([Object::Role(&now.role)]));
+                objects.push_all(secrets(&now.options).chain([Object::Role(&now.role)]));
                 objects.extend(now.options.volumes.iter().any(|volume| !volume.is_own()).then_some(Object::Neighbours(app)));
             }
             objects
@@ -331,15 +333,15 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
             let jobs = parents.into_iter().chain(waiting).filter_map(existing).chain(before.map(defined)).chain([defined(job)]);
             let is_kept = |now: &Job| *now == Job { disabled: now.disabled, changed_at: now.changed_at, ..Job::clone(job) };
             let jobs = jobs.chain(notified(before.map(|before| &*before.notify), &job.notify));
-            jobs.chain(secrets(&job.options).filter(|_| !before.is_some_and(is_kept))).collect()
+            jobs.chain(secrets(&job.options).filter(|_| !before.is_some_and(is_kept))).collect_vec()
         }
         Command::RemoveJob { name, children, .. } => {
-            std::iter::once(name).chain(children.iter().map(|child| &child.job.name)).map(named).collect()
+            std::iter::once(name).chain(children.iter().map(|child| &child.job.name)).map(named).collect_vec()
         }
         // Arguments can change what the program does.
         Command::StartRun { run, .. } => {
             let changed = state.jobs.get(&run.job).filter(|_| !run.arguments.is_empty());
-            changed.into_iter().flat_map(|entry| secrets(&entry.job.options)).chain([named(&run.job)]).collect()
+            changed.into_iter().flat_map(|entry| secrets(&entry.job.options)).chain([named(&run.job)]).collect_vec()
         }
         Command::PutSecret { secret, .. } if state.is_destination(&secret.name) => vec![Object::Destinations],
         Command::PutSecret { secret, .. } => vec![Object::Secret(&secret.name)],
@@ -349,7 +351,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
         Command::SkipSlots { skipped, .. } => vec![named(&skipped.job)],
         Command::StopRun { run, .. } => vec![state.runs.get(run).map_or(Object::Cluster, |run| named(&run.job))],
         Command::ReportAttempt { task, .. } => vec![state.run_of_task(task).map_or(Object::Cluster, |run| named(&run.job))],
-        Command::ChangeRepair { change, .. } => change.jobs(state).into_iter().map(named).collect(),
+        Command::ChangeRepair { change, .. } => change.jobs(state).into_iter().map(named).collect_vec(),
         // The subscriber of a known framework gets its tasks, also those of roles that the framework no longer has.
         Command::SubscribeFramework { id, info, .. } => {
             let known = state.frameworks.get(id).into_iter().flat_map(|known| &known.info.roles);
@@ -358,7 +360,7 @@ fn written_objects<'a>(command: &'a Command, state: &'a ClusterState) -> Vec<Obj
                 Workload::Framework { role, .. } => Some(role),
                 Workload::App { .. } | Workload::Run { .. } => None,
             });
-            info.roles.iter().chain(known).chain(of_tasks).map(Object::Role).chain([Object::Frameworks]).collect()
+            info.roles.iter().chain(known).chain(of_tasks).map(Object::Role).chain([Object::Frameworks]).collect_vec()
         }
         // Only the subscriber of a framework causes these, or a new framework that replaces an unused one.
         Command::RemoveFramework { .. } | Command::AcknowledgeUpdate { .. } => vec![Object::Frameworks],

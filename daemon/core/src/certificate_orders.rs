@@ -15,7 +15,7 @@ use crate::feature::Feature;
 use crate::ids::AppId;
 use crate::leader::edges::Edges;
 use crate::notice::{Cause, Notice, Subject};
-use crate::ordered::{BTreeSet, Order};
+use crate::ordered::{BTreeSet, Collect, Order};
 use crate::services::certified_hosts;
 use crate::state::{AppRecord, ClusterState};
 use crate::table::Table;
@@ -155,7 +155,7 @@ impl<'a> Planner<'a> {
     pub fn work(&self, has_key: bool) -> Vec<Work> {
         let Some(settings) = self.settings else { return Vec::new() };
         let certificates = &self.state.certificates;
-        let mut managed: Vec<(&String, &HostRecord)> = certificates.hosts.iter().collect();
+        let mut managed: Vec<(&String, &HostRecord)> = certificates.hosts.iter().collect_vec();
         // The reports count before they are committed.
         managed.retain(|(host, record)| record.is_used && record.supplied.or(self.supplied(host).flatten()).is_none());
         managed.order_by_key(|(_, record)| record.served().map_or(i64::MAX, |validity| validity.not_after.0));

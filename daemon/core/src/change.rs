@@ -4,7 +4,7 @@
 use crate::app::App;
 use crate::deployment::{Action, ActionKind, Deployment};
 use crate::ids::{AppId, DeploymentId, GroupId, TaskId};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::secret::SecretError;
 use crate::services::{RoutingError, kept_service_ports, labels};
 use crate::settling::is_current;
@@ -178,7 +178,7 @@ impl Plan {
     ) -> Result<(), ChangeError> {
         let after = self.after();
         let apps = Overlay { state, after: &after };
-        let below: Vec<&AppId> = groups.flat_map(|group| apps.below(group.as_str())).map(|app| &app.id).collect();
+        let below: Vec<&AppId> = groups.flat_map(|group| apps.below(group.as_str())).map(|app| &app.id).collect_vec();
         layers(&apps, below.iter().copied()).map(drop)
     }
 
@@ -229,7 +229,7 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
                             .then(|| id.clone()),
                     );
                 }
-                bad_secrets.extend(state.fill_in_secrets(&mut app.options).into_iter().map(|error| (id.clone(), error)));
+                bad_secrets.push_all(state.fill_in_secrets(&mut app.options).into_iter().map(|error| (id.clone(), error)));
                 if app.every_node {
                     app.instances = u32::try_from(state.nodes_for(&app).count()).unwrap_or(u32::MAX);
                 }
@@ -290,7 +290,8 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
     if !request.force {
         let changed = deployment.apps();
         let is_conflict = |other: &&Deployment| other.steps.iter().flatten().any(|action| changed.contains(&action.app));
-        let locks: Vec<DeploymentId> = state.deployments.values().filter(is_conflict).map(|other| other.id.clone()).collect();
+        let locks: Vec<DeploymentId> =
+            state.deployments.values().filter(is_conflict).map(|other| other.id.clone()).collect_vec();
         if !locks.is_empty() {
             return Err(ChangeError::Locked(locks));
         }
@@ -467,7 +468,7 @@ fn steps(apps: &Overlay<'_>, remaining: &BTreeMap<&AppId, ActionKind>) -> Result
         }
     }
     let steps = [stops, starts].into_iter().chain(by_layer.into_values());
-    Ok(steps.filter(|step| !step.is_empty()).collect())
+    Ok(steps.filter(|step| !step.is_empty()).collect_vec())
 }
 
 /// The layer of each app in the graph of dependencies: 0 if it depends on nothing, else one more than the highest layer that it
@@ -485,10 +486,12 @@ fn layers<'a>(
     }
     let frame = |path: &'a str| match apps.get(path) {
         Some(app) => {
-            let dependencies = apps.state.dependencies_of(app).collect();
+            let dependencies = apps.state.dependencies_of(app).collect_vec();
             Frame { path, is_app: true, dependencies, layer: Some(0) }
         }
-        None => Frame { path, is_app: false, dependencies: apps.below(path).map(|app| app.id.as_str()).collect(), layer: None },
+        None => {
+            Frame { path, is_app: false, dependencies: apps.below(path).map(|app| app.id.as_str()).collect_vec(), layer: None }
+        }
     };
     // `None` for a path that is neither an app nor a group with apps. Such a dependency has no effect.
     let mut done: BTreeMap<&str, Option<usize>> = BTreeMap::new();

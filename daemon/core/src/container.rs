@@ -7,7 +7,7 @@ mod paths;
 pub use parameters::{Parameter, RunOptions};
 
 use crate::health::{AddressKind, Checks, PortRef};
-use crate::ordered::BTreeSet;
+use crate::ordered::{BTreeSet, Collect, PushAll};
 use crate::permissions::{Privilege, is_within};
 use paths::{check_path, check_target};
 use serde::{Deserialize, Serialize};
@@ -193,7 +193,7 @@ impl ContainerOptions {
             errors.extend(target.err().map(|why| (OptionPart::ContainerPath(index), why)));
         }
         let of_parameters = self.run_options().err().into_iter().flatten();
-        errors.extend(of_parameters.map(|(index, why)| (OptionPart::Parameter(index), why)));
+        errors.push_all(of_parameters.map(|(index, why)| (OptionPart::Parameter(index), why)));
         errors
     }
 
@@ -212,9 +212,9 @@ impl ContainerOptions {
         let options = || RunOptions::parse(&self.parameters, true, false).unwrap_or_default();
         let rights: Vec<Privilege> = match self.is_privileged {
             true => vec![Privilege::Container { workload: workload.to_owned() }],
-            false => options().capabilities_to_grant().map(Privilege::Capability).collect(),
+            false => options().capabilities_to_grant().map(Privilege::Capability).collect_vec(),
         };
-        volumes.chain(rights).collect()
+        volumes.chain(rights).collect_vec()
     }
 }
 

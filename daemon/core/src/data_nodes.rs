@@ -91,13 +91,13 @@ pub fn with_data<'a>(state: &'a ClusterState, app: &App) -> Vec<&'a Agent> {
     let recorded = state.apps.get(&app.id).into_iter().flat_map(|record| &record.data_nodes);
     let all = staying.into_iter().map(|task| &task.agent).chain(recorded).chain(stopping.into_iter().map(|task| &task.agent));
     let mut seen = BTreeSet::new();
-    all.filter(|id| seen.insert(*id)).filter_map(|id| state.agents.get(id)).collect()
+    all.filter(|id| seen.insert(*id)).filter_map(|id| state.agents.get(id)).collect_vec()
 }
 
 /// Returns whether the app's constraints on `hostname` allow a node.
 pub fn allowed_by_name(app: &App) -> impl Fn(&Agent) -> bool + use<> {
     let on_hostname = app.constraints.iter().filter(|constraint| constraint.field == "hostname");
-    let constraints: Vec<CompiledConstraint> = on_hostname.map(CompiledConstraint::new).collect();
+    let constraints: Vec<CompiledConstraint> = on_hostname.map(CompiledConstraint::new).collect_vec();
     move |agent| constraints.iter().all(|constraint| constraint.allows_first_task(agent))
 }
 
@@ -126,7 +126,7 @@ pub fn warn_if_shared(app: &App) -> Option<String> {
 
 /// The first host names, and the number of the others.
 pub fn names(agents: &[&Agent]) -> String {
-    let named = agents.iter().take(NAMED_MAX).map(|agent| agent.info.host.as_str()).collect::<Vec<_>>().join(", ");
+    let named = agents.iter().take(NAMED_MAX).map(|agent| agent.info.host.as_str()).collect_vec().join(", ");
     match agents.len().saturating_sub(NAMED_MAX) {
         0 => named,
         more => format!("{named} and {more} more"),

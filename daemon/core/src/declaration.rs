@@ -9,7 +9,7 @@
 //! ```
 
 use crate::ids::{AppId, JobName, NotifierName, OwnerName};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::ownership::Ownership;
 use crate::state::{ClusterState, Command, OwnerChange};
 use crate::time::Timestamp;
@@ -146,7 +146,7 @@ pub fn warn_if_owned(state: &ClusterState, commands: &[Command]) -> Option<Strin
             Command::PutJob { job, ownership: None, .. } => reverted.extend(reverted_job(state, &job.name, Some(job))),
             Command::RemoveJob { name, children, owner: None, .. } => {
                 reverted.extend(reverted_job(state, name, None));
-                reverted.extend(children.iter().filter_map(|child| reverted_job(state, &child.job.name, Some(&child.job))));
+                reverted.push_all(children.iter().filter_map(|child| reverted_job(state, &child.job.name, Some(&child.job))));
             }
             Command::ChangeNotifier { name, owner: None, .. } => {
                 let owner = state.notifiers.get(name).and_then(|notifier| notifier.owner.as_ref());
@@ -159,7 +159,7 @@ pub fn warn_if_owned(state: &ClusterState, commands: &[Command]) -> Option<Strin
         0 => String::new(),
         more => format!(", and {more} more have owners"),
     };
-    let named = reverted.iter().take(NAMED_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
+    let named = reverted.iter().take(NAMED_MAX).map(String::as_str).collect_vec().join(", ");
     (!reverted.is_empty())
         .then(|| format!("{named}{more}: the next apply of the owner's files undoes this change, so make it in the files"))
 }

@@ -18,7 +18,7 @@ use crate::job::{Job, Trigger};
 use crate::job_change::{JobChangeError, plan_removals, plan_set};
 use crate::notifier::Notifier;
 use crate::notifier_change;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::ownership::Ownership;
 use crate::secret::SealedValue;
 use crate::secret_change;
@@ -132,11 +132,11 @@ pub fn plan(
     let (Ok(apps), true) = (apps, errors.is_empty()) else { return Err(errors) };
 
     let mut fits = Fits::default();
-    let mut warnings: Vec<String> = request.jobs.iter().flatten().filter_map(ignored_offset).collect();
+    let mut warnings: Vec<String> = request.jobs.iter().flatten().filter_map(ignored_offset).collect_vec();
     warnings.extend(risks::risks(state, &apps.changes, &mut fits));
     warnings.extend(shared_ports::warnings(state, &apps.changes));
-    warnings.extend(request.rollbacks.iter().filter_map(|(id, version)| newer_secrets(state, id, *version)));
-    warnings.extend(jobs.iter().filter_map(|command| never_due(state, request, command)));
+    warnings.push_all(request.rollbacks.iter().filter_map(|(id, version)| newer_secrets(state, id, *version)));
+    warnings.push_all(jobs.iter().filter_map(|command| never_due(state, request, command)));
 
     let set_owners = declaration.and_then(|declaration| declaration.set_owners_command(state, now));
     let change_apps = (!apps.changes.is_empty()).then(|| apps.command());
@@ -179,7 +179,7 @@ fn other_jobs(state: &ClusterState, request: &Request, secrets: &BTreeMap<Secret
     let mut others: BTreeSet<&JobName> = users.map(|job| &job.name).collect_set();
     let removed = request.declaration.iter().flat_map(|declaration| declaration.removed_jobs(state));
     request.jobs.iter().flatten().map(|job| &job.name).chain(removed).for_each(|name| _ = others.remove(name));
-    others.into_iter().filter_map(|name| secret_change::update_job(state, name, request.now)).collect()
+    others.into_iter().filter_map(|name| secret_change::update_job(state, name, request.now)).collect_vec()
 }
 
 fn bad_loans(state: &ClusterState, request: &Request) -> Vec<Error> {
@@ -236,12 +236,12 @@ fn plan_jobs(state: &ClusterState, request: &Request, jobs_max: usize, errors: &
         request.declaration.iter().flat_map(|declaration| declaration.removed_jobs(state)).collect_set();
     let mut commands = Vec::new();
     match plan_set(state, jobs.iter().map(complete).collect(), &removed, jobs_max, request.now) {
-        Ok(definitions) => commands.extend(definitions.into_iter().flatten()),
-        Err(rejected) => errors.extend(rejected.into_iter().map(|(index, error)| Error::Job(index, error))),
+        Ok(definitions) => commands.push_all(definitions.into_iter().flatten()),
+        Err(rejected) => errors.push_all(rejected.into_iter().map(|(index, error)| Error::Job(index, error))),
     }
     match plan_removals(state, &removed, &jobs.iter().map(|job| &job.name).collect_set(), request.now) {
         Ok(removals) => commands.extend(removals),
-        Err(rejected) => errors.extend(rejected.into_iter().map(Error::Removal)),
+        Err(rejected) => errors.push_all(rejected.into_iter().map(Error::Removal)),
     }
     commands
 }
@@ -252,7 +252,7 @@ fn plan_notifiers(state: &ClusterState, request: &Request, errors: &mut Vec<Erro
     if let Some(declaration) = declaration.filter(|declaration| !declaration.take_over) {
         let owners = declaration.notifiers.iter().filter_map(|name| Some((name, state.notifiers.get(name)?.owner.as_ref()?)));
         let others = owners.filter(|(_, owner)| **owner != declaration.owner);
-        errors.extend(others.map(|(name, owner)| Error::OtherNotifierOwner(name.clone(), owner.clone())));
+        errors.push_all(others.map(|(name, owner)| Error::OtherNotifierOwner(name.clone(), owner.clone())));
     }
     let Some(notifiers) = &request.notifiers else { return Vec::new() };
     let commands = notifier_change::plan_set(state, notifiers, declaration, at);
@@ -269,7 +269,7 @@ fn plan_notifiers(state: &ClusterState, request: &Request, errors: &mut Vec<Erro
         is_complete
             || !matches!(conflict, NotifierConflict::NoJob(..) | NotifierConflict::InUse(..) | NotifierConflict::Cycle(..))
     };
-    errors.extend(outcome.conflicts().into_iter().filter(is_certain).map(Error::Notifier));
+    errors.push_all(outcome.conflicts().into_iter().filter(is_certain).map(Error::Notifier));
     commands
 }
 
@@ -277,7 +277,7 @@ fn plan_notifiers(state: &ClusterState, request: &Request, errors: &mut Vec<Erro
 fn newer_secrets(state: &ClusterState, id: &AppId, version: Timestamp) -> Option<String> {
     let names: BTreeSet<_> = state.replaced_secrets(&state.apps.get(id)?.versions.get(&version)?.options).collect_set();
     let first = names.first()?;
-    let names = names.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(", ");
+    let names = names.iter().map(|name| name.as_str()).collect_vec().join(", ");
     Some(format!(
         "app {id}: it keeps the current value of {names}, because a rollback brings no replaced value back; for that, run `drover \
          secrets rollback {first}`"

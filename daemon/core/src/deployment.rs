@@ -121,8 +121,8 @@ impl Deployment {
     pub fn affected_apps<'a>(before: Option<&'a Self>, after: Option<&'a Self>) -> Vec<&'a AppId> {
         let passed = before.zip(after).filter(|(before, after)| before.steps == after.steps && before.current < after.current);
         match passed.and_then(|(before, after)| after.steps.get(before.current..=after.current)) {
-            Some(steps) => steps.iter().flatten().map(|action| &action.app).collect(),
-            None => before.into_iter().chain(after).flat_map(Self::apps).collect(),
+            Some(steps) => steps.iter().flatten().map(|action| &action.app).collect_vec(),
+            None => before.into_iter().chain(after).flat_map(Self::apps).collect_vec(),
         }
     }
 

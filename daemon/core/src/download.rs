@@ -1,6 +1,7 @@
 //! What a node puts into the directory of a task before it starts the task: `fetch` of Marathon and Chronos, and `command.uris` of
 //! Mesos. Any part of an address after its host may be secret, so no message and no `Debug` contains one.
 
+use crate::ordered::Collect;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -138,7 +139,7 @@ impl Download {
         let of_hash = self.sha256.as_deref().filter(|hash| !is_hash(hash));
         let of_hash = of_hash.map(|_| "must be 64 hexadecimal digits, as sha256sum prints them");
         let all = [(DownloadPart::Uri, of_uri), (DownloadPart::Path, of_path), (DownloadPart::Sha256, of_hash)];
-        all.into_iter().filter_map(|(part, why)| Some((part, why?))).collect()
+        all.into_iter().filter_map(|(part, why)| Some((part, why?))).collect_vec()
     }
 
     /// Returns why a task with an image cannot have it.

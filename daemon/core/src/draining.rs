@@ -7,6 +7,7 @@
 
 use crate::agent::Agent;
 use crate::ids::AgentId;
+use crate::ordered::Collect;
 use crate::scaling::{DRAINED, kill_drained};
 use crate::state::{ClusterState, Command};
 use crate::task::{Task, Workload};
@@ -24,5 +25,5 @@ pub fn decide(state: &ClusterState, agent: &AgentId, now: Timestamp) -> (Vec<Com
     };
     let killed = state.tasks_of_agent(agent).filter(is_killed);
     let kills = killed.map(|task| kill_drained(task.id.clone(), why, now));
-    (kills.collect(), (!is_overdue).then_some(drain.deadline))
+    (kills.collect_vec(), (!is_overdue).then_some(drain.deadline))
 }

@@ -10,6 +10,7 @@ use crate::constraint::TaskCounts;
 use crate::instance::Instance;
 use crate::matcher::{NoMatchReason, Requirements, no_match_reasons};
 use crate::network::NoAddress;
+use crate::ordered::Collect;
 use crate::settling::{Settling, is_current};
 use crate::state::ClusterState;
 use crate::task::Task;
@@ -35,7 +36,7 @@ impl<'a> NodeFit<'a> {
     pub fn reasons(&self, agent: &Agent) -> Vec<NoMatchReason> {
         let own = self.state.instances_on(&agent.info.id, &self.app.id);
         let is_other = |task: &&Task| own.iter().all(|instance| *instance.id() != task.id);
-        let mut reasons = self.reasons_beside(agent, self.state.tasks_of_agent(&agent.info.id).filter(is_other).collect());
+        let mut reasons = self.reasons_beside(agent, self.state.tasks_of_agent(&agent.info.id).filter(is_other).collect_vec());
         if own.iter().any(|instance| instance.task().spec.cluster_address().is_some()) {
             reasons.retain(|reason| !matches!(reason, NoMatchReason::Network(NoAddress::SubnetFull(_))));
         }

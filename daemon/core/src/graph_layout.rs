@@ -11,7 +11,7 @@
 //! Unconnected parts of the graph are placed below each other. Apart from sorting, the time is proportional to the number of
 //! nodes and edges.
 
-use crate::ordered::{BTreeMap, Collect, Order};
+use crate::ordered::{BTreeMap, Collect, Order, PushAll};
 
 /// The positions of nodes and edges.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -201,7 +201,7 @@ impl Part {
             count = own.end;
             own.clone().zip(column_of[edge.0] + 1..).for_each(|(vertex, column)| columns[column].push(vertex));
             let path = std::iter::once(vertices[&edge.0]).chain(own.clone()).chain([vertices[&edge.1]]);
-            pairs.extend(path.clone().zip(path.skip(1)));
+            pairs.push_all(path.clone().zip(path.skip(1)));
             bends.push((index, own));
         }
         let mut links = Links::new(count);
@@ -319,7 +319,7 @@ fn rows_near(wanted: impl Iterator<Item = i64>) -> Vec<i64> {
         let start = (sum.div_euclid(count) + SCALE / 2).div_euclid(SCALE);
         (0..count).map(move |_| start)
     });
-    starts.zip(0..).map(|(start, index)| start + index).collect()
+    starts.zip(0..).map(|(start, index)| start + index).collect_vec()
 }
 
 #[cfg(test)]

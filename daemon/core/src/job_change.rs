@@ -67,11 +67,11 @@ pub enum JobChangeError {
 }
 
 fn list(names: &[JobName]) -> String {
-    names.iter().map(JobName::as_str).collect::<Vec<_>>().join(", ")
+    names.iter().map(JobName::as_str).collect_vec().join(", ")
 }
 
 fn path(names: &[JobName]) -> String {
-    names.iter().map(JobName::as_str).collect::<Vec<_>>().join(" after ")
+    names.iter().map(JobName::as_str).collect_vec().join(" after ")
 }
 
 /// Rules for new and updated definitions.
@@ -110,7 +110,7 @@ pub fn plan_put(state: &ClusterState, mut job: Job, rules: DefinitionRules, now:
     if before.is_some() || !rules.may_precede_parents {
         let old_parents = before.map(|before| parents_of(&before.job)).unwrap_or_default();
         let unknown: Vec<JobName> =
-            unknown_parents(state, &job).filter(|parent| !old_parents.contains(parent)).cloned().collect();
+            unknown_parents(state, &job).filter(|parent| !old_parents.contains(parent)).cloned().collect_vec();
         if !unknown.is_empty() {
             return Err(JobChangeError::UnknownParents(unknown));
         }
@@ -150,7 +150,7 @@ pub fn plan_remove(
     now: Timestamp,
 ) -> Result<Command, JobChangeError> {
     let entry = state.jobs.get(name).ok_or_else(|| JobChangeError::Unknown(name.clone()))?;
-    let dependents: Vec<&JobEntry> = state.children_of(name).filter_map(|child| state.jobs.get(child)).collect();
+    let dependents: Vec<&JobEntry> = state.children_of(name).filter_map(|child| state.jobs.get(child)).collect_vec();
     let names = |entries: &[&JobEntry]| entries.iter().map(|entry| entry.job.name.clone()).collect();
     let others = |child: &JobEntry| -> BTreeSet<JobName> {
         parents_of(&child.job).into_iter().filter(|parent| *parent != name).cloned().collect()
@@ -163,7 +163,7 @@ pub fn plan_remove(
         (Trigger::Schedule(_), Children::Detach | Children::Refuse) => Trigger::Parents(others(child)),
     };
     if parents_of(&entry.job).is_empty() && !dependents.is_empty() {
-        let without_parents: Vec<&JobEntry> = dependents.iter().copied().filter(|child| others(child).is_empty()).collect();
+        let without_parents: Vec<&JobEntry> = dependents.iter().copied().filter(|child| others(child).is_empty()).collect_vec();
         match children {
             Children::Refuse => return Err(JobChangeError::HasChildren { parent: name.clone(), children: names(&dependents) }),
             Children::Detach if !without_parents.is_empty() => {
@@ -210,7 +210,7 @@ pub fn plan_kill(state: &ClusterState, name: &JobName, why: &str, now: Timestamp
     let will_await = |run: &Run| matches!(run.state, RunState::Active { .. }) && run.callback == Some(Callback::Awaited);
     let awaiting = state.runs_of_job(name).filter(|run| (run.awaits_callback() || will_await(run)) && run.stopped.is_none());
     let stops = awaiting.map(|run| Command::StopRun { run: run.id.clone(), reason: StopReason::Requested, at: now });
-    Ok(tasks.map(|task| kill(task.id.clone())).chain(stops).collect())
+    Ok(tasks.map(|task| kill(task.id.clone())).chain(stops).collect_vec())
 }
 
 /// The jobs that a job depends on.

@@ -1,6 +1,7 @@
 //! The slots of a job: the union of its schedules, and when each is due.
 
 use crate::job::{Job, Trigger};
+use crate::ordered::Collect;
 use crate::schedule::Schedule;
 use crate::time::{Millis, Timestamp};
 
@@ -29,7 +30,7 @@ impl Job {
 
     /// The slots at or before `t`, newest first.
     pub fn slots_back_from(&self, t: Timestamp) -> impl Iterator<Item = Timestamp> {
-        let mut heads: Vec<_> = self.schedules().map(|schedule| (schedule, schedule.latest_slot_at_or_before(t))).collect();
+        let mut heads = self.schedules().map(|schedule| (schedule, schedule.latest_slot_at_or_before(t))).collect_vec();
         std::iter::from_fn(move || {
             let newest = heads.iter().filter_map(|(_, slot)| *slot).max()?;
             for (schedule, slot) in heads.iter_mut().filter(|(_, slot)| *slot == Some(newest)) {

@@ -2,7 +2,7 @@
 //! written, so that one that could never start is rejected. The [`TaskSpec`] must be that of the future task, including what
 //! drover adds.
 
-use crate::ordered::Collect;
+use crate::ordered::{Collect, PushAll};
 use crate::sandbox;
 use crate::task::{Program, TaskSpec};
 use crate::unit::{Environment, command_line};
@@ -54,7 +54,7 @@ pub fn check(spec: &TaskSpec) -> Vec<TooLarge> {
     let mut found = Vec::new();
     let is_long = |bytes: usize| bytes > STRING_BYTES_MAX;
     let variables = spec.env.iter().map(|(name, value)| (name, name.len() + value.len() + 2));
-    found.extend(variables.clone().filter(|(_, bytes)| is_long(*bytes)).map(|(name, _)| TooLarge::Variable(name.to_owned())));
+    found.push_all(variables.clone().filter(|(_, bytes)| is_long(*bytes)).map(|(name, _)| TooLarge::Variable(name.to_owned())));
     found.extend(own.iter().any(|argument| is_long(argument.len() + 1)).then_some(TooLarge::Argument));
     let environment: usize = variables.map(|(_, bytes)| bytes).sum();
     let argument_bytes: usize = arguments.iter().map(|argument| argument.len() + 1).sum();

@@ -9,7 +9,7 @@ use crate::device;
 use crate::ids::{AgentId, AppId, Role};
 use crate::job::Job;
 use crate::network::NoAddress;
-use crate::ordered::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::permissions::Privilege;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::{Allocation, Pools, Ports, Scalars};
@@ -165,7 +165,7 @@ pub fn port_requests(app: &App) -> Vec<PortRequest> {
         let has = |wanted| port.protocol.split(',').any(|protocol| protocol == wanted);
         fixed.map_or(PortRequest::Dynamic, |port| PortRequest::Fixed { port, tcp: has("tcp"), udp: has("udp") })
     };
-    app.ports.iter().enumerate().filter(|(index, _)| app.has_host_port(*index)).map(request).collect()
+    app.ports.iter().enumerate().filter(|(index, _)| app.has_host_port(*index)).map(request).collect_vec()
 }
 
 /// Why a task cannot be placed on an agent (Marathon's `NoOfferMatchReason`).
@@ -341,7 +341,7 @@ fn open_agents<'a, 'b>(
             && requirements.constraints.iter().all(|compiled| counts.allows_if_none_counted(compiled, agent))
             && missing_resources(requirements, agent, free).is_empty()
     };
-    offered.filter(is_open).map(|(agent, ..)| agent).collect()
+    offered.filter(is_open).map(|(agent, ..)| agent).collect_vec()
 }
 
 /// Whether one more task fits on `agent`, which offers `free` and accepts `free_task_count` more tasks.
@@ -406,9 +406,9 @@ fn missing_resources(requirements: &Requirements, agent: &Agent, free: &Pools) -
     }
     if let Some(permissions) = &agent.info.permissions {
         let refused = requirements.privileges.iter().filter(|privilege| !permissions.grant(privilege));
-        reasons.extend(refused.map(|needed| NoMatchReason::Privilege { needed: needed.clone() }));
+        reasons.push_all(refused.map(|needed| NoMatchReason::Privilege { needed: needed.clone() }));
     }
-    reasons.extend(agent.info.lacks(&requirements.abilities).map(NoMatchReason::Lacks));
+    reasons.push_all(agent.info.lacks(&requirements.abilities).map(NoMatchReason::Lacks));
     if requirements.abilities.contains(&Ability::ClusterNetwork) {
         reasons.extend(agent.no_address().map(NoMatchReason::Network));
     }
@@ -418,7 +418,7 @@ fn missing_resources(requirements: &Requirements, agent: &Agent, free: &Pools) -
     let accepted = accepted(requirements, free);
     let (total, wanted) = (accepted.total(), &requirements.scalars);
     if !total.contains(wanted) && free.total().contains(wanted) {
-        reasons.push(NoMatchReason::Role { accepted: requirements.accepted_roles.iter().cloned().collect() });
+        reasons.push(NoMatchReason::Role { accepted: requirements.accepted_roles.iter().cloned().collect_vec() });
     } else {
         if wanted.cpus_milli > total.cpus_milli {
             reasons.push(NoMatchReason::Cpus { wanted_milli: wanted.cpus_milli, free_milli: total.cpus_milli });
@@ -527,7 +527,7 @@ fn open_ports(requirements: &Requirements, free: &Pools, agent: &Agent) -> Resul
     if requests.is_empty() {
         return Ok(Ports::default());
     }
-    let waiting: Vec<(u16, &AppId)> = requirements.released_ports.waiting_ports(&agent.info.id).collect();
+    let waiting: Vec<(u16, &AppId)> = requirements.released_ports.waiting_ports(&agent.info.id).collect_vec();
     let is_released = |port: u16| waiting.iter().any(|(own, app)| *own == port && requirements.app.as_ref() != Some(*app));
     let mut left = Ports::from_ranges(free.ports.values().flat_map(|ports| ports.ranges().iter().copied()));
     let (mut missing, mut in_use, mut released) = (Vec::new(), Vec::new(), 0);
@@ -591,7 +591,7 @@ impl std::fmt::Display for NoMatchReason {
                 write!(f, "its own old instance holds what it needs, and upgradeStrategy keeps that until a new one is up")
             }
             Self::Role { accepted } => {
-                let roles: Vec<_> = accepted.iter().map(Role::as_str).collect();
+                let roles = accepted.iter().map(Role::as_str).collect_vec();
                 write!(f, "what is free is not for the accepted roles {}", roles.join(", "))
             }
             Self::Cpus { wanted_milli, free_milli } => {

@@ -1,7 +1,7 @@
 //! Notifiers: where the masters send [notices](crate::notice), and the fields with which apps and jobs name them.
 
 use crate::ids::{JobName, NotifierName, OwnerName, SecretName};
-use crate::ordered::BTreeSet;
+use crate::ordered::{BTreeSet, Collect};
 use crate::sparse::unset;
 use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -127,7 +127,7 @@ impl Notifier {
     pub fn secrets(&self) -> impl Iterator<Item = &SecretName> {
         let settings = match &self.channel {
             Channel::Webhook { url, .. } => vec![url],
-            Channel::Mail(mail) => mail.to.iter().chain([&mail.from]).chain(&mail.user).chain(&mail.password).collect(),
+            Channel::Mail(mail) => mail.to.iter().chain([&mail.from]).chain(&mail.user).chain(&mail.password).collect_vec(),
             Channel::Job(_) => Vec::new(),
         };
         settings.into_iter().filter_map(Setting::secret)

@@ -3,6 +3,7 @@
 use crate::declaration::Declaration;
 use crate::ids::NotifierName;
 use crate::notifier::Notifier;
+use crate::ordered::Collect;
 use crate::state::{ClusterState, Command, NotifierConflict};
 use crate::time::{Millis, Timestamp};
 
@@ -57,7 +58,7 @@ pub(crate) fn plan_set(
 ) -> Vec<Command> {
     let defined = notifiers.iter().map(|notifier| (&notifier.name, Some(notifier.clone())));
     let removed = declaration.into_iter().flat_map(|declaration| declaration.removed_notifiers(state)).map(|name| (name, None));
-    defined.chain(removed).filter_map(|(name, to)| command(state, name, to, declaration, now)).collect()
+    defined.chain(removed).filter_map(|(name, to)| command(state, name, to, declaration, now)).collect_vec()
 }
 
 fn command(

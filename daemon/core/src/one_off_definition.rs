@@ -4,6 +4,7 @@ use crate::app::{App, Constraint, Operator};
 use crate::container::Network;
 use crate::health::Checks;
 use crate::one_off::OneOffKind;
+use crate::ordered::Collect;
 use crate::sandbox::{NOTIFYING, plain_path};
 use crate::task::Program;
 use crate::written_paths::WrittenPaths;
@@ -44,7 +45,7 @@ impl App {
         app.options.host_volumes.iter_mut().for_each(|volume| volume.is_writable &= !is_written(&volume.host_path));
         if let Some(paths) = app.properties.remove("ReadWritePaths") {
             let shared: Vec<&str> =
-                paths.split_whitespace().filter(|path| !is_written(path.trim_start_matches(['-', '+']))).collect();
+                paths.split_whitespace().filter(|path| !is_written(path.trim_start_matches(['-', '+']))).collect_vec();
             app.properties.extend((!shared.is_empty()).then(|| ("ReadWritePaths".to_owned(), shared.join(" "))));
         }
         app

@@ -202,7 +202,7 @@ fn batch_for_run(name: &NotifierName, queue: &Queue) -> Batch {
         bytes += facts(notice).to_string().len() + 1;
         bytes <= RUN_BYTES_MAX
     });
-    Batch { to: Recipient::Notifier(name.clone()), notices: notices.cloned().collect(), dropped: queue.dropped }
+    Batch { to: Recipient::Notifier(name.clone()), notices: notices.cloned().collect_vec(), dropped: queue.dropped }
 }
 
 /// An item of `DROVER_NOTICES`.

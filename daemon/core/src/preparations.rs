@@ -4,7 +4,7 @@
 use crate::app::App;
 use crate::change::{self, ChangeError, Edit, Plan, Request};
 use crate::ids::AppId;
-use crate::ordered::BTreeSet;
+use crate::ordered::{BTreeSet, Collect};
 use crate::state::{AppRecord, ClusterState};
 use crate::time::Timestamp;
 
@@ -16,7 +16,7 @@ pub(crate) fn plan(state: &ClusterState, mut request: Request) -> Result<Plan, C
         app.is_some_and(|app| state.dependencies_of(app).next().is_some())
     });
     let is_passed = |record: &&AppRecord| record.preparation().is_some() && !request.edits.contains_key(&record.app.id);
-    let unprepared: Vec<&AppRecord> = state.apps.values().take_while(|_| has_dependencies).filter(is_passed).collect();
+    let unprepared: Vec<&AppRecord> = state.apps.values().take_while(|_| has_dependencies).filter(is_passed).collect_vec();
     if !unprepared.is_empty() {
         let alone = change::plan(state, request.clone())?;
         for record in unprepared.into_iter().filter(|record| is_awaited(state, &alone, record)) {
@@ -37,7 +37,7 @@ fn is_awaited(state: &ClusterState, plan: &Plan, record: &AppRecord) -> bool {
         |app: &App| record.has_failed_rollout() || state.apps.get(&app.id).is_some_and(AppRecord::has_failed_rollout);
     let changed = plan.changes.iter().filter_map(|change| change.to.as_ref());
     let starting = changed.filter(|app| app.instances > 0 && has_failed(app) && !was_defined_before(state, app, since));
-    any_depends_on(state, plan, starting.collect(), &record.app.id)
+    any_depends_on(state, plan, starting.collect_vec(), &record.app.id)
 }
 
 /// Whether a version before this time has the same program, whatever values its secrets had.

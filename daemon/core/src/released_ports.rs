@@ -141,7 +141,7 @@ impl ReleasedPorts {
             before_first.flat_map(|last| free.ranges().iter().flat_map(move |(low, high)| *low..=last.min(*high)));
         let from_first = free.ranges().iter().flat_map(|(low, high)| first.max(*low)..=*high).chain(before_first);
         let others = from_first.filter(|port| sorted.binary_search(port).is_err());
-        others.chain(released.iter().copied().filter(|port| free.contains(*port))).take(count).collect()
+        others.chain(released.iter().copied().filter(|port| free.contains(*port))).take(count).collect_vec()
     }
 }
 

@@ -103,7 +103,7 @@ pub fn relatives(state: &ClusterState, request: &Request) -> Result<BTreeSet<Job
 /// The jobs with a schedule that a job is, or follows.
 pub fn scheduled_roots<'a>(state: &'a ClusterState, job: &'a JobName) -> Vec<&'a JobEntry> {
     let ancestors = reach([job], |name| parents_in(state, name)).into_iter().filter_map(|name| state.jobs.get(name));
-    ancestors.filter(|entry| entry.job.schedules().next().is_some()).collect()
+    ancestors.filter(|entry| entry.job.schedules().next().is_some()).collect_vec()
 }
 
 /// Plans a request. `results`: what the history has about the [`relatives`]. The runs in the state are added.
@@ -145,7 +145,7 @@ impl<'a> Planner<'a> {
         let [root] = self.roots[..] else { return Err(PlanError::NoSchedule) };
         let jobs = self.members.len();
         let max = SLOTS_MAX.min(STEPS_MAX / jobs);
-        let slots: Vec<Timestamp> = self.past_slots(root, &times).take(max + 1).collect();
+        let slots: Vec<Timestamp> = self.past_slots(root, &times).take(max + 1).collect_vec();
         match slots.len() {
             0 => Err(PlanError::NoSlot(times)),
             count if count > max => Err(PlanError::TooManySlots { max, jobs, last_allowed: slots[max - 1] }),
@@ -205,8 +205,11 @@ impl<'a> Planner<'a> {
                 && self.roots.iter().any(|root| root.job.name == *job && self.past_slots(root, &(slot..=slot)).next().is_some())
         };
         let heads = self.members.iter().copied().filter(|job| self.result(job, slot).is_some() || is_scheduled(job));
-        let jobs =
-            if self.request.only { self.members.clone() } else { reach(heads, |job| self.state.children_of(job).collect()) };
+        let jobs = if self.request.only {
+            self.members.clone()
+        } else {
+            reach(heads, |job| self.state.children_of(job).collect_vec())
+        };
         self.plan(&jobs, &[slot])
     }
 
@@ -215,7 +218,7 @@ impl<'a> Planner<'a> {
             parents_in(self.state, job).into_iter().filter(|parent| jobs.contains(parent)).cloned().collect_set()
         };
         let chain: Chain = jobs.iter().map(|job| ((*job).clone(), in_chain(job))).collect_map();
-        let order: Vec<&JobEntry> = parents_first(&chain).into_iter().filter_map(|job| self.state.jobs.get(job)).collect();
+        let order: Vec<&JobEntry> = parents_first(&chain).into_iter().filter_map(|job| self.state.jobs.get(job)).collect_vec();
         let (mut to_do, mut previews, mut duration) = (Vec::new(), Vec::new(), Some(Millis(0)));
         for slot in slots.iter().map(|slot| self.plan_slot(&chain, &order, *slot)) {
             let (preview, span) = preview(&chain, &order, &slot);
@@ -246,7 +249,7 @@ impl<'a> Planner<'a> {
         for entry in order {
             let (job, name, run_on) = (&entry.job, &entry.job.name, entry.job.policies.run_on);
             let parents = &chain[name];
-            let others: Vec<&JobName> = parents_of(job).into_iter().filter(|parent| !parents.contains(*parent)).collect();
+            let others: Vec<&JobName> = parents_of(job).into_iter().filter(|parent| !parents.contains(*parent)).collect_vec();
             if !parents.is_empty() && (!others.is_empty() || parents.iter().any(|parent| joined.contains(parent))) {
                 joined.insert(name);
             }
@@ -348,14 +351,14 @@ fn members<'a>(state: &'a ClusterState, request: &'a Request) -> Result<BTreeSet
         RepairKind::Backfill => [job].into_iter().collect_set(),
         RepairKind::Rerun | RepairKind::Skip => reach([job], |name| parents_in(state, name)),
     };
-    let members = reach(heads, |name| state.children_of(name).collect());
+    let members = reach(heads, |name| state.children_of(name).collect_vec());
     if members.len() > JOBS_MAX { Err(PlanError::TooManyJobs) } else { Ok(members) }
 }
 
 /// The parents of a job that exist.
 fn parents_in<'a>(state: &'a ClusterState, job: &JobName) -> Vec<&'a JobName> {
     let parents = state.jobs.get(job).into_iter().flat_map(|entry| parents_of(&entry.job));
-    parents.filter(|parent| state.jobs.contains_key(*parent)).collect()
+    parents.filter(|parent| state.jobs.contains_key(*parent)).collect_vec()
 }
 
 /// These jobs, and all that can be reached from them.
@@ -377,7 +380,7 @@ fn parents_first(chain: &Chain) -> Vec<&JobName> {
     loop {
         let ready =
             chain.iter().filter(|(job, parents)| !placed.contains(job) && parents.iter().all(|parent| placed.contains(parent)));
-        let ready: Vec<&JobName> = ready.map(|(job, _)| job).collect();
+        let ready: Vec<&JobName> = ready.map(|(job, _)| job).collect_vec();
         if ready.is_empty() {
             return order;
         }

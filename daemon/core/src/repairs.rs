@@ -6,6 +6,7 @@
 
 use crate::ids::JobName;
 use crate::job::{Cause, Run};
+use crate::ordered::{Collect, PushAll};
 use crate::repair::{Repair, RepairChange, RepairSlot, Step};
 use crate::runs::unused_id;
 use crate::state::{ClusterState, Command, JobEntry};
@@ -23,14 +24,14 @@ pub fn decide(state: &ClusterState, now: Timestamp) -> Vec<Command> {
             let entry = state.jobs.get(name).filter(|entry| !entry.job.disabled || *name == repair.tag.job)?;
             slot.releases(parents, entry.job.policies.run_on).then_some(entry)
         });
-        let released: Vec<&JobEntry> = released.collect();
+        let released: Vec<&JobEntry> = released.collect_vec();
         if released.is_empty() && !slot.has(Step::Started) {
             let change = RepairChange::FinishSlot { tag: repair.tag.clone(), slot: slot.at };
             commands.push(Command::ChangeRepair { change: Box::new(change), at: now });
         }
         let admitted = released.into_iter().filter(|entry| admits_run(state, &entry.job.name));
         let starts = admitted.map(|entry| start(state, repair, slot, entry, now));
-        commands.extend(starts.filter(|start| state.check_size_limit(std::slice::from_ref(start)).is_ok()));
+        commands.push_all(starts.filter(|start| state.check_size_limit(std::slice::from_ref(start)).is_ok()));
     }
     commands
 }

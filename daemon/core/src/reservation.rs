@@ -17,7 +17,7 @@ pub use plan::{
 };
 
 use crate::ids::{BadName, FrameworkTaskId, Role};
-use crate::ordered::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::resources::{Pool, Pools, Ports, Scalars};
 use crate::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -97,7 +97,7 @@ pub struct VolumeKey {
 pub fn volume_keys(reservations: &BTreeMap<u32, Reservation>) -> impl Iterator<Item = VolumeKey> {
     let of_reservation = |(number, reservation): (&u32, &Reservation)| -> Vec<VolumeKey> {
         let key = |(id, volume): (&String, &Volume)| volume.key(*number, id);
-        reservation.volumes.iter().map(key).collect()
+        reservation.volumes.iter().map(key).collect_vec()
     };
     reservations.iter().flat_map(of_reservation)
 }

@@ -210,7 +210,7 @@ fn commands(state: &ClusterState, changes: &[RoleChange], at: Timestamp) -> Vec<
     });
     let quotas: BTreeMap<Role, Option<Quota>> = new_quotas.collect_map();
     let quotas = (!quotas.is_empty()).then_some(Command::SetQuotas { quotas, at });
-    weights.chain(quotas).collect()
+    weights.chain(quotas).collect_vec()
 }
 
 #[cfg(test)]

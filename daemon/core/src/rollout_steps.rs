@@ -11,7 +11,7 @@ use crate::health::{Verdict, replace_output};
 use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::one_off::{OneOff, OneOffKind, OneOffState};
-use crate::ordered::{BTreeSet, Collect};
+use crate::ordered::{BTreeSet, Collect, PushAll};
 use crate::rollout::{Held, Rollout, RolloutFailure, RolloutPhase, RolloutStep};
 use crate::scaling::has_come_up;
 use crate::settling::{Settling, is_current};
@@ -117,7 +117,7 @@ pub fn fail(
 ) -> Command {
     let deployment = state.deployments_of(&record.app.id).next();
     let dependents = deployment.map(|deployment| dependents(state, deployment, &record.app.id)).unwrap_or_default();
-    let stopped: Vec<&AppRecord> = [record].into_iter().chain(dependents).collect();
+    let stopped: Vec<&AppRecord> = [record].into_iter().chain(dependents).collect_vec();
     // An app with no version to return to only waits for a `beforeDeploy` as long as that counts as failed.
     let is_awaited = record.app.instances == 0 && stopped.iter().any(|one| version_to_restore(one).is_none());
     let plan = |restore: bool| {
@@ -289,8 +289,8 @@ fn dependents<'a>(state: &'a ClusterState, deployment: &Deployment, app: &AppId)
     let mut unvisited = vec![app.as_str()];
     while let Some(path) = unvisited.pop().filter(|_| !waiting.is_empty()) {
         let direct = state.apps.values().filter(|record| state.depends_on(&record.app, path));
-        unvisited.extend(direct.map(|record| record.app.id.as_str()).filter(|id| found.insert(id)));
+        unvisited.push_all(direct.map(|record| record.app.id.as_str()).filter(|id| found.insert(id)));
     }
     let stopped = waiting.into_iter().filter(|id| *id != app && found.contains(id.as_str()));
-    stopped.filter_map(|id| state.apps.get(id)).filter(|record| record.rollout.is_some()).collect()
+    stopped.filter_map(|id| state.apps.get(id)).filter(|record| record.rollout.is_some()).collect_vec()
 }

@@ -24,7 +24,7 @@ use crate::feature::Feature;
 use crate::ids::{JobName, RunId};
 use crate::job::{Cause, Job, LEASE_DEFAULT, Run, RunState};
 use crate::job_policies::NODE_WAIT_MAX;
-use crate::ordered::{BTreeMap, Order};
+use crate::ordered::{BTreeMap, Collect, Order};
 use crate::state::{ClusterState, Command};
 use crate::time::{CLOCK_DIFFERENCE_MAX, Millis, Timestamp, clock_was_set_back};
 use starts::Starts;
@@ -85,7 +85,7 @@ pub fn decide<'a, 'b>(state: &'a ClusterState, jobs: impl IntoIterator<Item = &'
     let mut decision = RunDecision::default();
     let (mut starting, mut starts) = (Vec::new(), Vec::new());
     for (name, entry) in jobs.into_iter().filter_map(|name| state.jobs.get_key_value(name)) {
-        let unfinished: Vec<&Run> = state.runs_of_job(name).collect();
+        let unfinished: Vec<&Run> = state.runs_of_job(name).collect_vec();
         // The runs that this decision leaves as they are.
         let mut idle = Vec::new();
         let mut is_finishing = false;

@@ -34,7 +34,7 @@ pub(crate) use property::{stack_limit, start_timeout};
 pub use value::{PropertyValue, parse_signal};
 pub(crate) use value::{parse_bool, signal_name};
 
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect, PushAll};
 use property::look_up;
 use table::known;
 
@@ -96,7 +96,7 @@ const FIXED_BY_DYNAMIC_USER: &[&str] =
 
 /// Returns all errors in the properties of a definition: unknown and disallowed ones, and invalid values.
 pub fn check(properties: &BTreeMap<String, String>) -> Vec<PropertyError> {
-    properties.iter().filter_map(|(name, text)| look_up(name, text).err()).collect()
+    properties.iter().filter_map(|(name, text)| look_up(name, text).err()).collect_vec()
 }
 
 /// Like [`check`], and also finds properties that have no effect without a named user.
@@ -104,7 +104,7 @@ pub fn check_with_user(properties: &BTreeMap<String, String>, user: Option<&str>
     let mut errors = check(properties);
     errors.extend(user.and_then(check_user));
     if user.is_none() {
-        errors.extend(properties.iter().filter(|(name, text)| has_no_effect(name, text)).map(|(name, text)| PropertyError {
+        errors.push_all(properties.iter().filter(|(name, text)| has_no_effect(name, text)).map(|(name, text)| PropertyError {
             property: name.clone(),
             why: format!("{text} has no effect on a task that runs as a dynamic user: name a user, or leave the property out"),
         }));
@@ -121,7 +121,7 @@ pub fn check_of_job(properties: &BTreeMap<String, String>, user: Option<&str>) -
     let of_apps = NOTIFYING.iter().filter(|name| properties.contains_key(**name));
     // `EXTEND_TIMEOUT_USEC=` also extends `RuntimeMaxSec=`.
     let why = "is for apps: a job that systemd listens to could put off the end of its `maxCompletionTime` for ever";
-    errors.extend(of_apps.map(|name| PropertyError { property: (*name).to_owned(), why: why.into() }));
+    errors.push_all(of_apps.map(|name| PropertyError { property: (*name).to_owned(), why: why.into() }));
     errors
 }
 
@@ -141,7 +141,7 @@ pub fn check_env<'a>(env: impl IntoIterator<Item = (&'a str, &'a str)>) -> Vec<P
             None
         }
     };
-    env.into_iter().filter_map(one).collect()
+    env.into_iter().filter_map(one).collect_vec()
 }
 
 /// Linux' `MAX_ARG_STRLEN`, including the terminating null byte.

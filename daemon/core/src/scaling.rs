@@ -12,7 +12,7 @@ use crate::every_node::is_deployed;
 use crate::health::Verdict;
 use crate::ids::{AgentId, AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, Order, PushAll};
 use crate::rollout::RolloutStep;
 use crate::sandbox;
 use crate::settling::{Settling, is_current, is_outdated};
@@ -125,7 +125,7 @@ pub fn decide<'a>(
     now: Timestamp,
 ) -> Scaling {
     let mut scaling = Scaling::default();
-    let deployments: Vec<&Deployment> = deployments.iter().filter_map(|id| state.deployments.get(id)).collect();
+    let deployments: Vec<&Deployment> = deployments.iter().filter_map(|id| state.deployments.get(id)).collect_vec();
     // Apps whose instances only a later step of their deployment launches or kills. They are not scaled yet.
     let is_waiting = |id| state.deployments_of(id).any(|deployment| deployment.is_waiting(id));
     for (id, record) in apps {
@@ -141,7 +141,7 @@ pub fn decide<'a>(
                 let remaining = state
                     .instances_of_app(id)
                     .filter(|instance| !instance.is_being_killed() && !is_killed_at_deadline(state, *instance, now));
-                scaling.commands.extend(remaining.map(|instance| kill(instance, "its app was deleted", now)));
+                scaling.commands.push_all(remaining.map(|instance| kill(instance, "its app was deleted", now)));
             }
         }
     }
@@ -189,10 +189,10 @@ impl Scaling {
         for &instance in &instances.overdue {
             self.commands.push(kill(instance, "it did not start in time", now));
         }
-        self.commands.extend(instances.surplus.iter().map(|&instance| kill(instance, "the app was scaled down", now)));
+        self.commands.push_all(instances.surplus.iter().map(|&instance| kill(instance, "the app was scaled down", now)));
         if instances.new.len() > desired {
             let victims = victims(state, app, instances, instances.new.len() - desired, &kill_first);
-            self.commands.extend(victims.into_iter().map(|instance| kill(instance, "the app was scaled down", now)));
+            self.commands.push_all(victims.into_iter().map(|instance| kill(instance, "the app was scaled down", now)));
         } else if let Some(unhealthy) = instances.unhealthy(record, app) {
             self.unhealthy.insert(app.id.clone(), unhealthy);
         }
@@ -243,7 +243,7 @@ impl Scaling {
         // last.
         let surplus = running.len().saturating_sub(desired);
         running.order_by_key(|&instance| instances.kill_order(app, instance));
-        killed.extend(running.into_iter().take(spare.max(replaceable_not_up).max(surplus)));
+        killed.push_all(running.into_iter().take(spare.max(replaceable_not_up).max(surplus)));
         let (drained, outdated): (Vec<Instance<'_>>, Vec<Instance<'_>>) =
             killed.into_iter().partition(|instance| state.is_leaving(instance.task()));
         // Their replacements may fit on no other agent, so they stay at least until these have been launched.
@@ -254,8 +254,8 @@ impl Scaling {
         if !bound.is_empty() {
             self.outdated.insert(app.id.clone(), bound.iter().map(|instance| instance.id().clone()).collect());
         }
-        self.commands.extend(outdated.into_iter().map(|instance| kill(instance, REPLACED, now)));
-        self.commands.extend(replaced.iter().map(|instance| kill_leaving(state, instance.task(), now)));
+        self.commands.push_all(outdated.into_iter().map(|instance| kill(instance, REPLACED, now)));
+        self.commands.push_all(replaced.iter().map(|instance| kill_leaving(state, instance.task(), now)));
         let allows_additional = limits.max_capacity > desired;
         if allows_additional { Vec::new() } else { unreplaced.iter().map(|instance| instance.task().id.clone()).collect() }
     }
@@ -428,7 +428,7 @@ impl<'a> Instances<'a> {
     /// healthy are killed first. If the checks are broken, these are the replacements, so the other instances stay.
     fn unhealthy(&self, record: &AppRecord, app: &App) -> Option<Unhealthy> {
         let has_failed = |instance: Instance<'_>| instance.is_running() && instance.verdict() == Verdict::Failed;
-        let mut failed: Vec<Instance<'_>> = self.new.iter().copied().filter(|&instance| has_failed(instance)).collect();
+        let mut failed: Vec<Instance<'_>> = self.new.iter().copied().filter(|&instance| has_failed(instance)).collect_vec();
         if failed.is_empty() {
             return None;
         }
@@ -490,7 +490,7 @@ fn victims<'a>(
     for (index, &instance) in instances.new.iter().enumerate() {
         by_value.entry(value(instance)).or_default().push(Reverse((order(instance), index)));
     }
-    let mut groups: Vec<_> = by_value.into_values().collect();
+    let mut groups = by_value.into_values().collect_vec();
     // The groups in the order of their next instance. Larger groups come first.
     type Group<'a> = BinaryHeap<Reverse<((bool, (u8, bool, (i64, &'a TaskId))), usize)>>;
     let turn = |group: &Group<'a>, at: usize| {

@@ -7,7 +7,7 @@
 use crate::change::{self, ChangeError, Edit};
 use crate::ids::{AppId, DeploymentId, JobName, SecretName};
 use crate::job::Job;
-use crate::ordered::{BTreeSet, Collect};
+use crate::ordered::{BTreeSet, Collect, PushAll};
 use crate::preparations;
 use crate::secret::{SECRETS_MAX, SealedValue};
 use crate::state::{ClusterState, Command, NewSecret, Rejection};
@@ -60,7 +60,7 @@ pub fn plan(
         preparations::plan(&after, change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now })?;
     apps.take_over_steps(&after);
     commands.extend((!apps.changes.is_empty()).then(|| apps.command()));
-    commands.extend(after.users_of_secret(name).1.into_iter().filter_map(|job| update_job(&after, &job.name, now)));
+    commands.push_all(after.users_of_secret(name).1.into_iter().filter_map(|job| update_job(&after, &job.name, now)));
     Ok(Plan { commands: state.atomic(commands), apps })
 }
 

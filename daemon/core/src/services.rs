@@ -14,7 +14,7 @@
 use crate::certificate::CertificateReport;
 use crate::ids::{AgentId, AppId, TaskId};
 use crate::network::{NetworkSettings, Scope, Subnet};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::route::Route;
 use crate::table::Table;
 use serde::{Deserialize, Serialize};
@@ -351,7 +351,7 @@ impl Services {
         let apps = apps.into_iter().flat_map(|app| Service::changes(app, self.apps.get(app), next.apps.get(app)));
         let nodes: BTreeSet<&AgentId> = self.nodes.keys().chain(next.nodes.keys()).collect_set();
         let nodes = nodes.into_iter().filter_map(|id| ServiceNode::change(id, self.nodes.get(id), next.nodes.get(id)));
-        let mut changes: Vec<ServiceChange> = apps.chain(nodes).collect();
+        let mut changes: Vec<ServiceChange> = apps.chain(nodes).collect_vec();
         changes.extend((self.network != next.network).then_some(ServiceChange::SetNetwork { settings: next.network }));
         changes.extend((self.subnet != next.subnet).then_some(ServiceChange::SetSubnet { subnet: next.subnet }));
         for (task, _, address) in next.addresses.changes_since(&self.addresses) {
@@ -463,10 +463,10 @@ impl Service {
         }
         let instances = before.map(|before| &before.instances);
         let gone = instances.into_iter().flatten().filter(|(task, _)| !after.instances.contains_key(*task));
-        changes.extend(gone.map(|(task, _)| ServiceChange::RemoveInstance { app: app.clone(), task: task.clone() }));
+        changes.push_all(gone.map(|(task, _)| ServiceChange::RemoveInstance { app: app.clone(), task: task.clone() }));
         let is_new = |task: &TaskId, instance| instances.and_then(|instances| instances.get(task)) != Some(instance);
         let changed = after.instances.iter().filter(|(task, instance)| is_new(task, instance));
-        changes.extend(changed.map(|(task, instance)| ServiceChange::SetInstance {
+        changes.push_all(changed.map(|(task, instance)| ServiceChange::SetInstance {
             app: app.clone(),
             task: task.clone(),
             instance: instance.clone(),

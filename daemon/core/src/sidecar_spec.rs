@@ -4,7 +4,7 @@
 use crate::container::{ContainerOptions, Network, Parameter};
 use crate::ids::{TaskId, VolumeId};
 use crate::image::TaskImage;
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect};
 use crate::permissions::is_within;
 use crate::resources::Scalars;
 use crate::secret::SecretRef;
@@ -25,7 +25,7 @@ impl TaskSpec {
         }
         let TaskOptions { init, sidecars, volumes, .. } = &*self.options;
         let (mut all, has_held_network) = (Vec::new(), self.has_network_of_container());
-        let of_app: Vec<_> = volumes.iter().filter(|own| own.is_own() && self.owning_sidecar(own).is_none()).cloned().collect();
+        let of_app = volumes.iter().filter(|own| own.is_own() && self.owning_sidecar(own).is_none()).cloned().collect_vec();
         if !of_app.is_empty() {
             all.push(("_volumes".to_owned(), StepKind::Volumes, self.preparing_volumes(self, of_app)));
         }
@@ -34,7 +34,7 @@ impl TaskSpec {
                 let (_, mount) = self.owning_sidecar(request).filter(|(owner, _)| *owner == index)?;
                 Some(VolumeRequest { path: mount.path.clone(), is_read_only: false, ..request.clone() })
             };
-            let owned: Vec<_> = volumes.iter().filter_map(as_owned).collect();
+            let owned = volumes.iter().filter_map(as_owned).collect_vec();
             if !owned.is_empty() {
                 all.push((format!("_volumes{index}"), StepKind::Volumes, self.preparing_volumes(&self.of_sidecar(one), owned)));
             }
@@ -195,7 +195,7 @@ impl TaskSpec {
             limits: if one.mem_bytes == 0 && crate::is_default(&one.limits) { self.options.limits } else { one.limits },
             secret_env,
             pull_secret: if is_like_app { self.options.pull_secret.clone() } else { one.pull_secret.clone() },
-            files: files.cloned().collect(),
+            files: files.cloned().collect_vec(),
             volumes,
             host_volumes: one.host_volumes.clone(),
             downloads: one.downloads.clone(),
@@ -247,7 +247,7 @@ impl TaskSpec {
             let is_read_only = mount.is_read_only || !request.may_write();
             Some(VolumeRequest { path: mount.path.clone(), is_read_only, ..as_guest(request) })
         };
-        mounts.iter().filter_map(mounted).collect()
+        mounts.iter().filter_map(mounted).collect_vec()
     }
 }
 
@@ -263,7 +263,7 @@ fn replaces(one: &Sidecar, Parameter { key, value }: &Parameter) -> bool {
 
 /// The steps that run until their instance stops.
 pub(crate) fn lasting(steps: &[(TaskId, TaskSpec)]) -> Vec<TaskId> {
-    steps.iter().filter(|(_, step)| step.step_kind().is_some_and(StepKind::must_run)).map(|(id, _)| id.clone()).collect()
+    steps.iter().filter(|(_, step)| step.step_kind().is_some_and(StepKind::must_run)).map(|(id, _)| id.clone()).collect_vec()
 }
 
 /// Whether [`crate::app_spec`] may have set a variable.

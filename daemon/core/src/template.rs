@@ -12,7 +12,7 @@ use crate::framework::TaskInfo;
 use crate::health::Checks;
 use crate::image::{Container, ImageSource, TaskImage};
 use crate::job::Job;
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect, PushAll};
 use crate::permissions::Privilege;
 use crate::resources::Scalars;
 use crate::sandbox;
@@ -203,20 +203,20 @@ impl<'a> Template<'a> {
                     sandbox::privileges(&scope, one.user.as_deref().or(of_app), &one.properties)
                 }
             };
-            let new: Vec<Privilege> = more.into_iter().filter(|privilege| !needed.contains(privilege)).collect();
+            let new: Vec<Privilege> = more.into_iter().filter(|privilege| !needed.contains(privilege)).collect_vec();
             needed.extend(new);
         }
         // A framework gets its directories through its role.
         let of_node = self.options.all_host_volumes().filter(|_| self.name.is_some());
-        needed.extend(of_node.filter_map(|volume| volume.privilege(&scope)));
+        needed.push_all(of_node.filter_map(|volume| volume.privilege(&scope)));
         let devices = device::wanted(&self.options.devices, self.resources);
-        needed.extend(devices.map(|(name, _)| Privilege::Device { name: name.to_owned(), workload: scope.to_string() }));
+        needed.push_all(devices.map(|(name, _)| Privilege::Device { name: name.to_owned(), workload: scope.to_string() }));
         needed
     }
 
     /// What its agent must support.
     pub fn abilities(&self) -> Vec<Ability> {
-        self.needs().map(|(_, ability)| ability).collect()
+        self.needs().map(|(_, ability)| ability).collect_vec()
     }
 
     /// The newest feature that the cluster must have.

@@ -1,6 +1,7 @@
 //! What operators do with volumes, and the steps of the leader that follow. [`crate::volume_transfer`] has the phases.
 
 use crate::ids::{AgentId, TaskId, VolumeId};
+use crate::ordered::Collect;
 use crate::volume::{VOLUMES_MAX, Volume};
 use crate::volume_transfer::Transfer;
 use serde::{Deserialize, Serialize};
@@ -87,11 +88,11 @@ impl fmt::Display for VolumeChange {
             Self::DeleteVolume { volume, .. } | Self::Wipe { volume } => write!(f, "volume {volume} is deleted"),
             Self::ConfirmDeletion { volume } => write!(f, "the directory {volume} of a volume is deleted"),
             Self::StartMove { volumes, transfer } => {
-                let volumes: Vec<&str> = volumes.iter().take(10).map(VolumeId::as_str).collect();
+                let volumes: Vec<&str> = volumes.iter().take(10).map(VolumeId::as_str).collect_vec();
                 write!(f, "transfer {} moves the volumes {} to {}", transfer.id, volumes.join(" "), transfer.host)
             }
             Self::Reattach { volumes, to } => {
-                let volumes: Vec<&str> = volumes.iter().take(10).map(VolumeId::as_str).collect();
+                let volumes: Vec<&str> = volumes.iter().take(10).map(VolumeId::as_str).collect_vec();
                 write!(f, "agent {to} has the lost volumes {}", volumes.join(" "))
             }
             Self::StartImport { volume, transfer } | Self::StartFirstImport { volume: Volume { id: volume, .. }, transfer } => {

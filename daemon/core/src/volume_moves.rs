@@ -21,15 +21,15 @@ pub fn companions<'a>(state: &'a ClusterState, owner: &VolumeOwner, instance: u3
     let users = apps.map(|(id, _)| VolumeOwner::App(id.clone())).chain(jobs.map(VolumeOwner::of_job));
     // All instances of a user mount the same volumes of others.
     let mut links: Vec<Vec<&Volume>> = Vec::new();
-    let mut added: Vec<&Volume> = state.volumes_of_instance(owner, instance).collect();
+    let mut added: Vec<&Volume> = state.volumes_of_instance(owner, instance).collect_vec();
     for user in users {
         let borrowed = state.requests_of(&user).iter().filter_map(|request| state.borrowed_volume(&user, request));
-        let borrowed: Vec<&Volume> = borrowed.collect();
+        let borrowed: Vec<&Volume> = borrowed.collect_vec();
         if user == *owner {
             added.extend(&borrowed);
         }
         if !borrowed.is_empty() {
-            links.push(borrowed.into_iter().chain(state.volumes_of(&user)).collect());
+            links.push(borrowed.into_iter().chain(state.volumes_of(&user)).collect_vec());
         }
     }
     let mut found: BTreeMap<&VolumeId, &Volume> = BTreeMap::new();
@@ -39,7 +39,7 @@ pub fn companions<'a>(state: &'a ClusterState, owner: &VolumeOwner, instance: u3
             added.extend(links.extract_if(.., |link| link.iter().any(|other| other.id == volume.id)).flatten());
         }
     }
-    let mut found: Vec<&Volume> = found.into_values().collect();
+    let mut found: Vec<&Volume> = found.into_values().collect_vec();
     found.order_by_key(|volume| (&volume.owner, volume.instance, &volume.name));
     found
 }

@@ -95,7 +95,7 @@ impl WrittenPaths {
 /// In the form of [`SHARED_LABEL`].
 impl fmt::Display for WrittenPaths {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.iter().collect::<Vec<_>>().join(" "))
+        f.write_str(&self.iter().collect_vec().join(" "))
     }
 }
 

@@ -11,16 +11,18 @@ const PIECE_BYTES: usize = if cfg!(test) { 16 } else { 64 << 10 };
 
 /// Adds the JSON of a value to `text`.
 pub fn append<T: Serialize + ?Sized>(text: &mut Vec<u8>, value: &T) {
-    let mut writer = Writer { text: std::mem::take(text), ..Writer::default() };
-    let Ok(()) = value.serialize(&mut writer);
-    *text = writer.text;
+    *text = after(std::mem::take(text), &|writer| value.serialize(writer));
 }
 
 /// The JSON of a value.
 pub fn to_vec<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
-    let mut text = Vec::with_capacity(512);
-    append(&mut text, value);
-    text
+    after(Vec::with_capacity(1024), &|writer| value.serialize(writer))
+}
+
+fn after(text: Vec<u8>, write: &dyn Fn(&mut Writer<'_>) -> Result) -> Vec<u8> {
+    let mut writer = Writer { text, ..Writer::default() };
+    let Ok(()) = write(&mut writer);
+    writer.text
 }
 
 /// The JSON of a value.

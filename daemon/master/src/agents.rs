@@ -386,7 +386,7 @@ impl Agents {
         let mut open = self.open_sessions();
         let session = SessionHandle::default();
         open.insert((agent.clone(), number), session.clone());
-        let own: Vec<u64> = open.range(sessions_of(agent)).map(|((_, number), _)| *number).collect();
+        let own: Vec<u64> = open.range(sessions_of(agent)).map(|((_, number), _)| *number).collect_vec();
         if own.len() > SESSIONS_MAX
             && let Some(oldest) = open.remove(&(agent.clone(), own[0]))
         {

@@ -3,6 +3,7 @@
 
 use drover_core::ids::AppId;
 use drover_core::job::{AttemptReport, Skipped};
+use drover_core::ordered::Collect;
 use drover_core::repair::RepairChange;
 use drover_core::reservation::ReservationChange;
 use drover_core::rollout::RolloutStep;
@@ -186,7 +187,8 @@ fn describe(command: &Command) -> String {
         },
         Command::LaunchTask { launch, .. } => format!("launch {} on {}", launch.task, launch.agent),
         Command::LaunchGroup { launches, .. } => {
-            let launches: Vec<String> = launches.iter().map(|launch| format!("{} on {}", launch.task, launch.agent)).collect();
+            let launches: Vec<String> =
+                launches.iter().map(|launch| format!("{} on {}", launch.task, launch.agent)).collect_vec();
             format!("launch a group: {}", launches.join(", "))
         }
         Command::ResizeTask { task, version, .. } => format!("give {task} the resources of version {version}"),
@@ -207,7 +209,7 @@ fn describe(command: &Command) -> String {
             None => format!("agent {agent} is cordoned"),
         },
         Command::ChangeReservation { agent, changes, .. } => {
-            let changes: Vec<String> = changes.iter().take(10).map(describe_change).collect();
+            let changes: Vec<String> = changes.iter().take(10).map(describe_change).collect_vec();
             format!("the reservations of agent {agent} are changed ({})", changes.join(", "))
         }
         Command::ChangeVolumes { change, .. } => change.to_string(),
@@ -215,7 +217,7 @@ fn describe(command: &Command) -> String {
         Command::RevokeNode { master: Some(name), .. } => format!("master {name} is removed"),
         Command::RevokeNode { id, .. } => format!("the certificate of node {id} is revoked"),
         Command::ChangeGroups { changes, .. } => {
-            let groups: Vec<&str> = changes.keys().map(|group| group.as_str()).take(10).collect();
+            let groups: Vec<&str> = changes.keys().map(|group| group.as_str()).take(10).collect_vec();
             format!("{} groups are changed ({})", changes.len(), groups.join(" "))
         }
         Command::PutContents { contents, .. } => format!("store the contents of {} files", contents.len()),
@@ -227,11 +229,11 @@ fn describe(command: &Command) -> String {
         Command::FinishRun { run, outcome, .. } => format!("run {run} has finished: {outcome:?}"),
         Command::SetRoleWeight { role, weight_milli, .. } => format!("the weight of role {role} is {weight_milli}/1000"),
         Command::SetQuotas { quotas, .. } => {
-            let roles: Vec<&str> = quotas.keys().map(|role| role.as_str()).take(10).collect();
+            let roles: Vec<&str> = quotas.keys().map(|role| role.as_str()).take(10).collect_vec();
             format!("the quotas of {} roles are changed ({})", quotas.len(), roles.join(" "))
         }
         Command::ChangeApps { changes, deployment, .. } => {
-            let apps: Vec<&str> = changes.iter().map(|change| change.id.as_str()).take(10).collect();
+            let apps: Vec<&str> = changes.iter().map(|change| change.id.as_str()).take(10).collect_vec();
             format!(
                 "deployment {} started: {} apps, {} steps ({})",
                 deployment.id,
@@ -286,7 +288,13 @@ fn describe(command: &Command) -> String {
         Command::SetBounds { bounds, .. } => format!("{bounds:?}"),
         Command::RaiseVersion { to, .. } => format!("the cluster is at version {}", to.0),
         Command::Atomic(commands) => format!("{} commands, all or none", commands.len()),
-        other => format!("{other:?}"),
+        Command::AdmitAgent { info, .. } => format!("agent {} is admitted", info.id),
+        Command::RecoverCluster { lost, .. } => format!("the cluster is recovered without {}", lost.join(", ")),
+        Command::ResetFailures { app, .. } => format!("the failures of {app} are reset"),
+        Command::RecordStatus { status, .. } => format!("record the status of task {}: {:?}", status.task, status.state),
+        Command::MarkJobSuccess { job, .. } => format!("job {job} is marked as successful"),
+        Command::UseJoinToken { role, .. } => format!("a join token for the role {role:?} is used"),
+        Command::By { command, .. } => describe(command),
     }
 }
 

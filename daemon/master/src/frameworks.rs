@@ -13,7 +13,7 @@ use drover_core::ids::{FrameworkId, Role};
 use drover_core::leader::frameworks::{FrameworkCall, FrameworkEvent, NamedTask, SubscribedFrameworks};
 use drover_core::leader::offers::Offer;
 use drover_core::leader::{LAUNCHES_MAX, Scheduler};
-use drover_core::ordered::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
@@ -386,7 +386,7 @@ impl FrameworkCalls {
             scheduler.subscribed_frameworks();
         let mut offers = self.frameworks.offers.lock().expect("nothing panics while it holds the offers");
         if !scheduler.offers().map(Arc::as_ptr).eq(offers.iter().map(Arc::as_ptr)) {
-            *offers = Arc::new(scheduler.offers().cloned().collect());
+            *offers = Arc::new(scheduler.offers().cloned().collect_vec());
         }
     }
 }

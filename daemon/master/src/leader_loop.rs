@@ -13,6 +13,7 @@ use drover_core::ids::AgentId;
 use drover_core::leader::burst::BURST_MIN;
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{Decision, LaunchQueue, Next, REJECTED_PAUSE, Scheduler};
+use drover_core::ordered::Collect;
 use drover_core::role_change::weight_milli;
 use drover_core::state::{ClusterState, Command, RunOutcome};
 use drover_core::task::Workload;
@@ -130,7 +131,7 @@ impl LeaderLoop {
     /// Proposes the commands of a decision, and waits for the results. Returns the number of applied ones. The scheduler reports
     /// rejected launches and the results of operations to their frameworks.
     async fn propose_decided(&self, scheduler: &mut Scheduler, commands: Vec<Command>, term: u64) -> usize {
-        let launches: Vec<Vec<Launch>> = commands.iter().map(framework_launches).collect();
+        let launches: Vec<Vec<Launch>> = commands.iter().map(framework_launches).collect_vec();
         let results = self.propose(commands).await;
         let mut is_in_doubt = false;
         for (launches, result) in launches.iter().zip(&results) {
@@ -177,7 +178,7 @@ impl LeaderLoop {
             commands.iter().filter(|command| is_routine(command)).count() >= BURST_MIN && !tracing::enabled!(Level::DEBUG);
         let logs: Vec<(&'static str, Option<CommandLog>)> = self.consensus.read(|state| {
             let log = |command: &Command| (!is_summarised || !is_routine(command)).then(|| CommandLog::new(command, state));
-            commands.iter().map(|command| (metrics::command(command), log(command))).collect()
+            commands.iter().map(|command| (metrics::command(command), log(command))).collect_vec()
         });
         logs.iter().filter_map(|(_, log)| log.as_ref()).for_each(CommandLog::log_proposed);
         let results = self.consensus.propose_all(commands).await;
@@ -211,7 +212,7 @@ impl LeaderLoop {
                 .map(|(role, weight_milli)| Command::SetRoleWeight { role: role.clone(), weight_milli: *weight_milli, at });
             let bounds = self.config.limits.bounds.known_to(state.version);
             let bounds = (state.bounds != bounds).then_some(Command::SetBounds { bounds, at });
-            weights.chain(bounds).filter(|command| state.supports(command)).collect()
+            weights.chain(bounds).filter(|command| state.supports(command)).collect_vec()
         };
         self.consensus.read(changed_settings)
     }
@@ -227,7 +228,7 @@ fn is_routine(command: &Command) -> bool {
 
 /// The tasks of frameworks that a command launches.
 fn framework_launches(command: &Command) -> Vec<Launch> {
-    command.launches().filter(|launch| matches!(launch.spec.workload, Workload::Framework { .. })).cloned().collect()
+    command.launches().filter(|launch| matches!(launch.spec.workload, Workload::Framework { .. })).cloned().collect_vec()
 }
 
 #[cfg(test)]

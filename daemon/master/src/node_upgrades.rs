@@ -7,13 +7,13 @@ use crate::clock;
 use crate::command_log::CommandLog;
 use crate::leading::lead_once;
 use drover_api::agent::{NodeQuery, NodeReply};
+use drover_consensus::tasks::join_all;
 use drover_consensus::{Consensus, Member, MemberRole};
 use drover_core::ids::AgentId;
 use drover_core::leader::upgrades::{self, Observations, Voter};
 use drover_core::node_upgrade::{Upgrade, UpgradeOrder};
 use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::time::Millis;
-use futures_util::future::join_all;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -49,7 +49,7 @@ impl NodeUpgrades {
             let is_current = is_leader || responds && member.lag.is_some_and(|lag| lag <= LAG_MAX);
             Voter { name: member.name, is_leader, is_current }
         };
-        self.consensus.members().into_iter().filter(|member| member.role != MemberRole::Learner).map(voter).collect()
+        self.consensus.members().into_iter().filter(|member| member.role != MemberRole::Learner).map(voter).collect_vec()
     }
 
     /// What the nodes of an upgrade wait for, as of the last decision.
@@ -81,7 +81,7 @@ impl NodeUpgrades {
     }
 
     async fn step(&self, upgrade: &Arc<Upgrade>, leading_since: Instant) {
-        let orders: Vec<(AgentId, UpgradeOrder)> = upgrade.orders().map(|(agent, order)| (agent.clone(), order)).collect();
+        let orders: Vec<(AgentId, UpgradeOrder)> = upgrade.orders().map(|(agent, order)| (agent.clone(), order)).collect_vec();
         let mut replies = Vec::new();
         for (agent, order) in orders {
             replies.push(async move {
@@ -105,7 +105,7 @@ impl NodeUpgrades {
         if decision.commands.is_empty() {
             return;
         }
-        let logs: Vec<CommandLog> = decision.commands.iter().map(|command| CommandLog::new(command, &state)).collect();
+        let logs: Vec<CommandLog> = decision.commands.iter().map(|command| CommandLog::new(command, &state)).collect_vec();
         drop(state);
         for (log, result) in logs.iter().zip(self.consensus.propose_all(decision.commands).await) {
             match result {

@@ -9,6 +9,7 @@
 
 use data_encoding::BASE64;
 use drover_consensus::tasks;
+use drover_consensus::tasks::join_all;
 use drover_consensus::{Consensus, Member, MemberRole};
 use drover_core::ids::{SecretKeyId, SecretName};
 use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
@@ -19,7 +20,6 @@ use drover_pki::client::{self, Body, ClusterClient, error_chain};
 use drover_pki::sealing::{self, SealingKey};
 use drover_pki::tls::Expect;
 use futures_util::StreamExt;
-use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
@@ -162,7 +162,7 @@ impl SecretKeys {
         };
         self.store(vec![key.clone()]).await.map_err(|why| PrepareError::NoMajority(vec![why]))?;
         let request = Exchange { keys: vec![key.to_text()], ..Exchange::default() };
-        let voters: Vec<Member> = self.others().into_iter().filter(|member| member.role != MemberRole::Learner).collect();
+        let voters: Vec<Member> = self.others().into_iter().filter(|member| member.role != MemberRole::Learner).collect_vec();
         // This master is one of the majority.
         let mut awaited = voters.len().div_ceil(2);
         let mut responses: FuturesUnordered<_> = voters.iter().map(|member| self.exchange(member, &request)).collect();
@@ -182,7 +182,7 @@ impl SecretKeys {
         let named = named_keys(&self.consensus.copy().1);
         let request = Exchange { keys: self.texts_of(&named), ..Exchange::default() };
         let staying: Vec<Member> =
-            self.others().into_iter().filter(|member| member.name != leaving && !request.keys.is_empty()).collect();
+            self.others().into_iter().filter(|member| member.name != leaving && !request.keys.is_empty()).collect_vec();
         let responses = join_all(staying.iter().map(|member| self.exchange(member, &request))).await;
         for why in responses.into_iter().filter_map(Result::err) {
             warn!(why, "the key of the secrets was not sent, ignoring");
@@ -195,14 +195,16 @@ impl SecretKeys {
         let body = body.await.ok().and_then(Result::ok).map(|body| body.to_bytes());
         let (status, body) = match body.and_then(|body| drover_json::from_slice::<Exchange>(&body).ok()) {
             None => (StatusCode::BAD_REQUEST, "the request is invalid".to_owned()),
-            Some(request) => match self.store(request.keys.iter().filter_map(|text| SealingKey::parse(text)).collect()).await {
-                Err(why) => (StatusCode::INTERNAL_SERVER_ERROR, why),
-                Ok(()) => {
-                    let keys = self.texts_of(&request.ids);
-                    let response = Exchange { keys, ids: self.known().keys.keys().cloned().collect_set() };
-                    (StatusCode::OK, drover_json::to_string(&response))
+            Some(request) => {
+                match self.store(request.keys.iter().filter_map(|text| SealingKey::parse(text)).collect_vec()).await {
+                    Err(why) => (StatusCode::INTERNAL_SERVER_ERROR, why),
+                    Ok(()) => {
+                        let keys = self.texts_of(&request.ids);
+                        let response = Exchange { keys, ids: self.known().keys.keys().cloned().collect_set() };
+                        (StatusCode::OK, drover_json::to_string(&response))
+                    }
                 }
-            },
+            }
         };
         let mut response = Response::new(client::full(body));
         *response.status_mut() = status;
@@ -246,7 +248,7 @@ impl SecretKeys {
         let (others, request) = (self.others(), Exchange::default());
         let responses = join_all(others.iter().map(|member| self.exchange(member, &request))).await;
         let lacks = |response: &Result<Exchange, String>| response.as_ref().is_ok_and(|has| !needed.is_subset(&has.ids));
-        others.into_iter().zip(responses).filter(|(_, response)| lacks(response)).map(|(member, _)| member.name).collect()
+        others.into_iter().zip(responses).filter(|(_, response)| lacks(response)).map(|(member, _)| member.name).collect_vec()
     }
 
     /// Looks for keys on this master's disk, where an operator may have restored them, and then on the other masters. Returns the failures
@@ -268,7 +270,7 @@ impl SecretKeys {
         {
             match response {
                 Ok(response) => {
-                    let keys = response.keys.iter().filter_map(|text| SealingKey::parse(text)).collect();
+                    let keys = response.keys.iter().filter_map(|text| SealingKey::parse(text)).collect_vec();
                     failures.extend(self.store(keys).await.err());
                 }
                 Err(why) if member.role == MemberRole::Learner => debug!(why, "a learner has not sent its keys, ignoring"),
@@ -351,12 +353,12 @@ impl SecretKeys {
     }
 
     fn texts_of(&self, ids: &BTreeSet<SecretKeyId>) -> Vec<String> {
-        ids.iter().filter_map(|id| self.key(id)).map(|key| key.to_text()).collect()
+        ids.iter().filter_map(|id| self.key(id)).map(|key| key.to_text()).collect_vec()
     }
 
     fn others(&self) -> Vec<Member> {
         let local = self.consensus.local_master().id;
-        self.consensus.members().into_iter().filter(|member| member.id != local).collect()
+        self.consensus.members().into_iter().filter(|member| member.id != local).collect_vec()
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {

@@ -12,7 +12,7 @@ use drover_api::agent::EncodedChanges;
 use drover_consensus::tasks;
 use drover_consensus::{Consensus, EventSubscriber};
 use drover_core::ids::AgentId;
-use drover_core::ordered::BTreeSet;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::services::{ChangedObjects, ServiceChange, Services, Tracker};
 use drover_core::state::ClusterState;
 use drover_core::table::Table;
@@ -265,7 +265,7 @@ impl Revision {
     /// The changes since revision `number`. `None` if they are not kept any more.
     fn since(&self, number: u64) -> Option<Vec<EncodedChanges>> {
         let missed = usize::try_from(self.number.checked_sub(number)?).ok()?;
-        let changes = || self.changes.range(number + 1..).flat_map(|(_, changes)| changes).cloned().collect();
+        let changes = || self.changes.range(number + 1..).flat_map(|(_, changes)| changes).cloned().collect_vec();
         (missed <= self.changes.len()).then(changes)
     }
 

@@ -177,11 +177,11 @@ impl VolumeTransfers {
 
     /// Makes complete copies of the volumes of a move. The error is the reason to abort it.
     async fn copy(&self, id: &str) -> Result<(), String> {
-        let volumes: Vec<Volume> = self.consensus.copy().1.volumes_in_transfer(id).cloned().collect();
+        let volumes: Vec<Volume> = self.consensus.copy().1.volumes_in_transfer(id).cloned().collect_vec();
         let Some((first, transfer)) = volumes.first().and_then(|first| Some((first, first.phase.transfer()?))) else {
             return Err("it has no volumes".to_owned());
         };
-        let progress: Vec<_> = volumes.iter().map(|volume| self.track(transfer.copy_of(&volume.id))).collect();
+        let progress = volumes.iter().map(|volume| self.track(transfer.copy_of(&volume.id))).collect_vec();
         let mut pass = Pass { volumes: &volumes, transfer, progress: &progress, interruptions: 0 };
         if first.phase.allows_tasks() {
             let _permit = self.copies.acquire().await.expect("it is never closed");

@@ -19,6 +19,15 @@ pub use sort::Order;
 
 /// Like `collect`, without a type to name, and with one function to compile instead of several.
 pub trait Collect: Iterator + Sized {
+    /// It reserves nothing. For a list of known length that is kept, `collect` takes less memory.
+    fn collect_vec(self) -> Vec<Self::Item> {
+        let mut list = Vec::new();
+        for item in self {
+            list.push(item);
+        }
+        list
+    }
+
     /// Of equal keys, the last value stays.
     fn collect_map<K: Ord, V>(self) -> BTreeMap<K, V>
     where
@@ -45,3 +54,17 @@ pub trait Collect: Iterator + Sized {
 }
 
 impl<I: Iterator> Collect for I {}
+
+/// To `extend` what [`Collect`] is to `collect`.
+pub trait PushAll<T> {
+    /// It reserves nothing.
+    fn push_all(&mut self, items: impl IntoIterator<Item = T>);
+}
+
+impl<T> PushAll<T> for Vec<T> {
+    fn push_all(&mut self, items: impl IntoIterator<Item = T>) {
+        for item in items {
+            self.push(item);
+        }
+    }
+}

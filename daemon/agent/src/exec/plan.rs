@@ -3,6 +3,7 @@
 use crate::companion::{Companion, RunningTask};
 use drover_api::exec::{NodeExec, Open};
 use drover_core::container::Network;
+use drover_core::ordered::Collect;
 use drover_core::sandbox::has_private_network;
 use drover_core::task::Program;
 use drover_core::unit::{LedgerTask, NodeFacts, ObservedUnit, Phase, PropertyValue, container_name};
@@ -47,7 +48,7 @@ pub(super) fn plan(
         && !has_own_network
         && !task.ports.contains(port)
     {
-        let ports: Vec<String> = task.ports.iter().map(u16::to_string).collect();
+        let ports: Vec<String> = task.ports.iter().map(u16::to_string).collect_vec();
         let own = if ports.is_empty() { "it has none".to_owned() } else { ports.join(", ") };
         return Err(format!(
             "the task {id} is in the network of its node, where only its own ports can be forwarded ({own}), and not {port}"
@@ -56,8 +57,8 @@ pub(super) fn plan(
     // The command is not an argument, because every user of the node can read those of a unit.
     let address = task.spec.cluster_address().map(IpAddr::from).or((!has_own_network).then_some(node));
     let address = address.map(|address| format!("--address={address}"));
-    let words: Vec<&str> = ["exec"].into_iter().chain(address.as_deref()).collect();
-    let program = Program::Argv([droverd].iter().chain(&words).map(|word| (*word).to_owned()).collect());
+    let words: Vec<&str> = ["exec"].into_iter().chain(address.as_deref()).collect_vec();
+    let program = Program::Argv([droverd].iter().chain(&words).map(|word| (*word).to_owned()).collect_vec());
     let container = container_name(id);
     let in_image = [&words[..], &["--", container.as_str(), unit.name.as_str()][..]].concat();
     let running = RunningTask { id, spec: &task.spec, slice: &unit.slice, devices: &unit.devices };

@@ -23,7 +23,7 @@ const REFERENCES_MAX: usize = 8;
 impl Images {
     /// Lists the store on a blocking thread.
     pub(crate) fn list(&self, ledger: &Ledger) -> impl Future<Output = NodeReply> + use<> {
-        let needed: Vec<Reference> = references_to_start(ledger).filter_map(|text| text.parse().ok()).collect();
+        let needed: Vec<Reference> = references_to_start(ledger).filter_map(|text| text.parse().ok()).collect_vec();
         let shared = Arc::clone(&self.0);
         async move {
             // Every viewer can ask for it, and each reads the configurations of all images.
@@ -111,7 +111,7 @@ impl Images {
             return Ok(Vec::new());
         }
         self.collect(options, &stopped_layers(node), systemd).await?;
-        Ok(before.difference(&digests()?).cloned().collect())
+        Ok(before.difference(&digests()?).cloned().collect_vec())
     }
 }
 
@@ -131,13 +131,13 @@ fn list(node: &NodeImages, needed: &[Reference]) -> anyhow::Result<api::Images> 
     let (all, running) = (stored(node)?, node.images_of_layers()?);
     let describe = |Listed { digest, size, references, last_used }: &Listed| api::Image {
         digest: digest.to_string(),
-        references: references.iter().take(REFERENCES_MAX).map(ToString::to_string).collect(),
+        references: references.iter().take(REFERENCES_MAX).map(ToString::to_string).collect_vec(),
         size_bytes: *size,
         last_used: to_time(*last_used),
         in_use: running.contains(digest) || references.iter().any(|reference| needed.contains(reference)),
     };
     let more = u32::try_from(all.len().saturating_sub(IMAGES_MAX))?;
-    Ok(api::Images { api_version: ApiVersion, images: all.iter().rev().take(IMAGES_MAX).map(describe).collect(), more })
+    Ok(api::Images { api_version: ApiVersion, images: all.iter().rev().take(IMAGES_MAX).map(describe).collect_vec(), more })
 }
 
 fn to_time(time: SystemTime) -> Time {

@@ -1,6 +1,7 @@
 //! The state of the pulls and prunes that operators have requested, and the progress of any pull.
 
 use drover_api::drover::{ImageOperation, PullProgress};
+use drover_core::ordered::Collect;
 use drover_images::Progress;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -51,7 +52,7 @@ impl Requests {
     pub(super) fn prunes(&self) -> Vec<String> {
         let requests = self.lock();
         let prunes = requests.iter().filter(|request| request.unit.is_none() && !request.operation.done);
-        prunes.map(|request| request.operation.id.clone()).collect()
+        prunes.map(|request| request.operation.id.clone()).collect_vec()
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Request>> {

@@ -1,6 +1,7 @@
 //! The transient units of the cluster network. They outlive the agent, so it records what it has started them with, and replaces a unit
 //! only if that has changed: after an upgrade, or with another configuration.
 
+use drover_core::ordered::Collect;
 use drover_core::unit::{NETWORK_TARGET, PropertyValue, exec};
 use drover_pki::client::error_chain;
 use drover_systemd::{Error, Systemd};
@@ -82,7 +83,7 @@ pub(super) fn service(description: &str, argv: Vec<String>, own: Vec<(&str, Prop
         ("RestrictSUIDSGID", V::Bool(true)),
         ("SystemCallArchitectures", V::Texts(vec!["native".to_owned()])),
     ];
-    named(common.into_iter().chain(own).collect())
+    named(common.into_iter().chain(own).collect_vec())
 }
 
 /// At a shutdown, systemd cannot unmount the router's namespace while a unit has it open.
@@ -91,5 +92,5 @@ pub(super) fn after_router() -> (&'static str, PropertyValue) {
 }
 
 pub(super) fn named(properties: Vec<(&str, PropertyValue)>) -> Properties {
-    properties.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+    properties.into_iter().map(|(name, value)| (name.to_owned(), value)).collect_vec()
 }

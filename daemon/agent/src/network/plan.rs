@@ -66,7 +66,7 @@ pub(super) fn plan(
             continue;
         };
         let ports: Vec<PublishedPort> =
-            network.mappings.iter().filter(|mapping| mapping.host_port != 0).flat_map(published).collect();
+            network.mappings.iter().filter(|mapping| mapping.host_port != 0).flat_map(published).collect_vec();
         let keys = || ports.iter().map(|port| (port.protocol, port.host_port));
         let address = network.address.filter(|address| subnet.task_index(*address).is_some());
         if let Some(address) =

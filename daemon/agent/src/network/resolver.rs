@@ -2,6 +2,7 @@
 //! is in the node's namespace, where it reaches the node's name servers.
 
 use super::daemons::{Daemon, after_router, identity, named, service};
+use drover_core::ordered::Collect;
 use drover_core::unit::PropertyValue;
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -20,7 +21,7 @@ impl Resolver {
     /// `services`: the directory with `services.json`. `arguments`: those that follow from `[dns]`.
     pub(super) fn new(droverd: &str, services: &Path, arguments: &[String]) -> Self {
         use PropertyValue as V;
-        let texts = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
+        let texts = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect_vec();
         let argv = [&texts(&[droverd, "resolver", "--services", &format!("{VIEW}/services.json")])[..], arguments].concat();
         let mut own = vec![
             ("BindReadOnlyPaths", V::Binds(vec![(services.to_string_lossy().into_owned(), VIEW.to_owned(), false)])),

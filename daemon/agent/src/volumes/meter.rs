@@ -3,7 +3,7 @@
 use super::tree::walk_tree;
 use drover_api::agent::VolumeUsage;
 use drover_core::ids::VolumeId;
-use drover_core::ordered::Order;
+use drover_core::ordered::{Collect, Order};
 use drover_core::unit::is_volume_id;
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -50,7 +50,7 @@ impl Meter {
                 *last = Measurement { usage, next_at, is_outdated: is_written };
             }
         }
-        let mut all: Vec<_> = self.0.iter().filter_map(|(id, last)| Some((id.clone(), last.usage?))).collect();
+        let mut all = self.0.iter().filter_map(|(id, last)| Some((id.clone(), last.usage?))).collect_vec();
         all.order_by(|a, b| a.0.cmp(&b.0));
         all
     }
@@ -59,7 +59,7 @@ impl Meter {
 /// Whether the file system of a directory enforces project quotas.
 pub(crate) fn has_project_quotas(directory: &str) -> bool {
     let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    let mounts = mounts.lines().filter_map(|line| match line.split(' ').collect::<Vec<_>>()[..] {
+    let mounts = mounts.lines().filter_map(|line| match line.split(' ').collect_vec()[..] {
         [_, path, _, options, ..] if Path::new(directory).starts_with(path) => Some((path, options)),
         _ => None,
     });

@@ -1,6 +1,7 @@
 //! The files in the sandbox of a task, as its agent describes them to the leader.
 
 use data_encoding::BASE64;
+use drover_core::ordered::Collect;
 use serde::{Deserialize, Serialize};
 
 /// Most bytes of a file in one [`FilePage`].
@@ -112,7 +113,7 @@ pub enum FileError {
 /// # Errors
 /// Everything that is wrong with the path.
 pub fn names_in(path: &str) -> Result<Vec<&str>, Vec<String>> {
-    let names: Vec<&str> = path.split('/').filter(|name| !matches!(*name, "" | ".")).collect();
+    let names: Vec<&str> = path.split('/').filter(|name| !matches!(*name, "" | ".")).collect_vec();
     let checks = [
         (path.len() > PATH_BYTES_MAX, format!("must have at most {PATH_BYTES_MAX} bytes")),
         (names.iter().any(|name| name.len() > NAME_BYTES_MAX), format!("must have no name above {NAME_BYTES_MAX} bytes")),
@@ -120,7 +121,7 @@ pub fn names_in(path: &str) -> Result<Vec<&str>, Vec<String>> {
         (path.contains('\0'), "must not contain a zero byte".to_owned()),
     ];
     let errors: Vec<String> =
-        checks.into_iter().filter(|(is_wrong, _)| *is_wrong).map(|(_, why)| format!("'path' {why}")).collect();
+        checks.into_iter().filter(|(is_wrong, _)| *is_wrong).map(|(_, why)| format!("'path' {why}")).collect_vec();
     if errors.is_empty() { Ok(names) } else { Err(errors) }
 }
 

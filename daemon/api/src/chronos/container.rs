@@ -7,6 +7,7 @@ use crate::template::network::{CLUSTER_NETWORK, NetworkMode};
 use crate::template::secrets::RefView;
 use drover_core::container::{ContainerOptions, HostVolume, Network};
 use drover_core::image::{Container, ContainerKind, ImageSource};
+use drover_core::ordered::Collect;
 use drover_core::task_options::TaskOptions;
 use serde::Serialize;
 
@@ -88,9 +89,9 @@ impl<'a> ContainerView<'a> {
             },
             network_name: (mode == NetworkMode::Cluster).then_some(CLUSTER_NETWORK),
             network_infos: [],
-            volumes: options.volumes.iter().map(VolumeView::of).collect(),
+            volumes: options.volumes.iter().map(VolumeView::of).collect_vec(),
             force_pull_image: source.force_pull,
-            parameters: options.parameters.iter().map(ParameterView::of).collect(),
+            parameters: options.parameters.iter().map(ParameterView::of).collect_vec(),
             pull_config: of_task.pull_secret.as_ref().map(|secret| RefView { secret: secret.name.as_str() }),
         }
     }

@@ -12,7 +12,7 @@ use drover_core::ids::{GroupId, JobName};
 use drover_core::job::{EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, LEASE_MIN, RETRIES_DEFAULT, RETRY_DELAY_DEFAULT, Trigger};
 use drover_core::job_policies::{Policies, SCHEDULES_MAX};
 use drover_core::kernel_limits::{self, TooLarge};
-use drover_core::ordered::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::resources::Scalars;
 use drover_core::run_spec::largest_spec;
 use drover_core::schedule::{self, Part, Schedule};
@@ -287,9 +287,9 @@ impl<'a> Reader<'a, '_> {
                     at.error(self.errors, "must have at least one schedule; a job without this member runs on request");
                 }
                 let items = at.list_up_to(SCHEDULES_MAX, self.errors).unwrap_or_default();
-                items.iter().filter_map(|item| Some((item.path.clone(), item.text(self.errors)?))).collect()
+                items.iter().filter_map(|item| Some((item.path.clone(), item.text(self.errors)?))).collect_vec()
             }
-            Some(at) => at.text(self.errors).map(|text| (at.path, text)).into_iter().collect(),
+            Some(at) => at.text(self.errors).map(|text| (at.path, text)).into_iter().collect_vec(),
         };
         // Chronos returns a missing time zone as the text "null", and clients post it back.
         let zone = self.text("scheduleTimeZone").filter(|zone| zone != "null").unwrap_or_default();

@@ -2,6 +2,7 @@
 //! and list all validation errors with their paths.
 
 use drover_core::job_change::JobChangeError;
+use drover_core::ordered::Collect;
 use serde_json::{Value, json};
 
 pub use crate::validation::ValidationErrors;
@@ -33,7 +34,7 @@ pub enum Error {
 }
 
 fn join_errors(errors: &ValidationErrors) -> String {
-    errors.iter().map(|(path, why)| format!("{path}: {why}")).collect::<Vec<_>>().join("; ")
+    errors.iter().map(|(path, why)| format!("{path}: {why}")).collect_vec().join("; ")
 }
 
 impl Error {

@@ -79,7 +79,7 @@ impl<'a> PoliciesView<'a> {
 /// The texts of all schedules of a job that has more than one.
 pub fn several_schedules(job: &Job) -> Vec<&str> {
     let all = job.schedules().filter(|_| !job.policies.more_schedules.is_empty());
-    all.map(|schedule| schedule.text.as_str()).collect()
+    all.map(|schedule| schedule.text.as_str()).collect_vec()
 }
 
 /// `failure` or `always`, unless the job runs after the success of its parents.
@@ -208,7 +208,7 @@ fn pools(at: &JsonField<'_>, errors: &mut ValidationErrors) -> BTreeMap<String, 
 fn choice<T: Copy>(at: &JsonField<'_>, all: &[(&str, T)], errors: &mut ValidationErrors) -> Option<T> {
     let chosen = all.iter().find(|(word, _)| *at.value == **word);
     if chosen.is_none() {
-        at.error(errors, format!("must be one of {}", all.iter().map(|(word, _)| *word).collect::<Vec<_>>().join(", ")));
+        at.error(errors, format!("must be one of {}", all.iter().map(|(word, _)| *word).collect_vec().join(", ")));
     }
     chosen.map(|(_, value)| *value)
 }

@@ -97,15 +97,15 @@ pub fn summary(state: &ClusterState) -> Summary<'_> {
         status: last_status(entry),
         state: current_state(&of_job(entry)),
         schedule: shown::schedule(entry).unwrap_or_default(),
-        parents: parents_of(&entry.job).into_iter().map(JobName::as_str).collect(),
+        parents: parents_of(&entry.job).into_iter().map(JobName::as_str).collect_vec(),
         disabled: entry.job.disabled,
     });
-    Summary { jobs: jobs.collect() }
+    Summary { jobs: jobs.collect_vec() }
 }
 
 /// Statistics and runs of a job, newest first.
 pub fn stat(state: &ClusterState, entry: &JobEntry, durations: Durations<'_>) -> Stat {
-    let mut live: Vec<&Run> = state.runs_of_job(&entry.job.name).collect();
+    let mut live: Vec<&Run> = state.runs_of_job(&entry.job.name).collect_vec();
     live.order_by_key(|run| Reverse(run.queued_at));
     let finished = entry.record.history.iter().rev();
     Stat {
@@ -129,7 +129,7 @@ pub fn percentile<'a>(state: &'a ClusterState, which: &str, durations: Durations
         let time = pick(Histogram::of(durations(entry)))? / 1000.0;
         Some(Percentile { job_name_label: entry.job.name.as_str(), time })
     };
-    let mut lines: Vec<Percentile<'_>> = state.jobs.values().filter_map(line).collect();
+    let mut lines: Vec<Percentile<'_>> = state.jobs.values().filter_map(line).collect_vec();
     lines.order_by(|a, b| b.time.total_cmp(&a.time));
     lines
 }

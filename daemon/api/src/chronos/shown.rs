@@ -114,7 +114,7 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
     let mib = |bytes: u64| bytes as f64 / f64::from(1 << 20);
     let is_legacy = version == Version::Two;
     let (parents, zone) = match &job.trigger {
-        Trigger::Parents(parents) => (Some(parents.iter().map(|parent| parent.as_str()).collect()), None),
+        Trigger::Parents(parents) => (Some(parents.iter().map(|parent| parent.as_str()).collect_vec()), None),
         Trigger::Schedule(schedule) => (None, Some(schedule.zone.name())),
     };
     JobView {
@@ -140,9 +140,13 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
         soft_error: job.soft_error,
         data_processing_job_type: job.policies.counts_elements,
         errors_since_last_success: record.errors_since_success,
-        fetch: job.options.downloads.iter().filter(|one| !one.is_in_uris).map(DownloadView::of_job).collect(),
-        uris: job.options.downloads.iter().filter(|one| one.is_in_uris).map(|one| Secret(one.uri.as_str())).collect(),
-        environment_variables: job.env.iter().map(|(name, value)| Variable { name, value: Secret(value.as_str()) }).collect(),
+        fetch: job.options.downloads.iter().filter(|one| !one.is_in_uris).map(DownloadView::of_job).collect_vec(),
+        uris: job.options.downloads.iter().filter(|one| one.is_in_uris).map(|one| Secret(one.uri.as_str())).collect_vec(),
+        environment_variables: job
+            .env
+            .iter()
+            .map(|(name, value)| Variable { name, value: Secret(value.as_str()) })
+            .collect_vec(),
         env: job
             .options
             .secret_env
@@ -160,7 +164,7 @@ pub fn job(entry: &JobEntry, version: Version) -> JobView<'_> {
             .constraints
             .iter()
             .map(|c| [&*c.field, operator(c.operator), c.value.as_deref().unwrap_or_default()])
-            .collect(),
+            .collect_vec(),
         epsilon: (is_legacy || job.epsilon != EPSILON_DEFAULT).then(|| period(job.epsilon)),
         is_async: (is_legacy || job.policies.is_async).then_some(job.policies.is_async),
         retry_delay: (job.retry_delay != RETRY_DELAY_DEFAULT).then(|| period(job.retry_delay)),
@@ -203,7 +207,7 @@ pub fn simple_changes(before: &JobEntry, after: &JobEntry) -> Option<Vec<&'stati
         ("/gpus", from.gpus != to.gpus),
         ("/mem", from.mem_bytes != to.mem_bytes),
     ];
-    Some(members.into_iter().filter_map(|(path, differs)| differs.then_some(path)).collect())
+    Some(members.into_iter().filter_map(|(path, differs)| differs.then_some(path)).collect_vec())
 }
 
 /// The schedule as Chronos rewrites it. The first of several stays as it was written: the next slot may belong to another.
@@ -217,11 +221,11 @@ pub(super) fn schedule(entry: &JobEntry) -> Option<String> {
 /// Returns all jobs, by name. As in Chronos, only this list has each download in both `fetch` and `uris`.
 pub fn jobs(state: &ClusterState, version: Version) -> Vec<JobView<'_>> {
     let views = state.jobs.values().map(|entry| JobView {
-        fetch: entry.job.options.downloads.iter().map(DownloadView::of_job).collect(),
-        uris: entry.job.options.downloads.iter().map(|one| Secret(one.uri.as_str())).collect(),
+        fetch: entry.job.options.downloads.iter().map(DownloadView::of_job).collect_vec(),
+        uris: entry.job.options.downloads.iter().map(|one| Secret(one.uri.as_str())).collect_vec(),
         ..job(entry, version)
     });
-    views.collect()
+    views.collect_vec()
 }
 
 /// Default of `limit`.
@@ -257,7 +261,7 @@ pub fn search<'a>(
             }
         }
     };
-    Ok(state.jobs.values().filter(matches).skip(offset).take(limit).map(|entry| job(entry, version)).collect())
+    Ok(state.jobs.values().filter(matches).skip(offset).take(limit).map(|entry| job(entry, version)).collect_vec())
 }
 
 /// The command as the client defined it, without the arguments that were appended to the program; and whether a shell runs it.

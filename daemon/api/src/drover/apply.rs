@@ -2,7 +2,7 @@
 
 use super::{ApiVersion, Time, ValidationError};
 use crate::{chronos, notifier, v2};
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -60,7 +60,7 @@ impl ApplyRequest {
         let (_, jobs) = chronos::read_applied(&self.jobs, Timestamp(now.millis()));
         let (_, notifiers) = notifier::read_applied(&self.notifiers);
         let to_error = |(path, message): (&str, &str)| ValidationError { path: path.to_owned(), message: message.to_owned() };
-        apps.iter().chain(jobs.iter()).chain(notifiers.iter()).map(to_error).collect()
+        apps.iter().chain(jobs.iter()).chain(notifiers.iter()).map(to_error).collect_vec()
     }
 }
 

@@ -355,7 +355,7 @@ impl std::fmt::Display for CustomAmount {
 
 fn range_texts(ranges: &resources::Ports) -> Vec<String> {
     let range = |(low, high): &(u16, u16)| if low == high { low.to_string() } else { format!("{low}-{high}") };
-    ranges.ranges().iter().map(range).collect()
+    ranges.ranges().iter().map(range).collect_vec()
 }
 
 impl From<resources::Scalars> for Resources {
@@ -379,7 +379,7 @@ impl Resources {
         let amount = |value: &resources::CustomValue| match value {
             resources::CustomValue::Milli(milli) => CustomAmount::Number(*milli as f64 / 1000.0),
             resources::CustomValue::Ranges(ranges) => CustomAmount::Items(range_texts(ranges)),
-            resources::CustomValue::Set(items) => CustomAmount::Items(items.iter().cloned().collect()),
+            resources::CustomValue::Set(items) => CustomAmount::Items(items.iter().cloned().collect_vec()),
         };
         self.custom = custom.iter().map(|(name, value)| (name.to_string(), amount(value))).collect_map();
         self

@@ -5,6 +5,7 @@ use super::{ApiVersion, NodeState, Run, RunState, Skipped, TaskHealth, TaskState
 use drover_core::event::EventKind;
 use drover_core::exec::ExecUse;
 use drover_core::ids::FrameworkId;
+use drover_core::ordered::Collect;
 use drover_core::task;
 use drover_core::volume::VolumeOwner;
 use drover_core::volume_change::VolumeEvent;
@@ -413,7 +414,7 @@ impl Event {
     fn set_deployment(&mut self, kind: EventType, deployment: &drover_core::deployment::Deployment) {
         self.kind = kind;
         self.deployment = Some(deployment.id.to_string());
-        let apps: Vec<&str> = deployment.apps().into_iter().map(|app| app.as_str()).collect();
+        let apps: Vec<&str> = deployment.apps().into_iter().map(|app| app.as_str()).collect_vec();
         if let [app] = apps.as_slice() {
             self.app = Some((*app).to_owned());
         }

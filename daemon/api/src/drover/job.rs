@@ -1,6 +1,7 @@
 //! Jobs in lists, and their runs.
 
 use super::{ApiVersion, ExitStatus, ListCounts, Repair, RepairKind, TaskState, Time};
+use drover_core::ordered::Collect;
 use drover_core::{job, run_spec, task};
 use serde::{Deserialize, Serialize};
 
@@ -380,7 +381,7 @@ impl From<&job::Run> for Run {
             exit: run.exit.into(),
             message: run.message.clone(),
             late_ms: run.lateness().map(|late| late.0),
-            attempts: run.attempts.iter().map(Attempt::from).collect(),
+            attempts: run.attempts.iter().map(Attempt::from).collect_vec(),
             usage: RunUsage::of(&run.attempts),
             repair: run.repair.as_ref().map(|tag| tag.kind.into()),
             elements: run.elements,

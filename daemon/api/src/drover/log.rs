@@ -112,8 +112,17 @@ impl LogItem {
     /// # Errors
     /// The line is not an item.
     pub fn parse(line: &str) -> serde_json::Result<Self> {
-        // Nearly all lines are entries. For the enum, serde copies the members and tries each variant.
-        drover_json::from_str(line).map(Self::Entry).or_else(|_| drover_json::from_str(line))
+        /// For the enum, serde would copy the members and try each variant.
+        #[derive(Deserialize)]
+        struct Other {
+            ended: Option<Ended>,
+            missing: Option<Missing>,
+        }
+        drover_json::from_str(line).map(Self::Entry).or_else(|error| match drover_json::from_str(line)? {
+            Other { ended: Some(ended), .. } => Ok(Self::Ended { ended }),
+            Other { missing: Some(missing), .. } => Ok(Self::Missing { missing }),
+            _ => Err(error),
+        })
     }
 }
 

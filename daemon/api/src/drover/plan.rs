@@ -136,7 +136,7 @@ const SERVER_MEMBERS: [&str; 20] = [
 /// Compares two definitions of an app or job, as the API returns them; `before` is null if there was none.
 pub fn changed_fields(before: &Value, after: &Value) -> Vec<FieldChange> {
     let with_parts = |change: FieldChange| FieldChange { parts: parts(&change).unwrap_or_default(), ..change };
-    compare(fields(before), fields(after)).into_iter().map(with_parts).collect()
+    compare(fields(before), fields(after)).into_iter().map(with_parts).collect_vec()
 }
 
 /// The changes within a list of objects that exists before and after.
@@ -156,7 +156,7 @@ fn compare(mut before: BTreeMap<String, Value>, mut after: BTreeMap<String, Valu
         let (before, after) = (before.remove(&path), after.remove(&path));
         (before != after).then_some(FieldChange { path, before, after, parts: Vec::new() })
     };
-    paths.into_iter().filter_map(change).collect()
+    paths.into_iter().filter_map(change).collect_vec()
 }
 
 /// The values of a definition by their paths. A list is one value.
@@ -241,7 +241,7 @@ impl FieldChange {
             path: self.path,
             before: shorten(self.before, &before),
             after: shorten(self.after, &after),
-            parts: self.parts.into_iter().map(Self::shortened).collect(),
+            parts: self.parts.into_iter().map(Self::shortened).collect_vec(),
         }
     }
 }

@@ -5,6 +5,7 @@
 
 use super::{ApiVersion, Time};
 use drover_core::ids::JobName;
+use drover_core::ordered::Collect;
 use drover_core::repair::{self, RepairEnd};
 use drover_core::state::ClusterState;
 use serde::{Deserialize, Serialize};
@@ -216,7 +217,8 @@ impl Repair {
     pub fn new(state: &ClusterState, repair: &repair::Repair) -> Self {
         let (tag, slot) = (&repair.tag, repair.slots.first());
         let started = slot.into_iter().flat_map(|slot| slot.steps.keys());
-        let active: Vec<String> = started.filter(|job| state.has_run_of_repair(job, tag)).map(ToString::to_string).collect();
+        let active: Vec<String> =
+            started.filter(|job| state.has_run_of_repair(job, tag)).map(ToString::to_string).collect_vec();
         let (done, planned) = (repair.slots_done, repair.slots_planned);
         let place = slot.map(|slot| format!(" at slot {}", slot.at)).unwrap_or_default();
         let place = if planned > 1 { format!("{place}, with {done} of {planned} slots complete") } else { place };

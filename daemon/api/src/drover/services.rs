@@ -2,7 +2,7 @@
 
 use super::ApiVersion;
 use drover_core::ids::{AgentId, AppId, TaskId};
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect, PushAll};
 use drover_core::services::{
     InstanceState, RoutingError, Service, ServiceChange, ServiceInstance, ServicePort, Services, Target,
 };
@@ -37,7 +37,7 @@ pub struct ServiceItem {
 impl From<&Services> for ServiceList {
     fn from(services: &Services) -> Self {
         let item = |(app, service): (&AppId, &Arc<Service>)| ServiceItem { app: app.clone(), service: Service::clone(service) };
-        Self { api_version: ApiVersion, services: services.apps.iter().map(item).collect() }
+        Self { api_version: ApiVersion, services: services.apps.iter().map(item).collect_vec() }
     }
 }
 
@@ -144,7 +144,7 @@ pub fn targets(services: &Services, filter: &TargetFilter) -> Vec<TargetGroup> {
             let instances =
                 service.instances.iter().filter(|(_, instance)| port.is_some() || instance.cluster_address().is_some());
             let instances = instances.filter(|(_, instance)| !filter.is_ready || instance.state == InstanceState::Ready);
-            groups.extend(instances.filter_map(|instance| target(app, app_labels, at, port, instance)));
+            groups.push_all(instances.filter_map(|instance| target(app, app_labels, at, port, instance)));
         }
     }
     groups

@@ -68,7 +68,7 @@ pub fn framework_info(info: &wire::FrameworkInfo) -> Result<FrameworkInfo, Strin
     let is_multi_role = capabilities.contains(&Capability::MultiRole);
     errors.add_if(is_multi_role && info.role.is_some(), "role", "must not be set with the capability MULTI_ROLE; use 'roles'");
     errors.add_if(!is_multi_role && !info.roles.is_empty(), "roles", "must not be set without the capability MULTI_ROLE");
-    let names: Vec<&str> = if is_multi_role { info.roles.iter().map(String::as_str).collect() } else { vec![info.role()] };
+    let names: Vec<&str> = if is_multi_role { info.roles.iter().map(String::as_str).collect_vec() } else { vec![info.role()] };
     for name in names.iter().filter(|name| Role::parse(name).is_err()) {
         errors.add("roles", format_args!("must be valid; {name:?} is not"));
     }
@@ -88,7 +88,7 @@ pub fn framework_info(info: &wire::FrameworkInfo) -> Result<FrameworkInfo, Strin
         principal: info.principal.clone(),
         hostname: info.hostname.clone(),
         webui_url: info.webui_url.clone(),
-        labels: labels.map(|label| (label.key.clone(), label.value.clone())).collect(),
+        labels: labels.map(|label| (label.key.clone(), label.value.clone())).collect_vec(),
     })
 }
 
@@ -96,7 +96,7 @@ pub fn framework_info(info: &wire::FrameworkInfo) -> Result<FrameworkInfo, Strin
 pub(in crate::mesos) fn capabilities(capabilities: &BTreeSet<Capability>) -> Vec<wire::Capability> {
     let all = (0..).map_while(|number| wire::CapabilityType::try_from(number).ok());
     let own = all.filter(|kind| supported(*kind).is_some_and(|capability| capabilities.contains(&capability)));
-    own.map(|kind| wire::Capability { r#type: Some(kind.into()) }).collect()
+    own.map(|kind| wire::Capability { r#type: Some(kind.into()) }).collect_vec()
 }
 
 fn supported(capability: wire::CapabilityType) -> Option<Capability> {

@@ -31,6 +31,11 @@ pub(super) fn call<T: prost::Message + Default + DeserializeOwned>(encoding: Enc
     call.map_err(|error| format!("invalid call: {error}"))
 }
 
+/// Reads a part of a call that was stored. A slice would compile the decoders of all messages in it again.
+pub(super) fn stored<T: prost::Message + Default>(bytes: &[u8]) -> Result<T, prost::DecodeError> {
+    T::decode(&mut LimitedReads { rest: bytes, reads_left: usize::MAX })
+}
+
 /// A body that stops its decoder after a number of reads: from then on it only contains bytes that are no valid key of a field. This
 /// covers the fields of all messages, without knowing any of them.
 struct LimitedReads<'a> {

@@ -6,6 +6,7 @@ use super::messages::executor::{
 };
 use super::messages::{ExecutorInfo, FrameworkInfo, Id, Source, TaskGroupInfo, TaskInfo, TaskState, TaskStatus};
 use super::{Encoding, UUID_BYTES, decode, json, record};
+use crate::mesos::decode::stored;
 use data_encoding::BASE64;
 use drover_core::framework::EXECUTOR_DATA_BYTES_MAX;
 use drover_core::health::cut;
@@ -60,7 +61,7 @@ pub fn request(call: &Call) -> Result<Request, String> {
             // An invalid one was refused when it was sent alone. Many executors exit if they cannot subscribe.
             let updates = subscribe.unacknowledged_updates.iter();
             let updates = updates.filter_map(|update| read_update(update, &call.executor_id).ok());
-            Ok(Request::Subscribe { tasks: tasks.collect_set(), updates: updates.collect() })
+            Ok(Request::Subscribe { tasks: tasks.collect_set(), updates: updates.collect_vec() })
         }
         CallType::Update => {
             let update = call.update.as_ref().ok_or_else(|| missing("update"))?;
@@ -199,7 +200,7 @@ impl Event {
 /// Reads what a framework has sent about a task. As in Mesos, it names its executor.
 fn read_task(task: &TaskSpec, executor: &ExecutorInfo) -> Result<TaskInfo, DecodeError> {
     let task = match task.executor.as_deref() {
-        Some(ExecutorPart::Task { info, .. }) => TaskInfo::decode(decode_data(info).as_slice())?,
+        Some(ExecutorPart::Task { info, .. }) => stored::<TaskInfo>(&decode_data(info))?,
         _ => TaskInfo::default(),
     };
     Ok(TaskInfo { executor: Some(Box::new(executor.clone())), ..task })
@@ -213,7 +214,7 @@ fn read_executor(executor: &TaskSpec) -> Result<(ExecutorInfo, FrameworkInfo), D
         return Ok(Default::default());
     };
     let id = Some(Id::from(framework.as_str()));
-    let executor = ExecutorInfo { framework_id: id.clone(), ..ExecutorInfo::decode(decode_data(info).as_slice())? };
+    let executor = ExecutorInfo { framework_id: id.clone(), ..stored(&decode_data(info))? };
     Ok((executor, FrameworkInfo { id, name: name.clone(), user: user.clone(), ..FrameworkInfo::default() }))
 }
 

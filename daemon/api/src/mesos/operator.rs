@@ -72,7 +72,7 @@ struct LeaderInfo<'a> {
 /// `/state`.
 pub fn state(cluster: Cluster<'_>) -> impl Serialize {
     let ServerInfo { master, leader, cluster_name, started_at, .. } = cluster.server;
-    let slaves: Vec<Agent<'_>> = registered_agents(cluster).map(Agent::from).collect();
+    let slaves: Vec<Agent<'_>> = registered_agents(cluster).map(Agent::from).collect_vec();
     let activated_slaves = slaves.iter().filter(|agent| agent.active).count();
     State {
         version: MESOS_VERSION,
@@ -94,7 +94,7 @@ pub fn state(cluster: Cluster<'_>) -> impl Serialize {
         unreachable_slaves: cluster.state.agents.len() - slaves.len(),
         slaves,
         recovered_slaves: [],
-        frameworks: frameworks_with_tasks(cluster).map(Framework::from).collect(),
+        frameworks: frameworks_with_tasks(cluster).map(Framework::from).collect_vec(),
         completed_frameworks: [],
         unregistered_frameworks: [],
         orphan_tasks: [],
@@ -115,8 +115,8 @@ pub fn state_summary(cluster: Cluster<'_>) -> impl Serialize {
     Summary {
         hostname: &cluster.server.master.name,
         cluster: cluster.server.cluster_name.as_deref(),
-        slaves: registered_agents(cluster).map(AgentSummary::from).collect(),
-        frameworks: frameworks_with_tasks(cluster).map(FrameworkSummary::from).collect(),
+        slaves: registered_agents(cluster).map(AgentSummary::from).collect_vec(),
+        frameworks: frameworks_with_tasks(cluster).map(FrameworkSummary::from).collect_vec(),
     }
 }
 
@@ -131,7 +131,11 @@ struct Frameworks<'a> {
 pub fn frameworks(cluster: Cluster<'_>, id: Option<&str>) -> impl Serialize {
     let is_requested = |framework: &FrameworkId| id.is_none_or(|id| framework.as_str() == id);
     let frameworks = frameworks_with_tasks(cluster).filter(|row| is_requested(&row.framework.id));
-    Frameworks { frameworks: frameworks.map(Framework::from).collect(), completed_frameworks: [], unregistered_frameworks: [] }
+    Frameworks {
+        frameworks: frameworks.map(Framework::from).collect_vec(),
+        completed_frameworks: [],
+        unregistered_frameworks: [],
+    }
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -143,7 +147,7 @@ struct Agents<'a> {
 /// `/slaves`. `id`: only this one.
 pub fn agents(cluster: Cluster<'_>, id: Option<&str>) -> impl Serialize {
     let agents = registered_agents(cluster).filter(|row| id.is_none_or(|id| row.agent.info.id.as_str() == id));
-    Agents { slaves: agents.map(AgentDetails::from).collect(), recovered_slaves: [] }
+    Agents { slaves: agents.map(AgentDetails::from).collect_vec(), recovered_slaves: [] }
 }
 
 /// `/tasks` with these tasks.

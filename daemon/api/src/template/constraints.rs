@@ -4,6 +4,7 @@ use crate::read::JsonField;
 use crate::validation::ValidationErrors;
 use drover_core::app::{Constraint, Operator};
 use drover_core::constraint;
+use drover_core::ordered::Collect;
 
 /// Most constraints of an app or job. Each may be a regular expression, which takes milliseconds to compile.
 const CONSTRAINTS_MAX: usize = 100;
@@ -14,7 +15,7 @@ pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
         let is_chronos = item.is_job() && (!item.is_own() || item.value[1].as_str().and_then(chronos_operator).is_some());
         if is_chronos { read_chronos(item, errors) } else { read_marathon(item, errors) }
     };
-    Some(items.iter().filter_map(read).collect())
+    Some(items.iter().filter_map(read).collect_vec())
 }
 
 fn read_marathon(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Constraint> {

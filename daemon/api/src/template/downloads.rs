@@ -4,6 +4,7 @@ use crate::read::JsonField;
 use crate::secret::Secret;
 use crate::validation::ValidationErrors;
 use drover_core::download::{DOWNLOADS_MAX, Download, DownloadPart};
+use drover_core::ordered::Collect;
 use drover_core::task_options::TaskOptions;
 use serde::Serialize;
 
@@ -56,13 +57,13 @@ pub(crate) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<
     }
     let (fetch, uris) = (fetch.unwrap_or_default(), uris.unwrap_or_default());
     if fetch.is_empty() {
-        return Some(uris.iter().filter_map(|item| read_address(item, errors)).collect());
+        return Some(uris.iter().filter_map(|item| read_address(item, errors)).collect_vec());
     }
     // Chronos' list of jobs has both, and so has Marathon up to 1.4.
     if !uris.is_empty() && !fetch.iter().map(|item| &item.value["uri"]).eq(uris.iter().map(|item| item.value)) {
         errors.push(&format!("{}/uris", at.path), "must have the same addresses as 'fetch', or be left out");
     }
-    Some(fetch.iter().filter_map(|item| read_object(item, errors)).collect())
+    Some(fetch.iter().filter_map(|item| read_object(item, errors)).collect_vec())
 }
 
 /// Checks the downloads of the complete app or job at `path`.

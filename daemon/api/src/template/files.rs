@@ -8,7 +8,7 @@ use crate::validation::ValidationErrors;
 use drover_core::file::{FileContent, PATH_BYTES_MAX, TaskFile};
 use drover_core::ids::ContentHash;
 use drover_core::image::Container;
-use drover_core::ordered::{BTreeMap, Order};
+use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::permissions::is_within;
 use drover_core::task_options::TaskOptions;
 use drover_core::unit::check_file_path;
@@ -46,7 +46,7 @@ impl<'a> FileView<'a> {
 pub(super) fn read(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Vec<TaskFile>> {
     let mut sum = 0;
     let items = at.list_up_to(FILES_MAX, errors)?;
-    let mut files: Vec<TaskFile> = items.iter().filter_map(|item| read_file(item, &mut sum, errors)).collect();
+    let mut files: Vec<TaskFile> = items.iter().filter_map(|item| read_file(item, &mut sum, errors)).collect_vec();
     check_sum(sum).unwrap_or_else(|why| at.error(errors, why));
     files.order_by(|a, b| a.path.cmp(&b.path));
     Some(files)
@@ -90,11 +90,11 @@ fn read_file(at: &JsonField<'_>, sum: &mut usize, errors: &mut ValidationErrors)
     }
     // A misspelt mode must not be ignored.
     at.reject_unknown();
-    let given: Vec<_> = ["text", "base64", "source", "secret", "sha256"].into_iter().filter_map(|name| at.get(name)).collect();
+    let given = ["text", "base64", "source", "secret", "sha256"].into_iter().filter_map(|name| at.get(name)).collect_vec();
     let content = match given.as_slice() {
         [only] => read_content(only, sum, errors),
         several => {
-            let names: Vec<&str> = several.iter().map(JsonField::name).collect();
+            let names: Vec<&str> = several.iter().map(JsonField::name).collect_vec();
             let has = if names.is_empty() { "none".to_owned() } else { names.join(" and ") };
             at.error(errors, format!("must have exactly one of text, source, secret and base64, and has {has}"));
             None
@@ -130,7 +130,7 @@ pub(crate) fn normalised(text: &str) -> Result<String, String> {
     if text.len() > PATH_BYTES_MAX || text.split('/').any(|name| name.len() > NAME_BYTES_MAX) {
         return Err(format!("must have at most {PATH_BYTES_MAX} bytes, and each name in it at most {NAME_BYTES_MAX}"));
     }
-    let names: Vec<&str> = text.split('/').filter(|name| !["", "."].contains(name)).collect();
+    let names: Vec<&str> = text.split('/').filter(|name| !["", "."].contains(name)).collect_vec();
     let path = format!("{}{}", if text.starts_with('/') { "/" } else { "" }, names.join("/"));
     let why = match () {
         () if text.contains(char::is_control) => "must not contain control characters",

@@ -10,6 +10,7 @@ use crate::validation::ValidationErrors;
 use drover_core::app::App;
 use drover_core::ids::GroupId;
 use drover_core::network::Scope;
+use drover_core::ordered::Collect;
 use drover_core::task_options::TaskOptions;
 use serde::Serialize;
 
@@ -58,15 +59,15 @@ impl<'a> OptionsView<'a> {
             devices: DeviceView::of(devices),
             enforce_disk: *is_disk_enforced,
             volumes: RequestView::of(volumes),
-            files: files.iter().map(FileView::of).collect(),
-            reachable_from: network.iter().flat_map(|network| &network.reachable_from).map(Scope::as_str).collect(),
+            files: files.iter().map(FileView::of).collect_vec(),
+            reachable_from: network.iter().flat_map(|network| &network.reachable_from).map(Scope::as_str).collect_vec(),
         }
     }
 
     /// Without the files that are shown as volumes of the container.
     pub(crate) fn of_app(app: &'a App) -> Self {
         let files = app.options.files.iter().filter(|file| !app.secret_notation.volumes.contains_key(&file.path));
-        Self { files: files.map(FileView::of).collect(), ..Self::of(&app.options) }
+        Self { files: files.map(FileView::of).collect_vec(), ..Self::of(&app.options) }
     }
 }
 

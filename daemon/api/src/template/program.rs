@@ -3,6 +3,7 @@
 use crate::read::JsonField;
 use crate::validation::{NO_PROGRAM, ValidationErrors};
 use drover_core::kernel_limits;
+use drover_core::ordered::Collect;
 use drover_core::run_spec::with_arguments;
 use drover_core::task::Program;
 
@@ -89,7 +90,7 @@ fn check_command(at: &JsonField<'_>, command: &str, arguments: &[String], errors
 fn read_args(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option<Vec<String>> {
     let items = at.list(errors)?;
     let args: Vec<String> =
-        items.iter().enumerate().filter_map(|(index, item)| read_argument(item, errors, index == 0)).collect();
+        items.iter().enumerate().filter_map(|(index, item)| read_argument(item, errors, index == 0)).collect_vec();
     (items.is_empty() || !args.is_empty()).then_some(args)
 }
 

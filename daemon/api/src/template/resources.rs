@@ -3,7 +3,7 @@
 use crate::read::JsonField;
 use crate::validation::ValidationErrors;
 use drover_core::device::{self, DEVICE_COUNT_MAX, DEVICES_MAX, GPUS};
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::resource_limits::{ResourceLimits, UNLIMITED};
 use drover_core::resources::Scalars;
 use drover_core::task_options::TaskOptions;
@@ -78,7 +78,10 @@ pub(crate) enum DeviceView<'a> {
 
 impl<'a> DeviceView<'a> {
     pub(super) fn of(devices: &'a BTreeMap<String, u32>) -> Vec<Self> {
-        devices.iter().map(|(name, &count)| if count == 1 { Self::One(name) } else { Self::Several { name, count } }).collect()
+        devices
+            .iter()
+            .map(|(name, &count)| if count == 1 { Self::One(name) } else { Self::Several { name, count } })
+            .collect_vec()
     }
 }
 

@@ -6,6 +6,7 @@ use crate::units;
 use crate::validation::ValidationErrors;
 use drover_core::ids::{GroupId, JobName};
 use drover_core::image::Container;
+use drover_core::ordered::Collect;
 use drover_core::permissions::{is_within, overlaps};
 use drover_core::sidecar::Mount;
 use drover_core::unit::check_volume_path;
@@ -45,7 +46,7 @@ impl<'a> RequestView<'a> {
             of: request.of.as_deref(),
             read_only: request.is_read_only.then_some(true),
         };
-        requests.iter().filter(|request| !request.is_persistent).map(view).collect()
+        requests.iter().filter(|request| !request.is_persistent).map(view).collect_vec()
     }
 }
 

@@ -20,7 +20,7 @@ use crate::template::secrets::ValueView;
 use drover_core::app::{self, KillSelection};
 use drover_core::ids::{AgentId, AppId, DeploymentId, Role, TaskId};
 use drover_core::instance::Instance;
-use drover_core::ordered::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::resources::Scalars;
 use drover_core::settling::{self, Settling};
 use drover_core::state::{AppRecord, ClusterState};
@@ -99,7 +99,7 @@ impl<'a> App<'a> {
     /// An existing app.
     pub fn of(state: &'a ClusterState, record: &'a AppRecord, embed: &Embed, now: Timestamp) -> Self {
         let id = &record.app.id;
-        let deployments = || state.deployments_of(id).map(|deployment| Id { id: &deployment.id }).collect();
+        let deployments = || state.deployments_of(id).map(|deployment| Id { id: &deployment.id }).collect_vec();
         let failure = record.last_failure.as_ref().filter(|_| embed.last_task_failure);
         let settling = embed.settling.then(|| Settling::of(state, &record.app));
         let task = |task: &'a drover_core::task::Task| {
@@ -112,7 +112,7 @@ impl<'a> App<'a> {
         Self {
             counts: embed.counts.then(|| Counts::of(state.tasks_of_app(id))),
             deployments: embed.deployments.then(deployments),
-            tasks: embed.tasks.then(|| state.tasks_of_app(id).filter_map(task).collect()),
+            tasks: embed.tasks.then(|| state.tasks_of_app(id).filter_map(task).collect_vec()),
             last_task_failure: failure.map(|failure| LastTaskFailure::of(id, failure)),
             readiness_check_results: embed.readiness.then(|| checks::readiness(state, id)),
             task_stats: embed.task_stats.then(|| stats(state, &record.app, now)),
@@ -156,7 +156,7 @@ pub fn simple_changes(before: &app::App, after: &app::App) -> Option<Vec<&'stati
     ];
     let rest = app::App { program: before.program.clone(), resources: before.resources.clone(), ..after.clone() };
     let paths = members.into_iter().filter_map(|(path, differs)| differs.then_some(path));
-    before.has_config_of(rest).then(|| paths.collect())
+    before.has_config_of(rest).then(|| paths.collect_vec())
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -285,7 +285,7 @@ impl<'a> Definition<'a> {
             Program::Argv(args) => (None, Some(args.as_slice()).filter(|args| !args.is_empty())),
         };
         let constraint = |c: &'a app::Constraint| {
-            [Some(c.field.as_str()), Some(c.operator.as_str()), c.value.as_deref()].into_iter().flatten().collect()
+            [Some(c.field.as_str()), Some(c.operator.as_str()), c.value.as_deref()].into_iter().flatten().collect_vec()
         };
         let port = |port: &'a app::PortDefinition| PortDefinition {
             port: port.port,
@@ -309,23 +309,23 @@ impl<'a> Definition<'a> {
             executor: "",
             env: secrets::env(app),
             secrets: secrets::sources(app),
-            constraints: app.constraints.iter().map(constraint).collect(),
+            constraints: app.constraints.iter().map(constraint).collect_vec(),
             dependencies: &app.dependencies,
             accepted_resource_roles: &app.accepted_roles,
             backoff_seconds: seconds(app.backoff.initial),
             backoff_factor: Decimal::milli(app.backoff.factor_milli),
             max_launch_delay_seconds: seconds(app.backoff.max),
             task_kill_grace_period_seconds: app.kill_grace.map(seconds),
-            health_checks: app.checks.health.iter().map(HealthCheckView::of).collect(),
-            readiness_checks: app.checks.readiness.as_deref().into_iter().map(ReadinessCheckView::of).collect(),
+            health_checks: app.checks.health.iter().map(HealthCheckView::of).collect_vec(),
+            readiness_checks: app.checks.readiness.as_deref().into_iter().map(ReadinessCheckView::of).collect_vec(),
             check: app.options.status_check.as_deref().map(super::status_check::view),
             tty: app.options.has_terminal,
             kill_selection: app.kill_selection,
             labels: &app.labels,
             networks: NetworkView::of(mode),
-            routes: app.routes.iter().map(RouteView::of).collect(),
+            routes: app.routes.iter().map(RouteView::of).collect_vec(),
             require_ports: app.require_ports,
-            port_definitions: (mode == NetworkMode::Host).then(|| app.ports.iter().map(port).collect()),
+            port_definitions: (mode == NetworkMode::Host).then(|| app.ports.iter().map(port).collect_vec()),
             rollout: RolloutView::of(app.rollout),
             before_deploy: app.before_deploy.as_deref().map(crate::template::one_off::view),
             upgrade_strategy: UpgradeStrategy {
@@ -341,7 +341,7 @@ impl<'a> Definition<'a> {
             },
             residency: ResidencyView::of(app),
             role: &app.role,
-            fetch: app.options.downloads.iter().map(DownloadView::of_app).collect(),
+            fetch: app.options.downloads.iter().map(DownloadView::of_app).collect_vec(),
             options: OptionsView::of_app(app),
             sidecars: SidecarsView::of(app),
             version: Time(app.version),
@@ -461,14 +461,14 @@ fn stats(state: &ClusterState, app: &app::App, now: Timestamp) -> BTreeMap<&'sta
     let mut stats = BTreeMap::new();
     for (name, versions) in groups {
         let is_in_group = |task: &&_| launched_from(task).is_some_and(|version| versions.contains(&version));
-        let tasks: Vec<_> = state.tasks_of_app(&app.id).filter(is_in_group).collect();
+        let tasks = state.tasks_of_app(&app.id).filter(is_in_group).collect_vec();
         if tasks.is_empty() {
             continue;
         }
         let Counts { tasks_staged, tasks_running, tasks_healthy, tasks_unhealthy } = Counts::of(tasks.iter().copied());
         let counts =
             StatsCounts { staged: tasks_staged, running: tasks_running, healthy: tasks_healthy, unhealthy: tasks_unhealthy };
-        let mut ages: Vec<u64> = tasks.iter().filter_map(|task| Some(now.since(task.started_at?).0)).collect();
+        let mut ages: Vec<u64> = tasks.iter().filter_map(|task| Some(now.since(task.started_at?).0)).collect_vec();
         ages.sort_unstable();
         let life_time = (!ages.is_empty()).then(|| LifeTime {
             average_seconds: Decimal::milli(ages.iter().sum::<u64>() / ages.len() as u64),

@@ -111,7 +111,7 @@ pub(super) fn readiness_checks(at: &JsonField<'_>, errors: &mut ValidationErrors
     if items.len() > 1 {
         at.error(errors, "must have at most one check");
     }
-    let checks: Vec<ReadinessCheck> = items.iter().filter_map(|item| readiness_check(item, errors)).collect();
+    let checks: Vec<ReadinessCheck> = items.iter().filter_map(|item| readiness_check(item, errors)).collect_vec();
     Some(checks.into_iter().next())
 }
 
@@ -291,7 +291,7 @@ pub(super) fn resolve_ports(app: &mut App, path: &str, errors: &mut ValidationEr
                 readiness.request.endpoint.port = PortRef::Index(u16::try_from(index).unwrap_or(u16::MAX));
             }
             None => {
-                let names: Vec<&str> = ports.iter().filter_map(|port| port.name.as_deref()).collect();
+                let names: Vec<&str> = ports.iter().filter_map(|port| port.name.as_deref()).collect_vec();
                 let known = if names.is_empty() { "none has a name".to_owned() } else { names.join(", ") };
                 missing.push((
                     at,
@@ -447,7 +447,7 @@ pub(super) struct HealthCheckResult<'a> {
 
 /// The results of all checks that have one. Marathon returns the time of each probe, drover the time of the last change.
 pub(super) fn results(task: &task::Task) -> Vec<HealthCheckResult<'_>> {
-    task.health.checks.iter().filter_map(|check| HealthCheckResult::of(task, check)).collect()
+    task.health.checks.iter().filter_map(|check| HealthCheckResult::of(task, check)).collect_vec()
 }
 
 impl<'a> HealthCheckResult<'a> {
@@ -490,12 +490,12 @@ pub(super) fn readiness<'a>(state: &'a ClusterState, app: &AppId) -> Vec<Readine
             last_response: task.health.response.as_deref(),
         })
     };
-    tasks.filter_map(result).collect()
+    tasks.filter_map(result).collect_vec()
 }
 
 /// Whether all known results of a running task are good; `None` if there is none.
 pub(super) fn is_healthy(task: &task::Task) -> Option<bool> {
-    let alive: Vec<bool> = task.health.checks.iter().filter_map(CheckResult::alive).collect();
+    let alive: Vec<bool> = task.health.checks.iter().filter_map(CheckResult::alive).collect_vec();
     (!alive.is_empty()).then(|| alive.iter().all(|alive| *alive))
 }
 

@@ -12,6 +12,7 @@ use crate::template::secrets::RefView;
 use drover_core::app::App;
 use drover_core::container::{ContainerOptions, HostVolume, ITEMS_MAX, Network};
 use drover_core::image::{Container, ContainerKind, ImageSource};
+use drover_core::ordered::Collect;
 use drover_core::task::TaskSpec;
 use drover_core::unit::check_paths_of_node;
 use serde::Serialize;
@@ -72,7 +73,7 @@ pub(super) fn paths_of_node(at: &JsonField<'_>) -> Vec<HostVolume> {
             [&volume.container_path, &volume.host_path].map(|path| path.trim_end_matches('/').to_owned());
         HostVolume { container_path, host_path, ..volume }
     };
-    items.iter().zip(volumes).filter(|(item, _)| is_of_node(item.value)).map(trimmed).collect()
+    items.iter().zip(volumes).filter(|(item, _)| is_of_node(item.value)).map(trimmed).collect_vec()
 }
 
 /// Checks those of the complete app or sidecar at `path`, which `spec` describes.
@@ -213,7 +214,7 @@ struct Docker<'a> {
 impl<'a> ContainerView<'a> {
     pub(super) fn of(app: &'a App) -> Option<Self> {
         let persistent = PersistentView::of(app).into_iter().map(EntryView::Persistent);
-        let others: Vec<EntryView<'a>> = persistent.chain(secrets::volumes(app).map(EntryView::Secret)).collect();
+        let others: Vec<EntryView<'a>> = persistent.chain(secrets::volumes(app).map(EntryView::Secret)).collect_vec();
         let Some(container) = app.container.as_deref() else {
             let port_mappings = MappingView::of(app);
             let mut view = Self { port_mappings, ..Self::without_image(&app.options.host_volumes) };
@@ -227,7 +228,7 @@ impl<'a> ContainerView<'a> {
     }
 
     pub(super) fn without_image(volumes: &'a [HostVolume]) -> Self {
-        let volumes = volumes.iter().map(VolumeView::of).map(EntryView::Host).collect();
+        let volumes = volumes.iter().map(VolumeView::of).map(EntryView::Host).collect_vec();
         Self { r#type: ContainerKind::Mesos, docker: None, volumes, port_mappings: None }
     }
 
@@ -237,11 +238,11 @@ impl<'a> ContainerView<'a> {
             force_pull_image: source.force_pull,
             image: &source.reference,
             network: (options.network == Network::None).then_some("NONE"),
-            parameters: options.parameters.iter().map(ParameterView::of).collect(),
+            parameters: options.parameters.iter().map(ParameterView::of).collect_vec(),
             privileged: options.is_privileged,
             pull_config,
         };
-        let volumes = options.volumes.iter().map(VolumeView::of).map(EntryView::Host).collect();
+        let volumes = options.volumes.iter().map(VolumeView::of).map(EntryView::Host).collect_vec();
         Self { r#type: *kind, docker: Some(docker), volumes, port_mappings: None }
     }
 }

@@ -17,7 +17,7 @@ use drover_core::ids::{AppId, GroupId, Role};
 use drover_core::kernel_limits::TooLarge;
 use drover_core::notifier::Notify;
 use drover_core::one_off::OneOffCommand;
-use drover_core::ordered::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::rollout::RolloutPolicy;
 use drover_core::route::Route;
 use drover_core::services::ServiceDefinition;
@@ -101,10 +101,18 @@ pub fn read_apps<'a>(
     };
     let documents = items.iter().enumerate().map(|(index, item)| (Dialect::Marathon.item_path("/", index), item));
     if !items.iter().all(Value::is_object) {
-        read_all(documents.filter(|(_, item)| !item.is_object()).collect(), None, mode, &current, true, search, &mut errors);
+        read_all(
+            documents.filter(|(_, item)| !item.is_object()).collect_vec(),
+            None,
+            mode,
+            &current,
+            true,
+            search,
+            &mut errors,
+        );
         return Err(Error::WrongType(errors));
     }
-    let updates = read_all(documents.collect(), None, mode, &current, true, search, &mut errors);
+    let updates = read_all(documents.collect_vec(), None, mode, &current, true, search, &mut errors);
     errors.check()?;
     Ok(updates)
 }
@@ -124,7 +132,7 @@ pub fn read_applied_for<'a>(
     let mut errors = ValidationErrors::default();
     let documents = apps.iter().enumerate().map(|(index, app)| (format!("/apps/{index}"), app));
     let updates =
-        read_all(documents.collect(), None, Mode::Apply, current, has_cluster_network, &mut Search::default(), &mut errors);
+        read_all(documents.collect_vec(), None, Mode::Apply, current, has_cluster_network, &mut Search::default(), &mut errors);
     (updates, errors)
 }
 

@@ -4,7 +4,7 @@ use super::Time;
 use super::checks::{self, ReadinessCheckResult};
 use drover_core::deployment::{Action, ActionKind, Deployment};
 use drover_core::ids::{AppId, DeploymentId};
-use drover_core::ordered::BTreeSet;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::ClusterState;
 use serde::Serialize;
 
@@ -79,14 +79,14 @@ impl<'a> Progress<'a> {
             id: &deployment.id,
             version: Time(deployment.version),
             affected_apps: deployment.apps(),
-            affected_pods: deployment.apps().into_iter().filter(is_pod).collect(),
-            steps: deployment.steps.iter().map(|step| Step::of(step)).collect(),
+            affected_pods: deployment.apps().into_iter().filter(is_pod).collect_vec(),
+            steps: deployment.steps.iter().map(|step| Step::of(step)).collect_vec(),
             current_actions: current
                 .map(|action| CurrentAction {
                     action: PlannedAction::of(action),
                     readiness_check_results: checks::readiness(state, &action.app),
                 })
-                .collect(),
+                .collect_vec(),
             current_step: deployment.current + 1,
             total_steps: deployment.steps.len(),
         }
@@ -99,7 +99,7 @@ impl<'a> Plan<'a> {
         Self {
             id: &deployment.id,
             version: Time(deployment.version),
-            steps: deployment.steps.iter().map(|step| Step::of(step)).collect(),
+            steps: deployment.steps.iter().map(|step| Step::of(step)).collect_vec(),
             original: Empty {},
             target: Empty {},
         }
@@ -109,7 +109,7 @@ impl<'a> Plan<'a> {
 impl<'a> Step<'a> {
     /// Converts the actions of a step.
     pub fn of(actions: &'a [Action]) -> Self {
-        Self { actions: actions.iter().map(PlannedAction::of).collect() }
+        Self { actions: actions.iter().map(PlannedAction::of).collect_vec() }
     }
 }
 

@@ -9,6 +9,7 @@ use super::task::{addresses, app_and_version};
 use drover_core::deployment::{ActionKind, Deployment};
 use drover_core::event::{Event, EventKind};
 use drover_core::health::Health;
+use drover_core::ordered::Collect;
 use drover_core::task::{Task, TaskState};
 use drover_core::time::Timestamp;
 use serde_json::{Value, json};
@@ -42,7 +43,7 @@ pub fn render(event: &Event) -> Vec<(&'static str, Value)> {
         EventKind::DeploymentStepSucceeded(deployment) => {
             let stopped = deployment.current_actions().iter().filter(|action| action.kind == ActionKind::StopApplication);
             let mut events: Vec<_> =
-                stopped.map(|action| new_event("app_terminated_event", json!({ "appId": action.app }))).collect();
+                stopped.map(|action| new_event("app_terminated_event", json!({ "appId": action.app }))).collect_vec();
             events.push(new_event("deployment_step_success", with_step(deployment)));
             events
         }
@@ -62,10 +63,10 @@ pub fn render(event: &Event) -> Vec<(&'static str, Value)> {
             let kill = unhealthy_kill(task).map(|fields| new_event("unhealthy_instance_kill_event", fields));
             kill.into_iter()
                 .chain([new_event("status_update_event", status), new_event("instance_changed_event", instance)])
-                .collect()
+                .collect_vec()
         }
         EventKind::HealthChanged { task, before } => health_events(task, before)
-            .map_or_else(Vec::new, |events| events.into_iter().map(|(kind, fields)| new_event(kind, fields)).collect()),
+            .map_or_else(Vec::new, |events| events.into_iter().map(|(kind, fields)| new_event(kind, fields)).collect_vec()),
         EventKind::AppRemoved(_)
         | EventKind::AgentChanged { .. }
         | EventKind::RolloutChanged { .. }

@@ -57,7 +57,8 @@ pub(super) fn ports(at: &JsonField<'_>, errors: &mut ValidationErrors) -> Option
         (None, Some((list, numbers))) => (list, numbers?.into_iter().map(port).collect()),
         (Some(definitions), numbers) => {
             let items = definitions.list(errors)?;
-            let ports: Vec<PortDefinition> = items.iter().filter_map(|item| port_definition(item, "port", errors)).collect();
+            let ports: Vec<PortDefinition> =
+                items.iter().filter_map(|item| port_definition(item, "port", errors)).collect_vec();
             // Marathon up to 1.4 returns both.
             if let Some((list, Some(numbers))) = numbers
                 && ports.len() == items.len()

@@ -6,7 +6,7 @@ use super::deployment::Step;
 use super::embed::Embed;
 use drover_core::group::Member;
 use drover_core::ids::{AppId, GroupId};
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::time::Timestamp;
 use serde::Serialize;
@@ -65,7 +65,7 @@ impl<'a> Group<'a> {
                 }
                 (Member::App(_), None) => {}
                 (Member::Group(group), _) if rest.is_empty() => {
-                    dependencies = group.dependencies.iter().map(String::as_str).collect();
+                    dependencies = group.dependencies.iter().map(String::as_str).collect_vec();
                 }
                 (_, parts) => subgroups.entry(parts.map_or(rest, |(name, _)| name)).or_default().push(member),
             }
@@ -75,8 +75,8 @@ impl<'a> Group<'a> {
             |(name, members): (&str, Vec<Member<'a>>)| Self::render(state, &format!("{prefix}/{name}"), &members, embed, now);
         Self {
             id: path.to_owned(),
-            apps: apps.into_values().collect(),
-            groups: subgroups.into_iter().map(child).collect(),
+            apps: apps.into_values().collect_vec(),
+            groups: subgroups.into_iter().map(child).collect_vec(),
             pods,
             dependencies,
             version: Time(members.iter().map(|member| member.version()).max().unwrap_or_default()),

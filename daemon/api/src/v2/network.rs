@@ -10,7 +10,7 @@ use drover_core::container::{Network, PORT_MAPPINGS_MAX, PortMapping};
 use drover_core::health::{AddressKind, Endpoint, HealthCheck, PortRef, Probe};
 use drover_core::ids::{AppId, GroupId};
 use drover_core::network::{ClusterNetwork, Scope};
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use serde::Serialize;
 
 /// A mapping that has neither of its ports gets this number plus its index. Marathon chooses a random one.
@@ -397,6 +397,6 @@ impl<'a> MappingView<'a> {
             service_port: port.port,
         };
         let has_mappings = matches!(mode_of(app), NetworkMode::Bridge | NetworkMode::Cluster);
-        has_mappings.then(|| app.mappings().iter().zip(&app.ports).enumerate().map(view).collect())
+        has_mappings.then(|| app.mappings().iter().zip(&app.ports).enumerate().map(view).collect_vec())
     }
 }

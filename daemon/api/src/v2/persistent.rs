@@ -8,6 +8,7 @@ use crate::read::JsonField;
 use crate::template::volumes::{check_name, read_size};
 use drover_core::app::App;
 use drover_core::image::SANDBOX;
+use drover_core::ordered::Collect;
 use drover_core::volume::VolumeRequest;
 use serde::Serialize;
 
@@ -79,7 +80,7 @@ pub(super) fn set_volumes(app: &mut App, own: Option<Vec<VolumeRequest>>, persis
 
 /// Removes the entries for persistent volumes from the paths of the node, after their errors have been reported with their positions.
 pub(super) fn remove_entries(app: &mut App) {
-    let names: Vec<&str> = of(app.options.volumes.as_slice()).map(|request| request.name.as_str()).collect();
+    let names: Vec<&str> = of(app.options.volumes.as_slice()).map(|request| request.name.as_str()).collect_vec();
     if let Some(container) = &mut app.container {
         container.options.volumes.retain(|volume| !names.contains(&volume.host_path.trim_end_matches('/')));
     }

@@ -6,7 +6,7 @@ use super::embed::Embed;
 use drover_core::ids::AgentId;
 use drover_core::leader::{LaunchKey, LaunchQueue};
 use drover_core::matcher::NoMatchReason;
-use drover_core::ordered::{BTreeMap, Order};
+use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 use serde::Serialize;
@@ -110,7 +110,7 @@ impl<'a> Queue<'a> {
                 app: App::definition(&record.app, &Embed::default()),
             })
         });
-        Self { queue: entries.collect() }
+        Self { queue: entries.collect_vec() }
     }
 }
 
@@ -128,7 +128,7 @@ impl Summary {
     /// drover only keeps the result of the last decision, so both summaries contain it, with one offer for each agent.
     fn new(by_agent: &Reasons, now: Timestamp) -> Self {
         let declined_offers: Vec<Vec<&'static str>> =
-            by_agent.values().filter(|why| !why.is_empty()).map(|why| reasons(why)).collect();
+            by_agent.values().filter(|why| !why.is_empty()).map(|why| reasons(why)).collect_vec();
         let mut processed = by_agent.len();
         let mut funnel = Vec::with_capacity(REASONS.len());
         for reason in REASONS {
@@ -160,7 +160,7 @@ fn unused_offers(state: &ClusterState, by_agent: &Reasons, now: Timestamp) -> Ve
             reason: reasons(why),
             timestamp: Time(now),
         })
-        .collect()
+        .collect_vec()
 }
 
 /// Marathon's reasons why an agent cannot run an instance, in the order of [`REASONS`].
@@ -194,7 +194,7 @@ fn reasons(why: &[NoMatchReason]) -> Vec<&'static str> {
     };
     // That only explains the other reasons.
     let why = why.iter().filter(|reason| !matches!(reason, NoMatchReason::OldInstance { .. }));
-    let mut names: Vec<&'static str> = why.map(name).collect();
+    let mut names: Vec<&'static str> = why.map(name).collect_vec();
     names.order_by_key(|name| REASONS.iter().position(|reason| reason == name));
     names.dedup();
     names

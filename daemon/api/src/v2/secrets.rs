@@ -55,7 +55,7 @@ impl SecretMembers {
         // The reader of the container reports a wrong list.
         let items = |container: JsonField<'_>, errors: &mut ValidationErrors| -> Vec<(String, SecretRef)> {
             let items = container.get("volumes").and_then(|list| list.list(&mut ValidationErrors::default()));
-            items.iter().flatten().filter_map(|item| read_volume(item, errors)).collect()
+            items.iter().flatten().filter_map(|item| read_volume(item, errors)).collect_vec()
         };
         Self { aliases, volumes: at.get("container").map(|container| items(container, errors)) }
     }
@@ -88,7 +88,7 @@ impl SecretMembers {
             FileContent::Stored(_) => None,
         });
         app.options.files = own.unwrap_or(had_own);
-        for (container_path, secret) in self.volumes.unwrap_or_else(|| kept.collect()) {
+        for (container_path, secret) in self.volumes.unwrap_or_else(|| kept.collect_vec()) {
             let is_in_sandbox = app.container.is_some() && !container_path.starts_with('/');
             let path = if is_in_sandbox { format!("{SANDBOX}/{container_path}") } else { container_path.clone() };
             app.secret_notation.volumes.insert(path.clone(), container_path);

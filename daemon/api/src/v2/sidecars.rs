@@ -341,7 +341,7 @@ struct MountView<'a> {
 
 impl<'a> SidecarsView<'a> {
     pub(super) fn of(app: &'a App) -> Self {
-        let list = |all: &'a [Sidecar]| all.iter().map(|one| SidecarView::of(app, one)).collect();
+        let list = |all: &'a [Sidecar]| all.iter().map(|one| SidecarView::of(app, one)).collect_vec();
         Self {
             init: list(&app.options.init),
             sidecars: list(&app.options.sidecars),
@@ -377,7 +377,7 @@ impl<'a> SidecarView<'a> {
             inherit_env: one.omits_app_env.then_some(false),
             volumes: one.volumes.as_deref().map(MountView::of),
             scratch: MountView::of(&one.scratch),
-            fetch: one.downloads.iter().map(DownloadView::of_app).collect(),
+            fetch: one.downloads.iter().map(DownloadView::of_app).collect_vec(),
             unit: &one.properties,
             task_kill_grace_period_seconds: one.kill_grace.map(|span| Decimal::milli(span.0)),
             timeout: one.timeout.map(period),
@@ -388,6 +388,6 @@ impl<'a> SidecarView<'a> {
 
 impl<'a> MountView<'a> {
     fn of(mounts: &'a [Mount]) -> Vec<Self> {
-        mounts.iter().map(|Mount { name, path, is_read_only }| Self { name, path, read_only: *is_read_only }).collect()
+        mounts.iter().map(|Mount { name, path, is_read_only }| Self { name, path, read_only: *is_read_only }).collect_vec()
     }
 }

@@ -4,7 +4,7 @@ use super::Time;
 use super::checks::{self, HealthCheckResult};
 use drover_core::app::App;
 use drover_core::ids::{AgentId, AppId, TaskId};
-use drover_core::ordered::Order;
+use drover_core::ordered::{Collect, Order};
 use drover_core::services::host_ports;
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::task::{TaskState, Workload};
@@ -99,7 +99,7 @@ impl<'a> Task<'a> {
             version: Time(version),
             health_check_results: checks::results(task),
             check_result: task.health.status_check.map(super::status_check::result),
-            local_volumes: own.filter_map(local_volume).collect(),
+            local_volumes: own.filter_map(local_volume).collect_vec(),
             instance: task.spec.instance_number(),
             region: attribute("@region"),
             zone: attribute("@zone"),
@@ -151,7 +151,7 @@ pub fn text<'a>(state: &ClusterState, apps: impl Iterator<Item = &'a App>) -> St
     let mut out = String::new();
     for app in apps {
         let name = app.id.task_prefix();
-        let running: Vec<_> = state.tasks_of_app(&app.id).filter(|task| task.visible_state() == TaskState::Running).collect();
+        let running = state.tasks_of_app(&app.id).filter(|task| task.visible_state() == TaskState::Running).collect_vec();
         let mut line = |cell: String, mut cells: Vec<String>| {
             cells.order();
             out.push_str(&format!("{name}\t{cell}\t"));
@@ -167,7 +167,7 @@ pub fn text<'a>(state: &ClusterState, apps: impl Iterator<Item = &'a App>) -> St
             // An instance of another version may lack the port.
             let found = running.iter().zip(&ports).filter_map(|(task, ports)| Some((task, *ports.get(index)?)));
             let cells = found.filter(|(_, port)| *port != 0).map(|(task, port)| host_and_port(task, port));
-            line(port.port.to_string(), cells.collect());
+            line(port.port.to_string(), cells.collect_vec());
         }
     }
     out

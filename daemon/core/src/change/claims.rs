@@ -5,7 +5,7 @@ use super::overlay::Overlay;
 use crate::app::App;
 use crate::ids::AppId;
 use crate::network::Scope;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::services::labels::{Claim, Labels, Rule};
 use crate::services::{RoutingError, ServiceDefinition};
 
@@ -17,7 +17,7 @@ use crate::services::{RoutingError, ServiceDefinition};
 pub(super) fn errors(apps: &Overlay<'_>) -> BTreeMap<AppId, Vec<RoutingError>> {
     let before = |id: &AppId| apps.state.apps.get(id).map(|record| read(&record.app)).unwrap_or_default();
     let changed = apps.after.iter().filter_map(|(id, to)| Some((id, read(to.as_ref()?), before(id))));
-    let changed: Vec<(&AppId, Labels, Labels)> = changed.collect();
+    let changed: Vec<(&AppId, Labels, Labels)> = changed.collect_vec();
     let (mut kept, mut requested, mut new_hosts) = (Vec::new(), Vec::new(), Vec::new());
     for (id, now, before) in &changed {
         let had: BTreeSet<Claim<'_>> = before.claims().map(|(_, claim)| claim.key()).collect_set();
@@ -28,7 +28,7 @@ pub(super) fn errors(apps: &Overlay<'_>) -> BTreeMap<AppId, Vec<RoutingError>> {
             }
         }
         let had: BTreeSet<(&str, bool)> = hosts(before).map(|(rule, host)| (host, rule.is_shared)).collect_set();
-        new_hosts.extend(hosts(now).filter(|(rule, host)| !had.contains(&(*host, rule.is_shared))).map(|new| (*id, new)));
+        new_hosts.push_all(hosts(now).filter(|(rule, host)| !had.contains(&(*host, rule.is_shared))).map(|new| (*id, new)));
     }
     if requested.is_empty() && new_hosts.is_empty() {
         return BTreeMap::new();

@@ -1,7 +1,7 @@
 //! `docker.parameters`: the options of `docker run` that have a meaning here (docs/images.md#parameters).
 
 use super::paths::check_target;
-use crate::ordered::{BTreeMap, BTreeSet, Order};
+use crate::ordered::{BTreeMap, BTreeSet, Order, PushAll};
 use crate::sandbox::{all_capabilities, check_capability, check_env, check_user, is_capability_of_its_own};
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
@@ -265,7 +265,7 @@ fn tmpfs_options(text: &str) -> Result<Vec<String>, String> {
         }
     }
     // For crun, a later option does not undo an earlier one.
-    options.extend(
+    options.push_all(
         [(!is_executable).then_some("noexec"), (!is_writable).then_some("ro")].into_iter().flatten().map(str::to_owned),
     );
     Ok(options)

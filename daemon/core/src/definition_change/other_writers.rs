@@ -48,7 +48,10 @@ impl<'a> Writers<'a> {
 
     fn may_meet(&self, app: &App, other: &App) -> bool {
         fn on_hostname(app: &App) -> Vec<&Constraint> {
-            app.constraints.iter().filter(|constraint| constraint.field == "hostname" && constraint.value.is_some()).collect()
+            app.constraints
+                .iter()
+                .filter(|constraint| constraint.field == "hostname" && constraint.value.is_some())
+                .collect_vec()
         }
         let (own, others) = (on_hostname(app), on_hostname(other));
         own.is_empty()

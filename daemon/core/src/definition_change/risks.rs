@@ -7,7 +7,7 @@ use crate::app::{App, PortDefinition, Program};
 use crate::data_nodes::{allowed_by_name, names, warn_if_shared, with_data};
 use crate::feature::Feature;
 use crate::ids::AppId;
-use crate::ordered::{BTreeSet, Collect};
+use crate::ordered::{BTreeSet, Collect, PushAll};
 use crate::services::renamed_port;
 use crate::state::{AppChange, ClusterState};
 use crate::written_paths::{SHARED_LABEL, WrittenPaths};
@@ -36,7 +36,7 @@ pub(super) fn risks(state: &ClusterState, changes: &[AppChange], fits: &mut Fits
         }
         warnings.extend(without_port_variable(app));
         if let Some(before) = before {
-            warnings.extend(
+            warnings.push_all(
                 [path_dropped(state, before, app), without_instances(before, app), labels_moved(before, app)]
                     .into_iter()
                     .flatten(),

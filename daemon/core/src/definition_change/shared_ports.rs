@@ -19,7 +19,8 @@ pub(super) fn warnings(state: &ClusterState, changes: &[AppChange]) -> Vec<Strin
     let is_new = |port: &Port<'_>| {
         state.apps.get(&port.0.id).is_none_or(|before| ports(&before.app).all(|old| number(old) != number(*port)))
     };
-    let new: Vec<Port<'_>> = changes.iter().filter_map(|change| change.to.as_ref()).flat_map(ports).filter(is_new).collect();
+    let new: Vec<Port<'_>> =
+        changes.iter().filter_map(|change| change.to.as_ref()).flat_map(ports).filter(is_new).collect_vec();
     if new.is_empty() {
         return Vec::new();
     }
@@ -39,7 +40,7 @@ pub(super) fn warnings(state: &ClusterState, changes: &[AppChange]) -> Vec<Strin
         }
         holders.push(port);
     }
-    warnings.into_values().collect()
+    warnings.into_values().collect_vec()
 }
 
 fn ports(app: &App) -> impl Iterator<Item = Port<'_>> {

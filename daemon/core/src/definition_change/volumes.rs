@@ -3,7 +3,7 @@
 
 use crate::app::App;
 use crate::job::Job;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::state::{ClusterState, Command};
 use crate::volume::{Volume, VolumeOwner, VolumeRequest};
 
@@ -52,7 +52,7 @@ impl<'a> After<'a> {
     /// The apps and jobs that would never run, because they wait for each other's first run or for those that do.
     fn deadlocked(&self) -> BTreeSet<VolumeOwner> {
         let mut open: Vec<VolumeOwner> =
-            self.changed.iter().filter(|(_, all)| !all.is_empty()).map(|(user, _)| user.clone()).collect();
+            self.changed.iter().filter(|(_, all)| !all.is_empty()).map(|(user, _)| user.clone()).collect_vec();
         // How many owners each one waits for, and the reverse.
         let mut waits: BTreeMap<VolumeOwner, usize> = BTreeMap::new();
         let mut borrowers: BTreeMap<VolumeOwner, Vec<VolumeOwner>> = BTreeMap::new();
@@ -61,12 +61,12 @@ impl<'a> After<'a> {
                 continue;
             }
             let owners: Vec<VolumeOwner> =
-                self.requests_of(&user).iter().flat_map(|request| self.awaited_by(&user, request)).collect();
+                self.requests_of(&user).iter().flat_map(|request| self.awaited_by(&user, request)).collect_vec();
             owners.iter().for_each(|owner| borrowers.entry(owner.clone()).or_default().push(user.clone()));
             waits.insert(user, owners.len());
             open.extend(owners);
         }
-        open.extend(waits.iter().filter(|(_, count)| **count == 0).map(|(user, _)| user.clone()));
+        open.push_all(waits.iter().filter(|(_, count)| **count == 0).map(|(user, _)| user.clone()));
         while let Some(owner) = open.pop() {
             for user in borrowers.remove(&owner).into_iter().flatten() {
                 let count = waits.entry(user.clone()).or_default();
@@ -125,7 +125,7 @@ pub fn warn_if_left(state: &ClusterState, commands: &[Command]) -> Vec<String> {
     let mut changed: Vec<(VolumeOwner, Option<&[VolumeRequest]>)> = Vec::new();
     for command in commands.iter().flat_map(Command::members) {
         match command {
-            Command::ChangeApps { changes, .. } => changed.extend(changes.iter().map(|change| {
+            Command::ChangeApps { changes, .. } => changed.push_all(changes.iter().map(|change| {
                 (VolumeOwner::App(change.id.clone()), change.to.as_ref().map(|app| app.options.volumes.as_slice()))
             })),
             Command::PutJob { job, .. } => changed.extend(owner_of(&job.name).map(|before| {
@@ -136,7 +136,7 @@ pub fn warn_if_left(state: &ClusterState, commands: &[Command]) -> Vec<String> {
             _ => {}
         }
     }
-    changed.into_iter().filter_map(|(owner, after)| left_behind(state, &owner, after)).collect()
+    changed.into_iter().filter_map(|(owner, after)| left_behind(state, &owner, after)).collect_vec()
 }
 
 /// `after`: `None` if the owner is removed.
@@ -146,7 +146,7 @@ fn left_behind(state: &ClusterState, owner: &VolumeOwner, after: Option<&[Volume
         |volume: &&Volume| !volume.is_new && state.is_volume_named(volume) && own().all(|own| own.name != volume.name);
     let mut left = state.volumes_of(owner).filter(is_left).peekable();
     let first = left.peek()?.to_string();
-    let named: Vec<String> = left.by_ref().take(NAMED_MAX).map(|volume| format!("{volume} on {}", volume.host)).collect();
+    let named: Vec<String> = left.by_ref().take(NAMED_MAX).map(|volume| format!("{volume} on {}", volume.host)).collect_vec();
     let more = Some(left.count()).filter(|more| *more > 0).map(|more| format!(" and {more} more")).unwrap_or_default();
     let added = own().find(|own| state.volumes_of(owner).all(|volume| volume.name != own.name));
     let what = match (after, added) {

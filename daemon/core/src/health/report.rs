@@ -7,6 +7,7 @@
 //! The output can contain secrets. It is always in this form, so that it can be removed from any text that contains a cause.
 
 use super::{CAUSE_BYTES_MAX, HttpRequest, ProbeResult, cut};
+use crate::ordered::Collect;
 use std::net::SocketAddr;
 
 /// Precedes the output, which contains no quotation mark and is followed by one.
@@ -64,12 +65,12 @@ impl ProbeReport {
 pub fn replace_output(text: &str, replacement: &str) -> Option<String> {
     let (first, rest) = text.split_once(OUTPUT_START)?;
     let after_output = rest.split(OUTPUT_START).map(|part| part.split_once('"').map_or("", |(_, after)| after));
-    Some(std::iter::once(first).chain(after_output).collect::<Vec<_>>().join(replacement))
+    Some(std::iter::once(first).chain(after_output).collect_vec().join(replacement))
 }
 
 fn one_line(text: &str) -> String {
     let words = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|word| !word.is_empty());
-    words.collect::<Vec<_>>().join(" ").replace('"', "'")
+    words.collect_vec().join(" ").replace('"', "'")
 }
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ pub fn plan_set(
             true => removed.contains(parent),
             false => !indexes.contains_key(*parent) && !old_parents.contains(parent),
         };
-        let missing: Vec<JobName> = parents_of(&job).into_iter().filter(is_missing).cloned().collect();
+        let missing: Vec<JobName> = parents_of(&job).into_iter().filter(is_missing).cloned().collect_vec();
         if !missing.is_empty() {
             errors.push((index, JobChangeError::UnknownParents(missing)));
             continue;
@@ -71,10 +71,10 @@ pub fn plan_removals(
     // `plan_set` has checked that the new definitions do not depend on removed jobs.
     let remains = |child: &&JobName| !removed.contains(*child) && !defined.contains(*child);
     let dependents_error = |name: &&JobName| {
-        let children: Vec<JobName> = state.children_of(name).filter(remains).cloned().collect();
+        let children: Vec<JobName> = state.children_of(name).filter(remains).cloned().collect_vec();
         (!children.is_empty()).then(|| JobChangeError::HasChildren { parent: (*name).clone(), children })
     };
-    let errors: Vec<JobChangeError> = removed.iter().filter_map(dependents_error).collect();
+    let errors: Vec<JobChangeError> = removed.iter().filter_map(dependents_error).collect_vec();
     if !errors.is_empty() {
         return Err(errors);
     }

@@ -7,7 +7,7 @@ use crate::agent::Agent;
 use crate::ids::{AgentId, AppId, Role};
 use crate::matcher::utilization_of;
 use crate::network::{Addresses, Subnet};
-use crate::ordered::Order;
+use crate::ordered::{Collect, Order};
 use crate::quota::unreserved_part;
 use crate::reservation::Transfer;
 use crate::resource_sum::ResourceSum;
@@ -209,13 +209,13 @@ impl AgentCapacities {
 
     /// The free resources of each agent on which tasks can be launched.
     pub(super) fn free(&self) -> Vec<Scalars> {
-        self.by_id.values().filter(|capacity| capacity.is_schedulable).map(|capacity| capacity.free.total()).collect()
+        self.by_id.values().filter(|capacity| capacity.is_schedulable).map(|capacity| capacity.free.total()).collect_vec()
     }
 
     /// What is free on each agent of the resources that are reserved for a role, without agents that have none.
     pub(super) fn reserved_for(&self, role: &Role) -> Vec<Scalars> {
         let reserved = self.by_id.values().map(|capacity| capacity.reserved_for(role));
-        reserved.filter(|reserved| !reserved.is_zero()).collect()
+        reserved.filter(|reserved| !reserved.is_zero()).collect_vec()
     }
 
     /// The next agent on which tasks can be launched, after a position in the order by utilization.

@@ -8,7 +8,7 @@ use crate::job::{Run, RunState};
 use crate::network::NetworkSettings;
 use crate::notice::{Alarm, Subject};
 use crate::notifier::Notifier;
-use crate::ordered::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::resources::Scalars;
 use crate::runs::is_usable;
 use crate::settling::is_current;
@@ -262,7 +262,7 @@ impl Changes {
     }
 
     pub(super) fn apps_in<'a>(&self, state: &'a ClusterState) -> Vec<ChangedApp<'a>> {
-        self.apps.iter().map(|id| (id.clone(), state.apps.get(id))).collect()
+        self.apps.iter().map(|id| (id.clone(), state.apps.get(id))).collect_vec()
     }
 
     /// Adds everything that exists.

@@ -15,7 +15,7 @@ use crate::agent::Reachability;
 use crate::draining;
 use crate::framework::Launch;
 use crate::ids::{AgentId, AppId, JobName};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::quota::unreserved_part;
 use crate::released_ports::ReleasedPorts;
 use crate::resources::Scalars;
@@ -134,7 +134,7 @@ impl Drains {
         for (app, pending) in pending.iter() {
             place(state, &mut capacities, app, pending.moves.terminating, ports, now);
         }
-        let improved: Vec<&AgentCapacity> = agents_to_retry.iter().filter_map(|id| free.get(id)).collect();
+        let improved: Vec<&AgentCapacity> = agents_to_retry.iter().filter_map(|id| free.get(id)).collect_vec();
         for (app, pending) in pending.iter_mut().filter(|(_, pending)| !pending.moves.instances.is_empty()) {
             if pending.fit_nowhere && !fits_on_one(state, free, app, &improved, ports, now) {
                 continue;
@@ -142,12 +142,12 @@ impl Drains {
             let instances = &pending.moves.instances;
             // The role uses less once they have terminated. But their resources are on an agent that takes no new tasks.
             let tasks = instances.iter().filter_map(|id| state.tasks.get(id));
-            let released: Vec<Scalars> = tasks.map(|task| unreserved_part(&task.allocation.scalars)).collect();
+            let released: Vec<Scalars> = tasks.map(|task| unreserved_part(&task.allocation.scalars)).collect_vec();
             let fitting = place_replacements(state, &mut capacities, quotas, app, &released, ports, now);
             // It may only not fit because of the quotas, or of the replacements above, and these may be launched elsewhere.
             pending.fit_nowhere = fitting == 0 && place(state, &mut free.clone(), app, 1, ports, now) == 0;
             let killed = instances.iter().take(fitting).filter_map(|id| state.tasks.get(id));
-            commands.extend(killed.map(|task| kill_leaving(state, task, now)));
+            commands.push_all(killed.map(|task| kill_leaving(state, task, now)));
         }
         commands
     }
@@ -166,10 +166,10 @@ impl Drains {
             if by_app.is_empty() {
                 let last =
                     state.tasks_of_agent(agent).filter(|task| task.is_active() && !killed.contains(task.spec.workload.name()));
-                commands.extend(last.map(|task| kill_drained(task.id.clone(), LAST_TASK, now)));
+                commands.push_all(last.map(|task| kill_drained(task.id.clone(), LAST_TASK, now)));
             } else if by_app.keys().all(|app| !killed.contains(app)) && waits_for(state, agent, now).is_none() {
                 killed.extend(by_app.keys());
-                commands.extend(by_app.values().map(|task| kill_drained(task.id.clone(), IMMOVABLE, now)));
+                commands.push_all(by_app.values().map(|task| kill_drained(task.id.clone(), IMMOVABLE, now)));
             }
         }
         commands
@@ -237,7 +237,7 @@ pub fn for_drain(state: &ClusterState, instances: &BTreeMap<AppId, u32>, now: Ti
         // An additional instance is launched while the old one still uses the quota.
         let allows_additional = ReplacementLimits::of(app).max_capacity > app.instances as usize;
         let draining = state.tasks_of_app(id).filter(|task| !allows_additional && state.drain_of(task).is_some());
-        let mut released: Vec<Scalars> = draining.map(|task| unreserved_part(&task.allocation.scalars)).collect();
+        let mut released: Vec<Scalars> = draining.map(|task| unreserved_part(&task.allocation.scalars)).collect_vec();
         released.resize(*count as usize, Scalars::default());
         let placed = place_replacements(state, &mut capacities, &quotas, id, &released, &Arc::default(), now);
         fitting.insert(id.clone(), u32::try_from(placed).unwrap_or(*count));

@@ -16,7 +16,7 @@ use crate::framework_spec;
 use crate::health::Verdict;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role, TaskId};
 use crate::kernel_limits;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::reservation::{RESERVATIONS_MAX, ReservationChange, Transfer, VOLUMES_MAX};
 use crate::resources::Scalars;
 use crate::state::{ClusterState, Command};
@@ -83,7 +83,7 @@ impl Launches<'_> {
             return Err(LaunchError::Rejected(why.to_owned()));
         }
         self.bytes += bytes;
-        self.commands.extend(commands);
+        self.commands.push_all(commands);
         Ok(())
     }
 }
@@ -168,7 +168,7 @@ impl Scheduler {
         // Also those of earlier decisions, because the commands of a decision may be lost.
         unhealthy_tasks.retain(is_unhealthy);
         unhealthy_tasks.extend(changes.framework_tasks.iter().filter(|id| is_unhealthy(id)).cloned());
-        commands.extend(unhealthy_tasks.iter().map(|task| Command::KillUnhealthy {
+        commands.push_all(unhealthy_tasks.iter().map(|task| Command::KillUnhealthy {
             task: task.clone(),
             why: "its health checks failed".to_owned(),
             at: now.time,
@@ -199,7 +199,7 @@ impl Scheduler {
             };
             self.frameworks.to_check.insert(id.clone());
             let is_outdated = |offer: &&Arc<Offer>| !framework.info.roles.contains(&offer.role);
-            let outdated: Vec<Arc<Offer>> = self.frameworks.book.of_framework(id).filter(is_outdated).cloned().collect();
+            let outdated: Vec<Arc<Offer>> = self.frameworks.book.of_framework(id).filter(is_outdated).cloned().collect_vec();
             outdated.iter().for_each(|offer| self.rescind(&offer.id));
             if framework.disconnected.is_none() {
                 self.frameworks.rounds.add_all();
@@ -218,7 +218,7 @@ impl Scheduler {
             {
                 continue;
             }
-            let offers: Vec<Arc<Offer>> = self.frameworks.book.of_agent(id).cloned().collect();
+            let offers: Vec<Arc<Offer>> = self.frameworks.book.of_agent(id).cloned().collect_vec();
             offers.iter().for_each(|offer| self.rescind(&offer.id));
             self.capacities.update(state, id);
         }
@@ -257,7 +257,7 @@ impl Scheduler {
 
     /// Ends the offers and filters of a framework. It must not expect the offers to be valid any longer.
     fn end_offers_of(&mut self, framework: &FrameworkId) {
-        let offers: Vec<Arc<Offer>> = self.frameworks.book.of_framework(framework).cloned().collect();
+        let offers: Vec<Arc<Offer>> = self.frameworks.book.of_framework(framework).cloned().collect_vec();
         offers.iter().for_each(|offer| _ = self.end_offer(&offer.id));
         self.frameworks.book.remove_filters(framework, |_| true);
     }
@@ -335,7 +335,7 @@ impl Scheduler {
     ) {
         let is_own = |id: &&OfferId| self.frameworks.book.get(id).is_some_and(|offer| offer.framework == *framework);
         let own: BTreeSet<OfferId> = offers.iter().filter(is_own).cloned().collect_set();
-        let ended: Vec<Arc<Offer>> = own.iter().filter_map(|id| self.end_offer(id)).collect();
+        let ended: Vec<Arc<Offer>> = own.iter().filter_map(|id| self.end_offer(id)).collect_vec();
         if operations.is_empty() {
             for offer in &ended {
                 match filter_end {

@@ -5,6 +5,7 @@ use super::Scheduler;
 use super::changes::ChangedApp;
 use super::holds::holds_of;
 use crate::ids::AgentId;
+use crate::ordered::Collect;
 use crate::state::ClusterState;
 
 impl Scheduler {
@@ -15,7 +16,7 @@ impl Scheduler {
             let holds = record.map(|record| holds_of(state, &record.app)).unwrap_or_default();
             let before = match holds.is_empty() {
                 true => self.held_on.remove(id),
-                false => self.held_on.insert(id.clone(), holds.keys().cloned().collect()),
+                false => self.held_on.insert(id.clone(), holds.keys().cloned().collect_vec()),
             };
             let mut set = |agent: &AgentId, hold| {
                 if self.capacities.set_hold(agent, id, hold) {

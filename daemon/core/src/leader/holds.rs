@@ -89,12 +89,12 @@ fn vacancies<'a>(state: &'a ClusterState, app: &App) -> Vec<(AgentId, Option<&'a
             let is_vacant = instances.iter().all(|instance| instance.is_being_killed());
             is_vacant.then(|| (id.clone(), instances.first().map(|instance| instance.task())))
         };
-        return nodes.filter_map(vacancy).collect();
+        return nodes.filter_map(vacancy).collect_vec();
     }
     if !app.has_own_volumes() {
         let Some(nodes) = DataNodes::of(state, app, |_| false) else { return Vec::new() };
         let stopping: BTreeMap<&AgentId, &Task> = state.tasks_of_app(&app.id).map(|task| (&task.agent, task)).collect_map();
-        return nodes.vacant().map(|agent| (agent.clone(), stopping.get(agent).copied())).collect();
+        return nodes.vacant().map(|agent| (agent.clone(), stopping.get(agent).copied())).collect_vec();
     }
     let owner = VolumeOwner::App(app.id.clone());
     let mut vacancies = Vec::new();

@@ -3,7 +3,7 @@
 use crate::app::{App, Failures};
 use crate::ids::{AgentId, AppId, Role, RunId, TaskId};
 use crate::job_policies::PoolId;
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect};
 use crate::resources::Scalars;
 use crate::state::ClusterState;
 use crate::table::keys;
@@ -49,7 +49,7 @@ pub fn recent_failures(state: &ClusterState, key: &LaunchKey, now: Timestamp) ->
 pub(super) fn pools_of(state: &ClusterState, key: &LaunchKey) -> Vec<(PoolId, u32)> {
     let LaunchKey::Run(id) = key else { return Vec::new() };
     let entry = state.runs.get(id).and_then(|run| state.jobs.get(&run.job));
-    entry.map(|entry| entry.job.pools().collect()).unwrap_or_default()
+    entry.map(|entry| entry.job.pools().collect_vec()).unwrap_or_default()
 }
 
 /// Whether the tasks of a launch need host ports.

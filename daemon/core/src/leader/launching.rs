@@ -9,7 +9,7 @@ use super::{LAUNCHES_MAX, Scheduler};
 use crate::framework::Launch;
 use crate::ids::{AgentId, Role};
 use crate::job_policies::PoolId;
-use crate::ordered::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::quota::Limit;
 use crate::resources::Scalars;
 use crate::scaling::LAUNCH_TIMEOUT;
@@ -105,7 +105,7 @@ impl Scheduler {
             }
             let Some((mut position, mut request)) = next else { continue };
             let writes: Vec<VolumeOwner> =
-                request.requirements.volumes.iter().flat_map(VolumePlaces::written).cloned().collect();
+                request.requirements.volumes.iter().flat_map(VolumePlaces::written).cloned().collect_vec();
             if !request.has_launched() && writes.iter().any(|owner| written.contains(owner)) {
                 self.recheck.add(request.workload());
                 self.queue_state.mark_unplaced(role, position);
@@ -191,7 +191,7 @@ impl Scheduler {
         if self.queue_state.unplaced.is_empty() {
             return;
         }
-        let capacities: Vec<_> = agents_to_retry.iter().filter_map(|id| self.capacities.get(id)).collect();
+        let capacities = agents_to_retry.iter().filter_map(|id| self.capacities.get(id)).collect_vec();
         let largest = capacities.iter().fold(Scalars::default(), |largest, capacity| largest.max(&capacity.free_or_held()));
         if capacities.is_empty() {
             return;
@@ -203,7 +203,7 @@ impl Scheduler {
                     request.requirements.has_group_by() || capacities.iter().any(|capacity| request.fits_on(capacity))
                 })
         };
-        let fitting: Vec<(Role, QueuePosition)> = self.queue_state.unplaced.iter().filter(fits).cloned().collect();
+        let fitting: Vec<(Role, QueuePosition)> = self.queue_state.unplaced.iter().filter(fits).cloned().collect_vec();
         for (role, position) in fitting {
             self.queue_state.unplaced.remove(&(role.clone(), position.clone()));
             self.queue_state.mark_untried(role, position);

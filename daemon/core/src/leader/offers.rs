@@ -9,7 +9,7 @@
 
 use super::timers::Timers;
 use crate::ids::{AgentId, FrameworkId, OfferId, Role};
-use crate::ordered::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::resources::{Pool, Pools, Scalars};
 use crate::table::{Table, keys};
 use litemap::LiteMap;
@@ -159,7 +159,7 @@ impl OfferBook {
     pub(super) fn remove_filters(&mut self, framework: &FrameworkId, is_removed: impl Fn(&Role) -> bool) {
         let first = (framework.clone(), Role::new(""), AgentId::new(""));
         let own = self.filters.range(first..).map(|(key, _)| key).take_while(|(id, ..)| id == framework);
-        let removed: Vec<FilterKey> = own.filter(|(_, role, _)| is_removed(role)).cloned().collect();
+        let removed: Vec<FilterKey> = own.filter(|(_, role, _)| is_removed(role)).cloned().collect_vec();
         for key in removed {
             self.filters.remove(&key);
             self.filter_ends.set(&key, None);

@@ -116,7 +116,7 @@ pub fn for_move<'a>(
     let stays = |task: &Task| Some(&task.id) != moved;
     let defined = match owner {
         VolumeOwner::App(id) => state.apps.get(id).map(|record| {
-            let others: Vec<&Task> = state.tasks_of_app(id).filter(|task| stays(task)).collect();
+            let others: Vec<&Task> = state.tasks_of_app(id).filter(|task| stays(task)).collect_vec();
             (Requirements::of_app(&record.app, None, Arc::default()), role_of_app(&record.app), others)
         }),
         VolumeOwner::Job { name, .. } => {
@@ -125,7 +125,7 @@ pub fn for_move<'a>(
         }
     };
     let Some((requirements, role, others)) = defined else {
-        return state.agents.values().map(|agent| (agent, Vec::new())).collect();
+        return state.agents.values().map(|agent| (agent, Vec::new())).collect_vec();
     };
     let requirements = Requirements { scalars: room.clone(), ..requirements };
     let mut placed = others.into_iter().map(|task| (&task.agent, placement::stays(state, task)));
@@ -151,13 +151,13 @@ fn reasons_by_agent<'a>(
     held: &BTreeMap<AgentId, (Scalars, u32)>,
 ) -> Vec<(&'a Agent, Vec<NoMatchReason>)> {
     let free = |agent: &'a Agent| {
-        let tasks: Vec<&Task> = state.tasks_of_agent(&agent.info.id).filter(|task| stays(task)).collect();
+        let tasks: Vec<&Task> = state.tasks_of_agent(&agent.info.id).filter(|task| stays(task)).collect_vec();
         let (scalars, held_tasks) = held.get(&agent.info.id).cloned().unwrap_or_default();
         let mut free = agent.free(tasks.iter().map(|task| &task.allocation));
         free.reduce(scalars);
         (agent, free, agent.free_task_count(tasks.len()).saturating_sub(held_tasks))
     };
-    let agents: Vec<(&Agent, Pools, u32)> = agents.map(free).collect();
+    let agents: Vec<(&Agent, Pools, u32)> = agents.map(free).collect_vec();
     let offered =
         || agents.iter().map(|(agent, free, capacity)| -> Offered<'_, '_> { (agent, free.offered_to(role), *capacity) });
     let counts = count_tasks(requirements, offered(), placed, |id| state.agents.get(id), BTreeMap::new());
@@ -170,7 +170,7 @@ fn reasons_by_agent<'a>(
         reasons.retain(|reason| *reason != NoMatchReason::Network(NoAddress::NoSubnet));
         (agent, reasons)
     };
-    offered().map(reasons).collect()
+    offered().map(reasons).collect_vec()
 }
 
 /// `is_gone`: whether an instance is taken to have terminated.

@@ -10,7 +10,7 @@ use crate::ids::{AgentId, AppId, JobName, Role, RunId, TaskId};
 use crate::instance::Instance;
 use crate::job_policies::PoolId;
 use crate::matcher::{NoMatchReason, no_match_reasons};
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::quota::{Limit, QuotaReason};
 use crate::released_ports::ReleasedPorts;
 use crate::resources::Scalars;
@@ -109,7 +109,7 @@ impl LaunchQueue {
             name_network_reasons(state, false, &mut reasons);
             let is_reserved = || capacity.reserved_for(&request.role).contains(&request.requirements.scalars);
             let of_quota = quota_reason.iter().filter(|_| !is_reserved()).cloned();
-            (id.clone(), of_quota.chain(reasons).collect())
+            (id.clone(), of_quota.chain(reasons).collect_vec())
         });
         let mut reasons: BTreeMap<AgentId, Vec<NoMatchReason>> = reasons.collect_map();
         if let LaunchKey::App(id) = key
@@ -297,7 +297,7 @@ impl QueueState {
     /// Marks the runs to be tried whose pool is no longer full.
     pub(super) fn retry_pooled(&mut self, state: &ClusterState) {
         let open = self.pooled.extract_if(.., |(pool, size), _| state.pool_use(pool) < *size);
-        for key in open.flat_map(|(_, keys)| keys).collect::<Vec<_>>() {
+        for key in open.flat_map(|(_, keys)| keys).collect_vec() {
             if let Some((role, position)) = self.positions.get(&key).cloned()
                 && let Some(entry) = self.entries.get_mut(&key).filter(|entry| entry.is_blocked)
             {
@@ -335,7 +335,7 @@ impl QueueState {
             refused.next = None;
             let reserved = reserved(role);
             let fitting = refused.launches.iter().filter(|(_, wanted)| !reserved.is_zero() && reserved.contains(wanted));
-            retried.extend(fitting.map(|(position, _)| (role.clone(), position.clone())));
+            retried.push_all(fitting.map(|(position, _)| (role.clone(), position.clone())));
         }
         self.mark_refused_untried(retried);
     }
@@ -355,7 +355,7 @@ impl QueueState {
             // Launches that come before it are tried first, and may use what is allowed.
             let is_first =
                 |next: &QueuePosition| self.untried.get(role).and_then(BTreeSet::first).is_none_or(|untried| next < untried);
-            retried.extend(next.iter().filter(|next| is_first(next)).map(|next| (role.clone(), next.clone())));
+            retried.push_all(next.iter().filter(|next| is_first(next)).map(|next| (role.clone(), next.clone())));
             refused.next = next.or_else(|| refused.launches.last_key_value().map(|(position, _)| position.clone()));
         }
         self.mark_refused_untried(retried);

@@ -136,7 +136,7 @@ impl Quotas {
     /// The roles that exceed their limits because of offers.
     pub(super) fn roles_above_limit(&self) -> Vec<Role> {
         let above = self.by_role.iter().filter(|(_, used)| !used.excess().is_zero());
-        above.map(|(role, _)| role.clone()).collect()
+        above.map(|(role, _)| role.clone()).collect_vec()
     }
 
     /// By how much a role exceeds its limit because of offers.

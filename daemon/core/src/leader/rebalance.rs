@@ -11,7 +11,7 @@ use super::quotas::Quotas;
 use crate::agent::Agent;
 use crate::app::{App, Operator};
 use crate::ids::{AgentId, AppId, TaskId};
-use crate::ordered::{BTreeMap, Order};
+use crate::ordered::{BTreeMap, Collect, Order};
 use crate::scaling::{MOVED, ReplacementLimits, is_fully_up};
 use crate::state::{ClusterState, Command};
 use crate::task::{Reason, TaskState, TaskStatus};
@@ -84,7 +84,7 @@ impl Plan {
             let tasks = plan.moves.as_ref().ok()?.iter().map(|one| one.task.clone()).collect();
             Some(Command::MoveInstances { app: plan.app.clone(), tasks, at: now })
         };
-        self.apps.iter().filter_map(command).collect()
+        self.apps.iter().filter_map(command).collect_vec()
     }
 }
 
@@ -138,7 +138,7 @@ impl<'a> Spread<'a> {
     fn of(state: &'a ClusterState, app: &'a App) -> Self {
         let group_bys = app.constraints.iter().filter(|constraint| constraint.operator == Operator::GroupBy);
         let fields = group_bys.map(|constraint| Some(constraint.field.as_str())).chain([None]);
-        let mut spread = Self(fields.map(|field| (field, BTreeMap::new())).collect());
+        let mut spread = Self(fields.map(|field| (field, BTreeMap::new())).collect_vec());
         let active = state.instances_of_app(&app.id).filter(|instance| instance.is_active());
         active.filter_map(|instance| state.agents.get(instance.agent())).for_each(|agent| spread.add(agent, 1));
         spread
@@ -154,7 +154,7 @@ impl<'a> Spread<'a> {
 
     /// The numbers that an instance on this agent is part of.
     fn counts(&self, agent: &'a Agent) -> Vec<i64> {
-        self.0.iter().map(|(field, counts)| counts.get(&Self::value(*field, agent)).copied().unwrap_or(0)).collect()
+        self.0.iter().map(|(field, counts)| counts.get(&Self::value(*field, agent)).copied().unwrap_or(0)).collect_vec()
     }
 
     /// Whether an instance would be part of smaller numbers on `to` than on `from`. Then their sums of squares shrink, so no
@@ -187,16 +187,16 @@ impl Planner {
         let mut spread = Spread::of(state, app);
         // The instances that have not been moved, the youngest last.
         let mut by_agent: BTreeMap<&AgentId, Vec<&TaskId>> = BTreeMap::new();
-        let mut instances: Vec<_> = state.instances_of_app(&app.id).filter(|instance| instance.is_active()).collect();
+        let mut instances = state.instances_of_app(&app.id).filter(|instance| instance.is_active()).collect_vec();
         instances.order_by_key(|instance| instance.staged_at());
         instances.iter().for_each(|instance| by_agent.entry(instance.agent()).or_default().push(instance.id()));
         let mut moves = Vec::new();
         // The values of nodes whose instances have found no better node. Others with these values have no more instances.
         let (mut tried, mut moves_before) = (Vec::<Vec<Option<&str>>>::new(), 0);
-        let fields: Vec<&str> = spread.0.iter().filter_map(|(field, _)| *field).collect();
+        let fields: Vec<&str> = spread.0.iter().filter_map(|(field, _)| *field).collect_vec();
         while !self.is_exhausted() {
             let sources = by_agent.iter().filter(|(_, tasks)| !tasks.is_empty()).filter_map(|(id, _)| state.agents.get(*id));
-            let sources = sources.map(|agent| (agent, fields.iter().map(|field| agent.attribute(field)).collect::<Vec<_>>()));
+            let sources = sources.map(|agent| (agent, fields.iter().map(|field| agent.attribute(field)).collect_vec()));
             let sources = sources
                 .filter(|(_, values)| !tried.contains(values))
                 .map(|(agent, values)| (spread.counts(agent), agent, values));

@@ -9,7 +9,7 @@ use super::launch::role_of_app;
 use super::quotas::Quotas;
 use crate::app::App;
 use crate::ids::{AgentId, AppId, TaskId};
-use crate::ordered::BTreeSet;
+use crate::ordered::{BTreeSet, Collect};
 use crate::quota::{Limit, unreserved_part};
 use crate::resources::{Allocation, Scalars};
 use crate::state::{AppRecord, ClusterState, Command};
@@ -24,7 +24,7 @@ pub fn preview(state: &ClusterState, app: &App) -> Vec<TaskId> {
     }
     let (mut capacities, mut quotas) = capacities_and_quotas(state);
     let fitting = tasks.into_iter().filter(|task| take_resources(&mut capacities, &mut quotas, app, task).is_some());
-    fitting.map(|task| task.id.clone()).collect()
+    fitting.map(|task| task.id.clone()).collect_vec()
 }
 
 impl Scheduler {

@@ -241,7 +241,7 @@ impl Session {
                     }
                     Command::RecordStatus { agent: self.agent.clone(), status: Box::new(status), at }
                 };
-                (Pending::Record(received), updates.map(record).collect())
+                (Pending::Record(received), updates.map(record).collect_vec())
             }
             SessionInput::Goodbye(absence) => {
                 let absence = absence.map(|absence| absence.min(ABSENCE_MAX));
@@ -381,8 +381,8 @@ impl Session {
         let assignment = Assignment {
             generation: agent.generation,
             full: before.is_none(),
-            tasks: tasks.collect(),
-            removed: before.into_iter().flatten().map(|(id, _)| id).filter(|id| !now.contains_key(*id)).cloned().collect(),
+            tasks: tasks.collect_vec(),
+            removed: before.into_iter().flatten().map(|(id, _)| id).filter(|id| !now.contains_key(*id)).cloned().collect_vec(),
             volumes: volume_keys(&agent.reservations).collect_set(),
         };
         let unstarted = assignment.tasks.iter().filter(|task| task.committed_seq == 0);

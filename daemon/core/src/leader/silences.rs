@@ -16,7 +16,7 @@
 
 use crate::ability::Ability;
 use crate::ids::AgentId;
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect};
 use crate::state::ClusterState;
 use crate::time::Millis;
 use std::time::Duration;
@@ -86,7 +86,7 @@ impl Silences {
             self.suspended_until = now + agent_timeout.to_duration();
             self.agents.clear();
         }
-        self.agents.extract_if(.., |_, silence| silence.lost_at <= now).map(|(id, _)| id).collect()
+        self.agents.extract_if(.., |_, silence| silence.lost_at <= now).map(|(id, _)| id).collect_vec()
     }
 
     /// When to call [`Silences::take_lost`] again.

@@ -6,7 +6,7 @@ use crate::agent::Agent;
 use crate::feature::Feature;
 use crate::ids::AgentId;
 use crate::network::{NetworkSettings, Numbers};
-use crate::ordered::{BTreeSet, Collect};
+use crate::ordered::{BTreeSet, Collect, PushAll};
 use crate::state::{ClusterState, Command};
 use crate::time::Timestamp;
 
@@ -47,7 +47,7 @@ impl Subnets {
             subnet: settings.subnet(index),
             at,
         };
-        commands.extend(waiting.iter().zip(numbers.free(count)).map(assign));
+        commands.push_all(waiting.iter().zip(numbers.free(count)).map(assign));
         let left_out = waiting.len().saturating_sub(count.saturating_sub(numbers.used()) as usize);
         if left_out > 0 {
             self.warnings.push(format!(

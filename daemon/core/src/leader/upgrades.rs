@@ -115,7 +115,7 @@ pub fn plan(
 
 /// The pending nodes in the order in which they start, unless the leader changes. Those that a failed upgrade has left drained come first.
 pub fn queue<'a>(upgrade: &'a Upgrade, voters: &[Voter]) -> Vec<&'a UpgradedNode> {
-    let mut pending: Vec<&UpgradedNode> = upgrade.nodes.iter().filter(|node| node.step == UpgradeStep::Pending).collect();
+    let mut pending: Vec<&UpgradedNode> = upgrade.nodes.iter().filter(|node| node.step == UpgradeStep::Pending).collect_vec();
     pending.order_by_key(|node| (node.own_drain.is_none(), voter_of(voters, node).map(|voter| voter.is_leader)));
     pending
 }
@@ -126,7 +126,7 @@ pub fn decide(state: &ClusterState, observed: &Observations, now: Timestamp) -> 
     let Some(upgrade) = state.upgrade.as_deref().filter(|upgrade| upgrade.is_in_progress()) else { return decision };
     let decider = Decider { state, upgrade, observed, now, unhealthy: OnceCell::new() };
     let next: Vec<(&UpgradedNode, Next)> = match upgrade.wave().next() {
-        Some(_) => upgrade.wave().map(|node| (node, decider.next_of(node))).collect(),
+        Some(_) => upgrade.wave().map(|node| (node, decider.next_of(node))).collect_vec(),
         None => decider.next_wave(),
     };
     let mut advances = Vec::new();
@@ -294,7 +294,7 @@ impl<'a> Decider<'a> {
         let killed = state.tasks_of_agent(&node.agent).filter(|task| task.is_active()).filter(is_killed);
         killed
             .map(|task| Command::KillDrained { task: task.id.clone(), why: "its node is upgraded".to_owned(), at: now })
-            .collect()
+            .collect_vec()
     }
 
     /// The master that a node with a master has to wait for.

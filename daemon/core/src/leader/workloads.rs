@@ -4,7 +4,7 @@ use super::changes::{ChangedApp, Changes, WorkloadId};
 use super::queue::QueuePosition;
 use super::{LaunchKey, QueuedLaunch, Scheduler, role_of_app, role_of_jobs};
 use crate::ids::{AgentId, AppId, Role, TaskId};
-use crate::ordered::BTreeSet;
+use crate::ordered::{BTreeSet, Collect, PushAll};
 use crate::resources::Scalars;
 use crate::runs::{self, RunDecision};
 use crate::scaling::{self, Scaling};
@@ -43,7 +43,7 @@ impl Scheduler {
             changes.apps.extend(resized_apps.iter().cloned());
             apps = changes.apps_in(state);
         }
-        let records: Vec<&AppRecord> = apps.iter().filter_map(|(_, record)| *record).collect();
+        let records: Vec<&AppRecord> = apps.iter().filter_map(|(_, record)| *record).collect_vec();
         let scaled_apps = apps.iter().filter(|(id, _)| !resized_apps.contains(id)).map(|(id, record)| (id, *record));
         let mut scaling =
             scaling::decide(state, scaled_apps, &changes.deployments, &mut self.unfinished, self.restart_pause, now.time);
@@ -56,7 +56,7 @@ impl Scheduler {
         let one_offs = one_off_steps::decide(state, &records, now.time);
         scaling.commands.extend(one_offs.commands);
         self.recheck.apps.extend(one_offs.dependents);
-        scaling.wakes.extend(rollouts.wakes.into_iter().chain(one_offs.wakes));
+        scaling.wakes.push_all(rollouts.wakes.into_iter().chain(one_offs.wakes));
         scaling.wakes.extend(alarms.app_wakes);
         runs.wakes.extend(alarms.job_wakes);
         self.update_timers(changes, &scaling, &runs);

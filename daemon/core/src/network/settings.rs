@@ -1,6 +1,7 @@
 //! The settings of the cluster network: `[master.network]` of the leader, replicated once something uses the network.
 
 use super::subnet::Subnet;
+use crate::ordered::Collect;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::net::Ipv4Addr;
@@ -65,8 +66,9 @@ impl NetworkSettings {
     /// Returns all errors of the range, each with what to do.
     pub fn check(&self) -> Vec<String> {
         let special = SPECIAL.iter().filter(|special| special.overlaps(self.range));
-        let mut errors: Vec<String> =
-            special.map(|special| format!("must not overlap {special}: take a private range, such as 10.208.0.0/12")).collect();
+        let mut errors: Vec<String> = special
+            .map(|special| format!("must not overlap {special}: take a private range, such as 10.208.0.0/12"))
+            .collect_vec();
         if self.range.prefix() < 8 {
             errors.push("must have a prefix of at least 8".to_owned());
         } else if self.range.prefix() > self.node_prefix {

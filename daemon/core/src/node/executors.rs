@@ -16,7 +16,7 @@ use super::effect::ExecutorEffect;
 use super::input::{ExecutorEvent, ExecutorStatus};
 use super::units::Units;
 use crate::ids::{FrameworkTaskId, TaskId};
-use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, Order, PushAll};
 use crate::resources::Scalars;
 use crate::task::{ExecutorUpdate, Reason, TaskState, TaskStatus, Workload};
 use crate::time::Now;
@@ -260,7 +260,7 @@ impl Executors {
             connection.was_used |= was_sent || !is_killed;
             if !is_received {
                 if is_killed {
-                    decision.actions.extend(lacking.iter().map(|(id, task)| {
+                    decision.actions.push_all(lacking.iter().map(|(id, task)| {
                         let why = task.kill_reason().unwrap_or("another task of its group was killed");
                         kill_undelivered(id, task, why, ledger, now)
                     }));

@@ -83,7 +83,11 @@ impl Steps {
         let downloads = (!spec.options.downloads.is_empty()).then(|| Needs::Downloads(task.clone()));
         let network = (spec.uses_cluster_resolver() && spec.step_kind().is_none()).then(|| Needs::Network(task.clone()));
         Self {
-            all: [contents, paths, image, downloads, network].into_iter().flatten().filter(|needs| needs.count() > 0).collect(),
+            all: [contents, paths, image, downloads, network]
+                .into_iter()
+                .flatten()
+                .filter(|needs| needs.count() > 0)
+                .collect_vec(),
             done: 0,
         }
     }
@@ -207,7 +211,7 @@ impl Fetches {
     pub(super) fn tick(&mut self, ledger: &Ledger, facts: &NodeFacts) -> Vec<Effect> {
         self.update(ledger, facts);
         let mut effects = Vec::new();
-        let running: Vec<Needs> = self.running.keys().cloned().collect();
+        let running: Vec<Needs> = self.running.keys().cloned().collect_vec();
         for needs in running {
             let waiting = self.waiting_for(&needs);
             let running = self.running.get_mut(&needs).expect("it was just there");

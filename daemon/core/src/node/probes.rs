@@ -10,7 +10,7 @@ use crate::health::{
     ProbeResult, Response, cut,
 };
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::task::{TaskSpec, TaskState, Workload};
 use crate::time::{Millis, Now};
 use crate::unit::{Ledger, LedgerTask};
@@ -103,7 +103,7 @@ impl ProbeSchedule {
     /// Adds running tasks that have checks and removes all others.
     pub fn update(&mut self, ledger: &Ledger, now: Now) {
         let is_unchecked = |id: &TaskId, _: &mut CheckedTask| !ledger.tasks.get(id).is_some_and(is_checked);
-        let removed: Vec<(TaskId, CheckedTask)> = self.tasks.extract_if(.., is_unchecked).collect();
+        let removed: Vec<(TaskId, CheckedTask)> = self.tasks.extract_if(.., is_unchecked).collect_vec();
         for (id, checked) in &removed {
             // Remove it from the queue now, because its next check may be a day away.
             for (check, state) in checked.states.iter().enumerate() {

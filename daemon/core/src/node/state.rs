@@ -9,7 +9,7 @@ use super::status_texts::StatusTexts;
 use super::units::Units;
 use crate::health::Health;
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::permissions::Permissions;
 use crate::reservation::VolumeKey;
 use crate::restarts::MASTERS_AWAY;
@@ -189,7 +189,7 @@ impl AgentState {
             Input::Acknowledged(statuses) => {
                 let tasks = &self.ledger.tasks;
                 let is_new = |(task, seq): &(TaskId, u64)| tasks.get(task).is_some_and(|task| task.acknowledged_seq < *seq);
-                let newer: Vec<_> = statuses.into_iter().filter(is_new).collect();
+                let newer = statuses.into_iter().filter(is_new).collect_vec();
                 newer.into_iter().for_each(|(task, seq)| self.append(Record::Acknowledged { task, seq }));
             }
             Input::UnitsChanged { units, must_relist } => {
@@ -375,7 +375,7 @@ impl AgentState {
                 .iter()
                 .filter(|(id, task)| task.is_assigned && !task.is_step() && !listed.contains(id))
                 .map(|(id, _)| id.clone())
-                .collect()
+                .collect_vec()
         } else {
             removed
         };
@@ -387,7 +387,7 @@ impl AgentState {
                     || known.is_resized_by(assigned)
             })
         };
-        let tasks: Vec<TaskAssignment> = tasks.into_iter().filter(is_new).collect();
+        let tasks: Vec<TaskAssignment> = tasks.into_iter().filter(is_new).collect_vec();
         let volumes = (volumes != ledger.volumes).then_some(volumes);
         let is_unchanged = generation == ledger.generation && tasks.is_empty() && removed.is_empty() && volumes.is_none();
         (!is_unchanged).then_some(Record::Assigned { generation, full: false, tasks, removed, volumes })
@@ -466,7 +466,7 @@ impl AgentState {
             abandoned.remove(&slice);
         }
         let stop = |unit| Effect::Unload { unit, has_failed: false, reason: "it has no task" };
-        self.pending_effects.extend(abandoned.into_iter().map(stop));
+        self.pending_effects.push_all(abandoned.into_iter().map(stop));
     }
 
     fn handle_start_result(&mut self, task: TaskId, unit: String, outcome: StartOutcome) {
@@ -475,7 +475,7 @@ impl AgentState {
         if let (StartOutcome::JobFailed | StartOutcome::Rejected(_), Some(failed)) = (&outcome, self.units.known().get(&unit)) {
             self.facts.failed_devices.retain(|path| !failed.devices.contains(path));
             // Reversed, so that a task with several does not keep getting the first of them.
-            self.facts.failed_devices.extend(failed.devices.iter().rev().cloned());
+            self.facts.failed_devices.push_all(failed.devices.iter().rev().cloned());
         }
         match outcome {
             StartOutcome::Started | StartOutcome::JobFailed => {
@@ -670,11 +670,12 @@ impl AgentState {
         // Other tasks of a group may still use the scratch directories of a removed one.
         let in_use = self.ledger.tasks.iter().filter_map(|(id, task)| task.spec.scratch_holder(id)).collect_set();
         let kept = self.ledger.kept_directories.iter().filter(|(id, _)| !in_use.contains(*id));
-        let tasks: Vec<TaskId> = kept.filter(|(_, at)| is_due(at)).map(|(id, _)| id.clone()).take(GARBAGE_TASKS_MAX).collect();
+        let tasks: Vec<TaskId> =
+            kept.filter(|(_, at)| is_due(at)).map(|(id, _)| id.clone()).take(GARBAGE_TASKS_MAX).collect_vec();
         // A task that the masters have expunged may still use the volume.
         let is_used = |volume: &&VolumeKey| self.ledger.tasks.values().any(|task| task.uses(volume));
         let destroyed = self.ledger.destroyed_volumes.iter().filter(|volume| !is_used(volume));
-        let volumes: Vec<VolumeKey> = destroyed.take(GARBAGE_TASKS_MAX).cloned().collect();
+        let volumes: Vec<VolumeKey> = destroyed.take(GARBAGE_TASKS_MAX).cloned().collect_vec();
         if self.units.has_bus() && !(tasks.is_empty() && volumes.is_empty()) && !self.is_collecting_garbage {
             self.is_collecting_garbage = true;
             let unit = format!("drover-sweep-{}.service", self.ticks);

@@ -271,7 +271,7 @@ impl Units {
         }
         // The list may be older than a unit, so a missing unit is queried instead of being marked as unloaded.
         let known = self.known.values().filter(|unit| unit.is_loaded && !self.in_progress.contains(&unit.name));
-        let missing: Vec<String> = known.map(|unit| unit.name.clone()).filter(|name| !present.contains(name)).collect();
+        let missing: Vec<String> = known.map(|unit| unit.name.clone()).filter(|name| !present.contains(name)).collect_vec();
         missing.into_iter().for_each(|name| self.query_unit(name, effects));
         self.query_in_rotation(effects);
     }
@@ -281,7 +281,7 @@ impl Units {
         let before = self.known.range::<str, _>((Bound::Unbounded, Bound::Included(self.last_observed.as_str())));
         let is_running = |unit: &ObservedUnit| unit.is_loaded && !unit.has_exited() && unit.exec_main_code == 0;
         let running = after.chain(before).filter(|(_, unit)| is_running(unit));
-        let next: Vec<String> = running.map(|(name, _)| name.clone()).take(OBSERVED_PER_LIST).collect();
+        let next: Vec<String> = running.map(|(name, _)| name.clone()).take(OBSERVED_PER_LIST).collect_vec();
         self.last_observed = next.last().cloned().unwrap_or_default();
         next.into_iter().for_each(|name| self.query_unit(name, effects));
     }

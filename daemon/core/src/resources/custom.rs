@@ -5,7 +5,7 @@
 //! agents, so they count for shares and quotas. The items of ranges and sets belong to one agent, like ports.
 
 use super::ports::Ports;
-use crate::ordered::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use litemap::LiteMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
@@ -144,7 +144,7 @@ impl fmt::Display for CustomValue {
                 let ranges: Vec<String> = ranges.ranges().iter().map(|(low, high)| format!("{low}-{high}")).collect();
                 write!(f, "[{}]", ranges.join(", "))
             }
-            Self::Set(items) => write!(f, "{{{}}}", items.iter().map(String::as_str).collect::<Vec<_>>().join(", ")),
+            Self::Set(items) => write!(f, "{{{}}}", items.iter().map(String::as_str).collect_vec().join(", ")),
         }
     }
 }

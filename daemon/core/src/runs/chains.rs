@@ -1,6 +1,7 @@
 //! The order of starts in a chain of jobs.
 
 use crate::ids::JobName;
+use crate::ordered::{Collect, PushAll};
 use crate::state::{ClusterState, Command};
 
 /// Orders the starts so that each job comes after its dependents. The start of a job sets its successes to zero in the records
@@ -13,7 +14,7 @@ pub(super) fn children_first(state: &ClusterState, jobs: &[&JobName], mut starts
     // Number of dependents that must still be inserted before each job.
     let mut children = vec![0_usize; jobs.len()];
     (0..jobs.len()).flat_map(parents).for_each(|parent| children[parent] += 1);
-    let mut open: Vec<usize> = (0..jobs.len()).filter(|job| children[*job] == 0).collect();
+    let mut open: Vec<usize> = (0..jobs.len()).filter(|job| children[*job] == 0).collect_vec();
     let mut ordered = Vec::new();
     while let Some(job) = open.pop() {
         ordered.append(&mut starts[job]);
@@ -25,6 +26,6 @@ pub(super) fn children_first(state: &ClusterState, jobs: &[&JobName], mut starts
         }
     }
     // Jobs that depend on each other have no order.
-    ordered.extend(starts.into_iter().flatten());
+    ordered.push_all(starts.into_iter().flatten());
     ordered
 }

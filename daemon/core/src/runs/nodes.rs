@@ -9,7 +9,7 @@ use crate::constraint::CompiledConstraint;
 use crate::ids::AgentId;
 use crate::job::{Cause, Job, Run, RunState};
 use crate::job_policies::Overlap;
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect};
 use crate::state::{ClusterState, Command, JobEntry};
 use crate::time::Timestamp;
 
@@ -46,7 +46,7 @@ pub(super) fn assign(
     let mut nodes = open_nodes(state, job, unfinished, unfinished_max.min(state.unfinished_runs_max())).into_iter().cloned();
     let first = nodes.next()?;
     // The id of the run may be from a slot long ago, and ids after it may have been used since.
-    let others = unused_ids(entry, unfinished.iter().copied(), run.queued_at).zip(nodes).collect();
+    let others = unused_ids(entry, unfinished.iter().copied(), run.queued_at).zip(nodes).collect_vec();
     Some(Command::AssignNodes { run: run.id.clone(), first, others, at: now })
 }
 
@@ -60,5 +60,5 @@ fn open_nodes<'a>(state: &'a ClusterState, job: &Job, unfinished: &[&Run], unfin
             && counts.get(&agent.info.id).is_none_or(|count| *count < unfinished_max)
             && constraints.iter().all(|constraint| constraint.allows_first_task(agent))
     };
-    state.agents.values().filter(is_open).map(|agent| &agent.info.id).collect()
+    state.agents.values().filter(is_open).map(|agent| &agent.info.id).collect_vec()
 }

@@ -17,6 +17,7 @@ use super::slots::{later_than, newest_after, skip};
 use crate::feature::Feature;
 use crate::job::{Cause, LEAD_MAX, Run, SkipReason, Skipped, StopReason, Trigger};
 use crate::job_policies::{Missed, Overlap};
+use crate::ordered::{Collect, PushAll};
 use crate::state::{ClusterState, Command, JobEntry};
 use crate::time::{Millis, Timestamp};
 
@@ -71,7 +72,7 @@ impl Starts<'_> {
     fn after_parents(&self) -> Vec<Command> {
         let (JobEntry { job, record }, now) = (self.entry, self.now);
         let slot = record.slot_of_parents().unwrap_or(now);
-        let mut commands = if self.overlap() == Overlap::Replace { self.replace().collect() } else { Vec::new() };
+        let mut commands = if self.overlap() == Overlap::Replace { self.replace().collect_vec() } else { Vec::new() };
         if self.allowed() > 0 {
             let id = unused_id(self.entry, self.unfinished.iter().copied(), now);
             let run = Run { due_at: (slot != now).then_some(now), ..Run::new(&job.name, id, slot, Cause::Parents, now) };
@@ -123,7 +124,7 @@ impl Starts<'_> {
             // A run that hangs is replaced also in the middle of a backlog.
             (Overlap::Replace, Some(oldest)) if !newest_after(job, oldest, clock, 0).is_some_and(is_backlog) => {
                 skip_until(clock, 1, SkipReason::Overlap);
-                commands.extend(self.replace());
+                commands.push_all(self.replace());
             }
             _ => {}
         }

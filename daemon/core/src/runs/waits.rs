@@ -3,7 +3,7 @@
 use super::{callbacks, nodes};
 use crate::ids::{RunId, TaskId};
 use crate::job::{Job, Run, RunState, StopReason};
-use crate::ordered::{BTreeMap, Order};
+use crate::ordered::{BTreeMap, Collect, Order};
 use crate::run_spec::task_id;
 use crate::state::ClusterState;
 use crate::time::Timestamp;
@@ -60,12 +60,12 @@ pub fn wait_of(state: &ClusterState, run: &Run) -> Option<Wait> {
     if nodes::needs_node(job, run) {
         return Some(Wait::Nodes);
     }
-    let unfinished: Vec<&Run> = state.runs_of_job(&run.job).collect();
+    let unfinished: Vec<&Run> = state.runs_of_job(&run.job).collect_vec();
     if let Some(first) = blockers(job, &unfinished).get(&run.id) {
         return replaced(first).or_else(|| Some(Wait::Run(first.id.clone())));
     }
     let (pool, size) = job.pools().find(|(pool, size)| state.pool_use(pool) >= *size)?;
-    Some(Wait::Pool { holders: state.pool_holders(&pool).cloned().collect(), name: pool.name, size })
+    Some(Wait::Pool { holders: state.pool_holders(&pool).cloned().collect_vec(), name: pool.name, size })
 }
 
 /// For each queued run that must not overlap with another one, that run.
@@ -90,7 +90,7 @@ impl fmt::Display for Wait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Pool { name, size, holders } => {
-                let shown: Vec<&str> = holders.iter().take(HOLDERS_SHOWN).map(RunId::as_str).collect();
+                let shown: Vec<&str> = holders.iter().take(HOLDERS_SHOWN).map(RunId::as_str).collect_vec();
                 let more = if holders.len() > shown.len() { ", …" } else { "" };
                 write!(f, "it waits for the pool {name} of size {size}, which has {}{more}", shown.join(", "))
             }

@@ -6,7 +6,7 @@
 use super::hidden::add;
 use super::paths::plain;
 use super::value::PropertyValue;
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect};
 use crate::permissions::is_within;
 
 /// The first systemd version that needs it.
@@ -32,7 +32,7 @@ pub(crate) fn allow_execution(resolved: &mut BTreeMap<String, PropertyValue>, st
         };
         (depth("NoExecPaths").is_none() || depth("ExecPaths") > depth("NoExecPaths")).then_some(private)
     });
-    let allowed: Vec<String> = allowed.collect();
+    let allowed: Vec<String> = allowed.collect_vec();
     if !allowed.is_empty() {
         add(resolved, "ExecPaths", allowed);
     }

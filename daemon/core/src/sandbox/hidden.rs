@@ -7,7 +7,7 @@
 use super::paths::{OF_DROVER, SERVICES, SYSTEMD, plain};
 use super::property::may_notify;
 use super::value::PropertyValue;
-use crate::ordered::{BTreeMap, BTreeSet, Collect};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 
 /// The parts that stay visible: the journal, and lookups of hosts and users.
 pub const KEPT_OF_SYSTEMD: &[&str] = &["journal", "resolve", "userdb"];
@@ -50,7 +50,7 @@ pub fn hide(
 /// Appends to a list that the task may have set.
 pub(crate) fn add(resolved: &mut BTreeMap<String, PropertyValue>, name: &str, paths: impl IntoIterator<Item = String>) {
     if let PropertyValue::Texts(list) = resolved.entry(name.to_owned()).or_insert_with(|| PropertyValue::Texts(Vec::new())) {
-        list.extend(paths);
+        list.push_all(paths);
     }
 }
 

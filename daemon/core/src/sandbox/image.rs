@@ -4,7 +4,7 @@
 use super::property::{PropertyError, look_up};
 use super::value::PropertyValue;
 use super::{DEFAULTS, check, check_user};
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect, PushAll};
 
 /// The properties that a task with an image may set.
 const ALLOWED: &[&str] = &[
@@ -53,7 +53,7 @@ pub fn check_with_image(properties: &BTreeMap<String, String>, user: Option<&str
         None => format!("cannot be set for a task with an image; these can: {}", ALLOWED.join(", ")),
     };
     let mut errors = check(&allowed);
-    errors.extend(others.into_keys().map(|property| PropertyError { why: why(&property), property }));
+    errors.push_all(others.into_keys().map(|property| PropertyError { why: why(&property), property }));
     errors.extend(user.and_then(|user| user.splitn(2, ':').find_map(check_user)));
     errors
 }
@@ -69,7 +69,7 @@ pub(crate) fn resolve_with_image(
     }
     let defaults = DEFAULTS.iter().filter(|(name, ..)| INHERITED.contains(name)).map(|(name, text, _)| (*name, *text));
     let all = defaults.chain(properties.iter().map(|(name, text)| (name.as_str(), text.as_str())));
-    Ok(all.flat_map(|(name, text)| look_up(name, text).expect("they were checked").1).collect())
+    Ok(all.flat_map(|(name, text)| look_up(name, text).expect("they were checked").1).collect_vec())
 }
 
 #[cfg(test)]

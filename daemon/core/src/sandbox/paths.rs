@@ -1,5 +1,7 @@
 //! Paths that are special to the sandbox.
 
+use crate::ordered::Collect;
+
 /// Sockets and directories of services that accept requests from root or from their own user. A task gets access by
 /// naming one in `ReadWritePaths`, if its node allows that.
 pub const SERVICES: &[&str] = &[
@@ -36,5 +38,5 @@ pub(super) const SYSTEMD: &str = "/run/systemd";
 /// Removes the prefixes of a path (systemd.exec(5), `ReadWritePaths=`) and redundant slashes.
 pub(crate) fn plain(path: &str) -> String {
     let parts = path.trim_start_matches(['-', '+']).split('/').filter(|part| !part.is_empty());
-    format!("/{}", parts.collect::<Vec<_>>().join("/"))
+    format!("/{}", parts.collect_vec().join("/"))
 }

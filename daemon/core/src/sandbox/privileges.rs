@@ -30,7 +30,7 @@ const PROTECTIONS: &[(&str, &str)] = &[
 pub fn privileges(workload: &str, user: Option<&str>, properties: &BTreeMap<String, String>) -> Vec<Privilege> {
     let credential = |(_, path)| Privilege::Credential { path, workload: workload.to_owned() };
     let credentials: BTreeSet<Privilege> = credentials(properties).into_iter().map(credential).collect_set();
-    besides_credentials(user, properties).into_iter().chain(credentials).collect()
+    besides_credentials(user, properties).into_iter().chain(credentials).collect_vec()
 }
 
 fn besides_credentials(user: Option<&str>, properties: &BTreeMap<String, String>) -> Vec<Privilege> {
@@ -50,7 +50,7 @@ fn besides_credentials(user: Option<&str>, properties: &BTreeMap<String, String>
     );
     let paths = properties.get("ReadWritePaths").into_iter().flat_map(|text| text.split_whitespace()).map(plain);
     if needed.is_empty() {
-        return paths.filter(|path| SERVICES.contains(&path.as_str())).map(Privilege::Writable).collect();
+        return paths.filter(|path| SERVICES.contains(&path.as_str())).map(Privilege::Writable).collect_vec();
     }
     let is_off = |(name, _): &&(&str, &str)| {
         properties.get(*name).is_some_and(|text| match *name {
@@ -60,7 +60,7 @@ fn besides_credentials(user: Option<&str>, properties: &BTreeMap<String, String>
     };
     needed.extend(PROTECTIONS.iter().filter(is_off).map(|(_, path)| Privilege::Writable((*path).to_owned())));
     needed.extend(paths.map(Privilege::Writable));
-    needed.into_iter().collect()
+    needed.into_iter().collect_vec()
 }
 
 fn mask_of(names: &str) -> u64 {

@@ -2,7 +2,7 @@
 
 use super::table::{KNOWN, Known, REFUSED, known};
 use super::value::PropertyValue;
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect};
 use crate::time::Millis;
 
 /// Properties that contain credentials.
@@ -52,7 +52,7 @@ pub fn credentials(properties: &BTreeMap<String, String>) -> Vec<(String, String
     let of_property = |name: &&str| look_up(name, properties.get(*name)?).ok();
     let values = PROPERTIES.iter().filter_map(of_property).flat_map(|(_, values)| values);
     let pairs = values.filter_map(|(_, value)| if let PropertyValue::Pairs(pairs) = value { Some(pairs) } else { None });
-    pairs.flatten().collect()
+    pairs.flatten().collect_vec()
 }
 
 pub(super) type Values = Vec<(String, PropertyValue)>;

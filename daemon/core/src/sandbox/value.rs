@@ -2,6 +2,7 @@
 
 use super::capabilities::why_no_capability;
 use super::credentials;
+use crate::ordered::Collect;
 
 /// A value for `StartTransientUnit`. Each variant corresponds to one D-Bus signature, given in its comment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -135,7 +136,7 @@ impl Kind {
             }
             Kind::Paths => {
                 let bad = |word: &str| !is_clean_path(word.trim_start_matches(['-', '+']));
-                let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect();
+                let words: Vec<String> = text.split_whitespace().map(str::to_owned).collect_vec();
                 if words.iter().any(|word| bad(word)) {
                     return Err("must be absolute paths without '..', quotes and backslashes, separated by spaces".into());
                 }
@@ -194,7 +195,7 @@ fn one_of(words: &[&str]) -> String {
 fn words(text: &str, is_good: fn(&str) -> bool) -> Result<Vec<String>, String> {
     match text.split_whitespace().find(|word| !is_good(word)) {
         Some(bad) => Err(format!("must be names separated by spaces, and {bad:?} is none that is known here")),
-        None => Ok(text.split_whitespace().map(str::to_owned).collect()),
+        None => Ok(text.split_whitespace().map(str::to_owned).collect_vec()),
     }
 }
 

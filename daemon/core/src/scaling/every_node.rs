@@ -14,7 +14,7 @@ use crate::failures_by_agent::FailuresByAgent;
 use crate::health::Verdict;
 use crate::ids::AgentId;
 use crate::instance::Instance;
-use crate::ordered::{BTreeSet, Order};
+use crate::ordered::{BTreeSet, Collect, Order, PushAll};
 use crate::settling::{Settling, is_current};
 use crate::state::{AppRecord, ClusterState};
 use crate::time::{Millis, Timestamp, clock_was_set_back};
@@ -86,8 +86,8 @@ impl Scaling {
         }
         let (misplaced, misplaced_old): (Vec<Instance<'_>>, Vec<Instance<'_>>) =
             nodes.misplaced.iter().partition(|&&instance| is_current(app, instance));
-        self.commands.extend(misplaced.into_iter().map(|instance| kill(instance, NOT_ITS_NODE, now)));
-        self.commands.extend(nodes.surplus.iter().map(|&instance| kill(instance, "its node has another instance", now)));
+        self.commands.push_all(misplaced.into_iter().map(|instance| kill(instance, NOT_ITS_NODE, now)));
+        self.commands.push_all(nodes.surplus.iter().map(|&instance| kill(instance, "its node has another instance", now)));
 
         let fit = NodeFit::of(state, app);
         let fits =
@@ -101,11 +101,11 @@ impl Scaling {
         if replaces || record.rollout.is_some() || state.deployments_of(&app.id).next().is_some() {
             let open: BTreeSet<&AgentId> = state.open_nodes(&app.id).map(|agent| &agent.info.id).collect();
             let runs = |id: &AgentId| state.agents.get(id).is_some_and(Agent::tasks_count_as_running);
-            examined.extend(state.instances_of_app(&app.id).filter(|it| !open.contains(it.agent()) && runs(it.agent())));
+            examined.push_all(state.instances_of_app(&app.id).filter(|it| !open.contains(it.agent()) && runs(it.agent())));
         }
         let instances = Instances::among(state, app, &mut examined.iter().copied(), now);
         self.wakes.extend(instances.wake_at.map(|at| (at, app.id.clone())));
-        self.commands.extend(instances.overdue.iter().map(|&instance| kill(instance, "it did not start in time", now)));
+        self.commands.push_all(instances.overdue.iter().map(|&instance| kill(instance, "it did not start in time", now)));
         if !replaces {
             return;
         }
@@ -118,15 +118,16 @@ impl Scaling {
         let in_wave = stopping + launching.len() + instances.new.len() - come_up;
 
         // An agent that has just reconnected has not reported its tasks yet.
-        let mut old: Vec<Instance<'_>> = instances.old.iter().copied().filter(|it| it.unreachable_since().is_none()).collect();
+        let mut old: Vec<Instance<'_>> =
+            instances.old.iter().copied().filter(|it| it.unreachable_since().is_none()).collect_vec();
         old.order_by_key(|&instance| instances.kill_order(app, instance));
         let mut replaceable = old.into_iter().filter(|_| held.is_none()).filter(fits).peekable();
         // The nodes that a new version leaves keep the old one until the new one runs everywhere else.
         if held.is_none() && in_wave == 0 && replaceable.peek().is_none() && (come_up > 0 || app.instances == 0) {
-            self.commands.extend(misplaced_old.into_iter().map(|instance| kill(instance, REPLACED, now)));
+            self.commands.push_all(misplaced_old.into_iter().map(|instance| kill(instance, REPLACED, now)));
         }
         let next = replaceable.take(unhealthy_replaced_max(app).saturating_sub(in_wave));
-        let next: Vec<_> = next.map(|instance| instance.id().clone()).collect();
+        let next = next.map(|instance| instance.id().clone()).collect_vec();
         let stopping = stopping + next.len();
         if !next.is_empty() {
             self.outdated.insert(app.id.clone(), next);

@@ -3,7 +3,7 @@
 
 use super::{Instances, ReplacementLimits, next_launch_at};
 use crate::instance::Instance;
-use crate::ordered::Order;
+use crate::ordered::{Collect, Order};
 use crate::settling::{Settling, is_outdated};
 use crate::state::{AppRecord, ClusterState};
 use crate::task::TaskState;
@@ -76,7 +76,7 @@ pub fn replacements<'a>(
     let mut old: Vec<Instance<'_>> = state
         .instances_of_app(&app.id)
         .filter(|&instance| instance.is_being_killed() && is_outdated(state, app, instance))
-        .collect();
+        .collect_vec();
     let mut remaining = instances.old.clone();
     remaining.order_by_key(|&instance| instances.kill_order(app, instance));
     old.extend(remaining);
@@ -120,5 +120,5 @@ pub fn replacements<'a>(
         let new = new.get(index).copied();
         InstanceReplacement { old, new, waits_for: waits_for(index, old, new) }
     };
-    (0..count).map(replacement).collect()
+    (0..count).map(replacement).collect_vec()
 }

@@ -2,6 +2,7 @@
 //! that a job with a day and a weekday runs when either matches.
 
 use super::calendar::{Calendar, NumberSet};
+use crate::ordered::Collect;
 
 const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const WEEKDAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
@@ -47,7 +48,7 @@ pub(super) fn parse(line: &str) -> Result<Calendar, Vec<String>> {
         }
         _ => line,
     };
-    let texts: Vec<&str> = line.split_whitespace().collect();
+    let texts: Vec<&str> = line.split_whitespace().collect_vec();
     let Ok([minute, hour, day, month, weekday]) = <[&str; 5]>::try_from(texts.as_slice()) else {
         let count = texts.len();
         return Err(vec![format!("a cron line has five fields, minute hour day month weekday; this one has {count}")]);

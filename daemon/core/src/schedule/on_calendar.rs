@@ -1,6 +1,7 @@
 //! systemd's calendar events, `Mon..Fri *-*-* 03:00:00`, as in systemd.time(7) but without fractions of seconds.
 
 use super::calendar::{Calendar, NumberSet, YEARS, YearRange};
+use crate::ordered::{Collect, PushAll};
 
 const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
@@ -12,7 +13,7 @@ const DAYS_FROM_END_MAX: u16 = 28;
 /// # Errors
 /// Lists everything that is wrong.
 pub(super) fn parse(text: &str) -> Result<(Calendar, Option<&str>), Vec<String>> {
-    let mut words: Vec<&str> = text.split_whitespace().collect();
+    let mut words: Vec<&str> = text.split_whitespace().collect_vec();
     let is_zone = |word: &&str| word.starts_with(|first: char| first.is_ascii_alphabetic()) && weekdays(word).is_err();
     let zone = if words.len() > 1 { words.pop_if(|word| is_zone(&&**word)) } else { None };
     let spelled_out = match words.as_slice() {
@@ -20,7 +21,7 @@ pub(super) fn parse(text: &str) -> Result<(Calendar, Option<&str>), Vec<String>>
         _ => None,
     };
     if let Some(spelled_out) = spelled_out {
-        words = spelled_out.split_whitespace().collect();
+        words = spelled_out.split_whitespace().collect_vec();
     }
 
     let mut calendar = Calendar::daily();
@@ -39,13 +40,13 @@ pub(super) fn parse(text: &str) -> Result<(Calendar, Option<&str>), Vec<String>>
         && !word.contains(':')
     {
         rest = others;
-        errors.extend(read_date(&mut calendar, word).err().into_iter().flatten());
+        errors.push_all(read_date(&mut calendar, word).err().into_iter().flatten());
     }
     if let [word, others @ ..] = rest
         && word.contains(':')
     {
         rest = others;
-        errors.extend(read_time(&mut calendar, word).err().into_iter().flatten());
+        errors.push_all(read_time(&mut calendar, word).err().into_iter().flatten());
     }
     if words.is_empty() || !rest.is_empty() {
         let what = if words.is_empty() { "it is empty".to_owned() } else { format!("'{}' is none of them", rest.join(" ")) };
@@ -114,7 +115,7 @@ fn read_date(calendar: &mut Calendar, text: &str) -> Result<(), Vec<String>> {
             (late..=early).rev().step_by(item.step.into()).map(|day| Item { first: day, last: day, step: 1, is_open: false })
         };
         let days = take(items("day before the end of the month", day, 1, DAYS_FROM_END_MAX));
-        calendar.days = numbers(&days.into_iter().flat_map(towards_end).collect::<Vec<_>>());
+        calendar.days = numbers(&days.into_iter().flat_map(towards_end).collect_vec());
         calendar.days_from_end = true;
     } else {
         calendar.days = numbers(&take(items("day", day, 1, 31)));
@@ -124,7 +125,7 @@ fn read_date(calendar: &mut Calendar, text: &str) -> Result<(), Vec<String>> {
 
 /// Parses `H:M` or `H:M:S`.
 fn read_time(calendar: &mut Calendar, text: &str) -> Result<(), Vec<String>> {
-    let parts: Vec<&str> = text.split(':').collect();
+    let parts: Vec<&str> = text.split(':').collect_vec();
     let (hour, minute, second) = match parts.as_slice() {
         [hour, minute] => (*hour, *minute, "0"),
         [hour, minute, second] => (*hour, *minute, *second),

@@ -1,6 +1,7 @@
 //! Parses schedules in all formats. All errors are returned together.
 
 use super::{Period, Repeat, Rule, Schedule, Zone, cron, on_calendar, zone};
+use crate::ordered::{Collect, PushAll};
 use crate::time::{Millis, Timestamp};
 use jiff::civil::Time;
 use jiff::fmt::temporal::Pieces;
@@ -110,12 +111,12 @@ pub fn parse(text: &str, zone: &str, now: Timestamp) -> Result<Schedule, Vec<Val
     let calendar = match read {
         Ok(calendar) => calendar,
         Err(reasons) => {
-            errors.extend(reasons.into_iter().map(|reason| ValidationError { part: Part::Format, reason }));
+            errors.push_all(reasons.into_iter().map(|reason| ValidationError { part: Part::Format, reason }));
             return Err(errors);
         }
     };
     // Joins the lines: in a crontab the zone is on a line of its own.
-    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let text = text.split_whitespace().collect_vec().join(" ");
     let schedule = Schedule { text, zone: zone.or(own_zone).unwrap_or(Zone::Offset(0)), rule: Rule::Calendar(calendar) };
     if schedule.slot_at_or_after(Timestamp(0)).is_none() {
         errors.push(ValidationError { part: Part::Format, reason: "names a day that never comes".into() });

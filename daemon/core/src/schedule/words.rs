@@ -2,6 +2,7 @@
 
 use super::calendar::{Calendar, NumberSet, YearRange};
 use super::{Period, Repeat, Rule, Schedule, Zone};
+use crate::ordered::Collect;
 
 const WEEKDAYS: [&str; 7] = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"];
 
@@ -89,7 +90,7 @@ impl Period {
             (minutes, "minute"),
             (seconds, "second"),
         ];
-        let parts: Vec<(u32, &str)> = units.into_iter().filter(|(count, _)| *count > 0).collect();
+        let parts: Vec<(u32, &str)> = units.into_iter().filter(|(count, _)| *count > 0).collect_vec();
         if let [(1, unit)] = parts.as_slice() {
             return format!("every {unit}");
         }
@@ -102,11 +103,7 @@ impl Calendar {
     fn in_words(&self) -> String {
         let months = (self.months != NumberSet::range(1, 12, 1)).then(|| format!("in {}", names(self.months, 1, &MONTHS)));
         let years = (!self.years.is_empty()).then(|| format!("in {}", years(&self.years)));
-        [Some(self.time_in_words()), Some(self.day_in_words()), months, years]
-            .into_iter()
-            .flatten()
-            .collect::<Vec<_>>()
-            .join(" ")
+        [Some(self.time_in_words()), Some(self.day_in_words()), months, years].into_iter().flatten().collect_vec().join(" ")
     }
 
     fn time_in_words(&self) -> String {
@@ -119,7 +116,7 @@ impl Calendar {
                 true => format!("{hour:02}:{minute:02}"),
                 false => format!("{hour:02}:{minute:02}:{second:02}"),
             };
-            return format!("at {}", list(times.map(time).collect()));
+            return format!("at {}", list(times.map(time).collect_vec()));
         }
         let seconds = (!on_the_minute).then(|| steps(self.seconds, 60, "second"));
         let minutes = match &seconds {
@@ -129,7 +126,7 @@ impl Calendar {
         let hours = (!self.is_hourly()).then(|| format!("of {}", steps(self.hours, 24, "hour")));
         let is_at_hours = on_the_minute && count(self.minutes) == 1 && self.is_hourly();
         let hours = hours.or_else(|| is_at_hours.then(|| "of every hour".to_owned()));
-        [seconds, minutes, hours].into_iter().flatten().collect::<Vec<_>>().join(" ")
+        [seconds, minutes, hours].into_iter().flatten().collect_vec().join(" ")
     }
 
     fn day_in_words(&self) -> String {
@@ -190,7 +187,7 @@ fn ranges(numbers: NumberSet) -> Vec<(i8, i8)> {
     }
     let apart =
         |(first, last): (i8, i8)| if last - first == 1 { vec![(first, first), (last, last)] } else { vec![(first, last)] };
-    rows.into_iter().flat_map(apart).collect()
+    rows.into_iter().flat_map(apart).collect_vec()
 }
 
 fn years(years: &[YearRange]) -> String {

@@ -1,6 +1,6 @@
 //! Names of time zones: the IANA database compiled into drover, and Java's old three-letter names.
 
-use crate::ordered::Order;
+use crate::ordered::{Collect, Order};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 /// Three-letter names whose common meaning equals Java's. The others are rejected with Java's meaning in the error,
@@ -118,7 +118,7 @@ fn similar_names(text: &str) -> Vec<String> {
             let close = distance <= 1 + wanted_city.len() / 5 || lower.contains(&wanted);
             close.then_some((distance, name))
         })
-        .collect();
+        .collect_vec();
     found.order();
     found.truncate(3);
     found.into_iter().map(|(_, name)| name).collect()

@@ -47,7 +47,7 @@ pub(super) fn in_present_order(record: &AppRecord, task: &Task, ports: Vec<u16>)
 pub(crate) fn kept_service_ports(current: &App, requested: &App) -> Vec<Option<u16>> {
     let (before, now) = (&current.ports, &requested.ports);
     let unnamed =
-        |ports: &[PortDefinition]| -> Vec<usize> { (0..ports.len()).filter(|at| ports[*at].name.is_none()).collect() };
+        |ports: &[PortDefinition]| -> Vec<usize> { (0..ports.len()).filter(|at| ports[*at].name.is_none()).collect_vec() };
     let mut pairs = Pairs::by_name(before, now);
     pairs.add(numbers(before), numbers(now), |_, _| true);
     pairs.add(container_ports(current), container_ports(requested), |_, _| true);

@@ -355,7 +355,7 @@ impl ServiceDefinition {
             }
         };
         let route = |route: &Route| Some(ServiceRoute { route: route.clone(), target: target(app, route).ok()? });
-        let routes = app.routes.iter().filter_map(route).collect();
+        let routes = app.routes.iter().filter_map(route).collect_vec();
         Self { labels: app.labels.clone(), ports: app.ports.iter().enumerate().map(port).collect(), routes }
     }
 }

@@ -7,7 +7,7 @@ use crate::event::EventKind;
 use crate::feature::Feature;
 use crate::ids::{AgentId, TaskId};
 use crate::notice::Subject;
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect};
 use crate::task::{Reason, Task, TaskState};
 use crate::time::{Millis, Timestamp};
 use std::sync::Arc;
@@ -102,7 +102,7 @@ impl ClusterState {
     /// Copies the address of an agent to its tasks.
     fn update_addresses(&mut self, info: &AgentInfo, events: &mut EventSink) {
         let moved = self.tasks_of_agent(&info.id).filter(|task| task.address != info.address);
-        let moved: Vec<TaskId> = moved.map(|task| task.id.clone()).collect();
+        let moved: Vec<TaskId> = moved.map(|task| task.id.clone()).collect_vec();
         for id in moved {
             let task = self.tasks.get_mut(&id).expect("the index names tasks that exist");
             task.address = info.address;
@@ -163,7 +163,7 @@ impl ClusterState {
         });
         self.update_consumption(id);
         self.notify_of_loss(id, why, at);
-        let tasks: Vec<TaskId> = self.tasks_of_agent(id).map(|task| task.id.clone()).collect();
+        let tasks: Vec<TaskId> = self.tasks_of_agent(id).map(|task| task.id.clone()).collect_vec();
         for id in tasks {
             let task = self.tasks.get_mut(&id).expect("the index names tasks that exist");
             task.state = TaskState::Unreachable;
@@ -221,7 +221,7 @@ impl ClusterState {
             return Err(Rejection::NotFound(format!("agent {id}")));
         }
         self.index.free.remove(id);
-        let tasks: Vec<TaskId> = self.tasks_of_agent(id).map(|task| task.id.clone()).collect();
+        let tasks: Vec<TaskId> = self.tasks_of_agent(id).map(|task| task.id.clone()).collect_vec();
         for task in tasks {
             self.terminate_task(
                 &task,

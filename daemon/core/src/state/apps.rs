@@ -45,14 +45,14 @@ impl ClusterState {
         }
         let locked_by: BTreeSet<&DeploymentId> =
             deployment.apps().iter().filter_map(|app| self.index.locked_by.get(*app)).collect_set();
-        let conflicts: Vec<DeploymentId> = locked_by.into_iter().cloned().collect();
+        let conflicts: Vec<DeploymentId> = locked_by.into_iter().cloned().collect_vec();
         if !conflicts.is_empty() && !force {
             return Err(Rejection::Locked(conflicts));
         }
         if self.deployments.contains_key(&deployment.id) {
             return Err(Rejection::Exists(format!("deployment {}", deployment.id)));
         }
-        let measured: Vec<_> = changes.iter().map(|change| (change, change.to.as_ref().map(AppBytes::of))).collect();
+        let measured = changes.iter().map(|change| (change, change.to.as_ref().map(AppBytes::of))).collect_vec();
         self.check_state_size(|counts| {
             measured.iter().map(|(change, bytes)| counts.bytes_added_by_app(&change.id, *bytes)).sum()
         })?;
@@ -164,7 +164,7 @@ impl ClusterState {
         };
         let versions = Some(last_match.last_config_change_at)..=Some(last_match.version);
         let is_kept = |instance: &Instance<'_>| !instance.is_being_killed() && versions.contains(&instance.version());
-        self.instances_of_app(&app.id).filter(is_kept).map(|instance| instance.task().id.clone()).collect()
+        self.instances_of_app(&app.id).filter(is_kept).map(|instance| instance.task().id.clone()).collect_vec()
     }
 
     pub(super) fn advance_deployment(

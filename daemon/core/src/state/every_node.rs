@@ -12,6 +12,7 @@ use crate::framework::Launch;
 use crate::health::Verdict;
 use crate::ids::{AgentId, AppId, TaskId};
 use crate::instance::Instance;
+use crate::ordered::Collect;
 use crate::task::{Task, Workload};
 use std::sync::Arc;
 
@@ -48,7 +49,7 @@ impl ClusterState {
         // The ids of an app's tasks have a common prefix.
         let Some((first, last)) = of_app.get_min().zip(of_app.get_max()) else { return Vec::new() };
         let ids = of_agent.range::<_, TaskId>(first..=last).filter(|id| of_app.contains(*id));
-        ids.filter_map(|id| self.tasks.get(id)).map(Instance::of).collect()
+        ids.filter_map(|id| self.tasks.get(id)).map(Instance::of).collect_vec()
     }
 
     /// Whether a task is an instance of an app with `everyNode`.
@@ -76,7 +77,7 @@ impl ClusterState {
                 EventKind::AppRemoved(id) => self.cover(id),
                 _ if self.index.coverage.is_empty() => {}
                 EventKind::AgentChanged { agent, .. } | EventKind::AgentCordoned { agent, .. } => {
-                    let apps: Vec<AppId> = self.index.coverage.keys().cloned().collect();
+                    let apps: Vec<AppId> = self.index.coverage.keys().cloned().collect_vec();
                     apps.iter().for_each(|app| self.cover_node(app, agent));
                 }
                 EventKind::TaskChanged(task) | EventKind::HealthChanged { task, .. } => {
@@ -91,7 +92,8 @@ impl ClusterState {
 
     /// Must be called after the other indexes were rebuilt.
     pub(super) fn rebuild_coverage(&mut self) {
-        let apps: Vec<AppId> = self.apps.iter().filter(|(_, record)| record.app.every_node).map(|(id, _)| id.clone()).collect();
+        let apps: Vec<AppId> =
+            self.apps.iter().filter(|(_, record)| record.app.every_node).map(|(id, _)| id.clone()).collect_vec();
         apps.iter().for_each(|app| self.cover(app));
     }
 

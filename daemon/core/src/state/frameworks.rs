@@ -9,6 +9,7 @@ use crate::framework::{
 };
 use crate::health::Verdict;
 use crate::ids::{AgentId, FrameworkId, FrameworkTaskId, TaskId};
+use crate::ordered::Collect;
 use crate::task::{ExecutorUpdate, Task, TaskState, Workload};
 use crate::time::{Timestamp, clock_was_set_back};
 
@@ -128,7 +129,7 @@ impl ClusterState {
         let tasks: Vec<(TaskId, bool)> = self
             .status_updates_of(id)
             .map(|(task, _)| (task.clone(), self.tasks.get(task).is_some_and(|task| task.kill.is_none())))
-            .collect();
+            .collect_vec();
         for (task, is_to_be_killed) in tasks {
             if is_to_be_killed {
                 self.kill_task(&task, "its framework was removed", at, events)?;

@@ -83,7 +83,7 @@ impl ClusterState {
         let of_groups = self.groups_within(id.as_str()).flat_map(|group| [group.version, group.complete_since]);
         let of_former = self.former_within(id).flat_map(|former| [former.definition.member().version(), former.until]);
         let all = of_apps.chain(of_groups).chain(of_former).chain([current]).map(|at| at.max(since)).collect_set();
-        all.into_iter().rev().take(self.bounds.app_versions.max(1) as usize).collect()
+        all.into_iter().rev().take(self.bounds.app_versions.max(1) as usize).collect_vec()
     }
 
     /// The `ChangeApps` that follows in the list makes `version` that of the last change.
@@ -139,7 +139,8 @@ impl ClusterState {
             FormerDefinition::App(app) => self.complete_since(app.id.as_str()).is_none_or(|since| former.until <= since),
             FormerDefinition::Group(_) => false,
         };
-        let unused: Vec<u64> = self.former.iter().filter(|(_, former)| is_unused(former)).map(|(number, _)| *number).collect();
+        let unused: Vec<u64> =
+            self.former.iter().filter(|(_, former)| is_unused(former)).map(|(number, _)| *number).collect_vec();
         unused.into_iter().for_each(|number| self.remove_former(number));
         let mut bytes = self.former.values().fold(0, |sum, former| former.bytes.saturating_add(sum));
         while let Some((&number, oldest)) = self.former.first()

@@ -4,17 +4,18 @@ use super::{AppRecord, Bounds, ClusterState, JobEntry};
 use crate::app::App;
 use crate::feature::Feature;
 use crate::ids::{AppId, JobName};
+use crate::ordered::Collect;
 use crate::time::Timestamp;
 
 impl ClusterState {
     /// Lower limits also remove entries that exist already.
     pub(super) fn set_bounds(&mut self, bounds: Bounds) {
         self.bounds = bounds;
-        let apps: Vec<AppId> = self.apps.keys().cloned().collect();
+        let apps: Vec<AppId> = self.apps.keys().cloned().collect_vec();
         apps.iter().for_each(|app| self.remove_old_versions(app));
         let has_too_many = |entry: &JobEntry| entry.record.history.len() > bounds.run_history as usize;
         let jobs: Vec<JobName> =
-            self.jobs.iter().filter(|(_, entry)| has_too_many(entry)).map(|(name, _)| name.clone()).collect();
+            self.jobs.iter().filter(|(_, entry)| has_too_many(entry)).map(|(name, _)| name.clone()).collect_vec();
         for name in jobs {
             let entry = self.jobs.get_mut(&name).expect("it was just found");
             for removed in entry.record.history.keep_newest(bounds.run_history as usize) {

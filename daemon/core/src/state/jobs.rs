@@ -124,11 +124,11 @@ impl ClusterState {
         for child in children {
             self.define_job(&child.job, JobBytes::of(&child.job), child.next, child.remaining, events);
         }
-        let runs: Vec<RunId> = self.runs_of_job(name).map(|run| run.id.clone()).collect();
+        let runs: Vec<RunId> = self.runs_of_job(name).map(|run| run.id.clone()).collect_vec();
         runs.iter().for_each(|run| _ = self.runs.remove(run));
         self.index.byte_counts.remove_job(name);
         let tasks = self.index.by_job.get(name).into_iter().flatten();
-        let tasks: Vec<TaskId> = tasks.filter(|task| self.tasks[*task].kill.is_none()).cloned().collect();
+        let tasks: Vec<TaskId> = tasks.filter(|task| self.tasks[*task].kill.is_none()).cloned().collect_vec();
         for task in tasks {
             self.kill_task(&task, "its job was removed", at, events).expect("the task exists and has no kill request");
         }

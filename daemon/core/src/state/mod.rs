@@ -111,6 +111,7 @@ use crate::node_upgrade::Upgrade;
 use crate::notice::{Alarm, Outbox};
 use crate::notifier::Notifier;
 use crate::one_off::OneOff;
+use crate::ordered::Collect;
 use crate::ownership::Ownership;
 use crate::principal::Principal;
 use crate::quota::Quota;
@@ -503,7 +504,7 @@ impl ClusterState {
         for task in self.tasks.values() {
             self.index.add(task);
         }
-        self.agents.keys().cloned().collect::<Vec<_>>().iter().for_each(|agent| self.update_free(agent));
+        self.agents.keys().cloned().collect_vec().iter().for_each(|agent| self.update_free(agent));
         for (id, agent) in &self.agents {
             self.index.move_host(id, None, Some(&agent.info.host));
         }

@@ -2,6 +2,7 @@
 
 use super::{ClusterState, Rejection};
 use crate::ids::{AppId, TaskId};
+use crate::ordered::Collect;
 use crate::task::Task;
 
 impl ClusterState {
@@ -30,7 +31,8 @@ impl ClusterState {
     }
 
     pub(super) fn cancel_moves(&mut self, app: &AppId) {
-        let moving: Vec<TaskId> = self.tasks_of_app(app).filter(|task| task.is_moving).map(|task| task.id.clone()).collect();
+        let moving: Vec<TaskId> =
+            self.tasks_of_app(app).filter(|task| task.is_moving).map(|task| task.id.clone()).collect_vec();
         moving.iter().for_each(|task| self.set_moving(task, false));
     }
 

@@ -6,6 +6,7 @@ use crate::agent::{Cordon, Drain};
 use crate::event::EventKind;
 use crate::node_upgrade::{Advance, OwnDrain, Upgrade, UpgradeChange, UpgradeFailure, UpgradeStep, UpgradedNode};
 use crate::notice::{Cause, Notice, Subject};
+use crate::ordered::Collect;
 use crate::time::Millis;
 use std::sync::Arc;
 
@@ -33,7 +34,7 @@ impl ClusterState {
             UpgradeChange::CancelUpgrade { id, force } => {
                 let upgrade = current.filter(|upgrade| upgrade.id == *id).ok_or_else(stale)?;
                 let abandoned = upgrade.wave().filter(|node| *force && node.step.changes_machine()).map(abandon);
-                (Upgrade { is_cancelled: true, ..upgrade.clone() }, abandoned.collect())
+                (Upgrade { is_cancelled: true, ..upgrade.clone() }, abandoned.collect_vec())
             }
         };
         for advance in advances {

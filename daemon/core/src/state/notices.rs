@@ -213,7 +213,7 @@ impl Queue {
         let until = self.busy_until.get(&recipient).map_or(at, |until| at.max(*until)) + PACE;
         // Later times are from before the clock was set back.
         let idle = self.busy_until.iter().filter(|(_, until)| **until <= at || **until > latest);
-        for idle in idle.map(|(idle, _)| idle.clone()).collect::<Vec<_>>() {
+        for idle in idle.map(|(idle, _)| idle.clone()).collect_vec() {
             self.busy_until.remove(&idle);
         }
         self.busy_until.insert(recipient, until.min(latest));

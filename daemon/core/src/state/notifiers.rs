@@ -10,7 +10,7 @@ use crate::ids::{AppId, JobName, NotifierName, SecretName};
 use crate::job::{Job, Trigger};
 use crate::notice::Subject;
 use crate::notifier::{Channel, NOTIFIERS_MAX, Notifier, Notify, Setting};
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect, PushAll};
 use crate::time::Timestamp;
 use std::collections::VecDeque;
 
@@ -52,7 +52,7 @@ fn users(all: &[Subject]) -> String {
 }
 
 fn cycle(notifier: &NotifierName, jobs: &[JobName]) -> String {
-    let jobs = jobs.iter().map(JobName::as_str).collect::<Vec<_>>().join(", which starts ");
+    let jobs = jobs.iter().map(JobName::as_str).collect_vec().join(", which starts ");
     format!("notifier {notifier} runs {jobs}, which notifies {notifier}")
 }
 
@@ -82,14 +82,14 @@ impl ClusterState {
     pub fn users_of_notifier(&self, name: &NotifierName) -> (Vec<&AppId>, Vec<&JobName>) {
         let apps = self.apps.iter().filter(|(_, record)| record.app.notify.notifiers.contains(name));
         let jobs = self.jobs.iter().filter(|(_, entry)| entry.job.notify.notifiers.contains(name));
-        (apps.map(|(id, _)| id).collect(), jobs.map(|(name, _)| name).collect())
+        (apps.map(|(id, _)| id).collect_vec(), jobs.map(|(name, _)| name).collect_vec())
     }
 
     /// The notifiers that name a secret, and the jobs whose `ping` does. Looks at all jobs.
     pub fn destinations_of_secret(&self, name: &SecretName) -> (Vec<&NotifierName>, Vec<&JobName>) {
         let notifiers = self.notifiers.iter().filter(|(_, notifier)| notifier.secrets().any(|secret| secret == name));
         let jobs = self.jobs.iter().filter(|(_, entry)| entry.job.notify.ping.as_ref().and_then(Setting::secret) == Some(name));
-        (notifiers.map(|(name, _)| name).collect(), jobs.map(|(name, _)| name).collect())
+        (notifiers.map(|(name, _)| name).collect_vec(), jobs.map(|(name, _)| name).collect_vec())
     }
 
     /// Whether a secret decides where masters connect, or as whom.
@@ -179,10 +179,11 @@ impl<'a> Outcome<'a> {
     fn check_users(&self, conflicts: &mut Vec<NotifierConflict>) {
         let unknown = |notify: &'a Notify| notify.notifiers.iter().filter(|name| self.notifier(name).is_none()).cloned();
         for app in self.apps.values().copied().flatten() {
-            conflicts.extend(unknown(&app.notify).map(|name| NotifierConflict::Unknown(Subject::App(app.id.clone()), name)));
+            conflicts.push_all(unknown(&app.notify).map(|name| NotifierConflict::Unknown(Subject::App(app.id.clone()), name)));
         }
         for job in self.jobs.values().copied().flatten() {
-            conflicts.extend(unknown(&job.notify).map(|name| NotifierConflict::Unknown(Subject::Job(job.name.clone()), name)));
+            conflicts
+                .push_all(unknown(&job.notify).map(|name| NotifierConflict::Unknown(Subject::Job(job.name.clone()), name)));
             let secret = job.notify.ping.as_ref().and_then(Setting::secret);
             let missing = secret.filter(|name| !self.state.secrets.contains_key(*name));
             conflicts.extend(missing.map(|name| NotifierConflict::NoPingSecret(job.name.clone(), name.clone())));
@@ -195,13 +196,13 @@ impl<'a> Outcome<'a> {
             if let Some(notifier) = notifier {
                 let member = if matches!(notifier.channel, Channel::Mail(_)) { "/mail" } else { "/webhook" };
                 let missing = notifier.secrets().filter(|secret| !self.state.secrets.contains_key(*secret));
-                conflicts.extend(missing.map(|secret| NotifierConflict::NoSecret(name.clone(), member, secret.clone())));
+                conflicts.push_all(missing.map(|secret| NotifierConflict::NoSecret(name.clone(), member, secret.clone())));
                 continue;
             }
             let (apps, jobs) = self.state.users_of_notifier(name);
             let apps = apps.into_iter().filter(|id| !self.apps.contains_key(id)).cloned().map(Subject::App);
             let jobs = jobs.into_iter().filter(|job| !self.jobs.contains_key(job)).cloned().map(Subject::Job);
-            let users: Vec<Subject> = apps.chain(jobs).collect();
+            let users: Vec<Subject> = apps.chain(jobs).collect_vec();
             conflicts.extend((!users.is_empty()).then(|| NotifierConflict::InUse(name.clone(), users)));
         }
         if !self.notifiers.is_empty() && self.all_notifiers().count() > NOTIFIERS_MAX {

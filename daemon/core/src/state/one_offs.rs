@@ -5,6 +5,7 @@ use crate::app::App;
 use crate::event::EventKind;
 use crate::ids::{AppId, TaskId};
 use crate::one_off::{ONE_OFFS_MAX, OneOff, OneOffCommand, OneOffKind, OneOffState};
+use crate::ordered::Collect;
 use crate::rollout::RolloutPhase;
 use crate::task::{Task, TaskState, Workload};
 
@@ -119,7 +120,7 @@ impl ClusterState {
                 && !one.has_ended()
                 && one.state != OneOffState::Running
         };
-        let cancelled: Vec<TaskId> = record.one_offs.iter().filter(is_cancelled).map(|one| one.task.clone()).collect();
+        let cancelled: Vec<TaskId> = record.one_offs.iter().filter(is_cancelled).map(|one| one.task.clone()).collect_vec();
         for task in cancelled {
             // It may have a kill request already.
             _ = self.cancel_one_off(id, &task, "its version is no longer rolled out", events);

@@ -4,6 +4,7 @@ use super::ClusterState;
 use super::index::{ByTime, take_first};
 use crate::feature::Feature;
 use crate::ids::AgentId;
+use crate::ordered::Collect;
 use crate::time::{Millis, Timestamp};
 use crate::unit::GENERATIONS_LOST;
 
@@ -55,7 +56,7 @@ impl ClusterState {
             let by_time = u64::try_from(at.0).unwrap_or_default().min(RECOVERED_AT_MAX) * GENERATIONS_PER_MS;
             self.first_generation = self.first_generation.saturating_add(GENERATIONS_LOST).max(by_time);
         }
-        let agents: Vec<AgentId> = self.agents.keys().cloned().collect();
+        let agents: Vec<AgentId> = self.agents.keys().cloned().collect_vec();
         for id in agents {
             let agent = self.agents.get_mut(&id).expect("it was just found");
             agent.generation = agent.generation.saturating_add(GENERATIONS_LOST).max(self.first_generation);

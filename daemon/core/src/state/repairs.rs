@@ -5,6 +5,7 @@ use super::{ClusterState, EventSink, Rejection, RunOutcome};
 use crate::event::EventKind;
 use crate::ids::{JobName, RunId};
 use crate::job::{Run, RunState};
+use crate::ordered::Collect;
 use crate::repair::{Chain, REPAIRS_MAX, Repair, RepairChange, RepairEnd, RepairKind, RepairTag, Step};
 use crate::time::Timestamp;
 
@@ -17,7 +18,7 @@ impl RepairChange {
                 (tag, state.repairs.get(&tag.job))
             }
         };
-        repair.into_iter().flat_map(Repair::jobs_to_start).chain([&tag.job]).collect()
+        repair.into_iter().flat_map(Repair::jobs_to_start).chain([&tag.job]).collect_vec()
     }
 }
 
@@ -123,7 +124,7 @@ impl ClusterState {
             Some(counted) if parents.contains(*parent) => *counted == slot,
             counted => counted.is_none_or(|counted| *counted < current.horizon),
         };
-        let used: Vec<JobName> = entry.record.parent_successes.keys().filter(is_used).cloned().collect();
+        let used: Vec<JobName> = entry.record.parent_successes.keys().filter(is_used).cloned().collect_vec();
         for parent in used {
             if let Some(count) = self.jobs.get_mut(job).and_then(|entry| entry.record.parent_successes.get_mut(&parent)) {
                 *count = 0;
@@ -153,7 +154,7 @@ impl ClusterState {
     fn cancel_repair(&mut self, tag: &RepairTag, at: Timestamp, events: &mut EventSink) -> Result<(), Rejection> {
         let runs = self.repair_at(tag, None)?.chain.keys().flat_map(|job| self.runs_of_job(job));
         let queued = runs.filter(|run| run.repair.as_ref() == Some(tag) && matches!(run.state, RunState::Queued { .. }));
-        let queued: Vec<RunId> = queued.map(|run| run.id.clone()).collect();
+        let queued: Vec<RunId> = queued.map(|run| run.id.clone()).collect_vec();
         self.end_repair(tag, RepairEnd::Cancelled, at);
         queued.iter().try_for_each(|run| self.finish_run(run, RunOutcome::Cancelled, false, false, at, events))
     }
@@ -180,7 +181,7 @@ impl ClusterState {
                 && self.is_cycle_at(&repair.chain, slot)
                 && self.newest_regular_slot(child).is_none_or(|newest| newest < slot)
         };
-        let children: Vec<JobName> = self.children_of(parent).filter(is_waiting).cloned().collect();
+        let children: Vec<JobName> = self.children_of(parent).filter(is_waiting).cloned().collect_vec();
         for child in children {
             if let Some(entry) = self.jobs.get_mut(&child)
                 && !entry.job.disabled

@@ -8,6 +8,7 @@ use crate::app::App;
 use crate::event::EventKind;
 use crate::feature::Feature;
 use crate::ids::TaskId;
+use crate::ordered::Collect;
 use crate::quota::unreserved_part;
 use crate::resource_limits::ResourceLimits;
 use crate::resources::{Allocation, Scalars};
@@ -32,7 +33,7 @@ impl ClusterState {
             return Vec::new();
         }
         let tasks = self.instances_of_app(&app.id).map(|instance| instance.task());
-        tasks.filter(|task| self.is_resizable(task, app, &versions)).collect()
+        tasks.filter(|task| self.is_resizable(task, app, &versions)).collect_vec()
     }
 
     /// The versions of earlier configurations since which only the resources of the app have changed. A removed version between them

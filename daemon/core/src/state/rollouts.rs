@@ -9,6 +9,7 @@ use crate::feature::Feature;
 use crate::ids::{AppId, DeploymentId, TaskId};
 use crate::instance::Instance;
 use crate::notice::{Cause, Notice, Subject};
+use crate::ordered::Collect;
 use crate::rollout::{Held, Rollout, RolloutPhase, RolloutStep};
 use crate::secret::SecretRef;
 use crate::time::Timestamp;
@@ -115,7 +116,7 @@ impl ClusterState {
         let Some(version) = record.equal_version().filter(|_| record.held().is_none()) else { return Vec::new() };
         let instances =
             self.instances_of_app(&record.app.id).filter(|it| it.version() == Some(version) && !it.is_being_killed());
-        instances.map(|instance| instance.id().clone()).collect()
+        instances.map(|instance| instance.id().clone()).collect_vec()
     }
 
     /// The instances that have no kill request and stay on their node.
@@ -263,7 +264,7 @@ impl ClusterState {
         }
         let Some(record) = self.apps.get_mut(id) else { return };
         let secrets: Vec<SecretRef> =
-            record.healthy_version().into_iter().flat_map(|app| app.options.secrets()).cloned().collect();
+            record.healthy_version().into_iter().flat_map(|app| app.options.secrets()).cloned().collect_vec();
         if record.has_failed_rollout() {
             record.failed_rollout = None;
         }

@@ -11,7 +11,7 @@ use crate::event::EventKind;
 use crate::file::FileContent;
 use crate::ids::{SecretName, TaskId};
 use crate::job::Job;
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect, PushAll};
 use crate::secret::{SealedValue, SecretError, SecretRecord, SecretRef};
 use crate::task_options::TaskOptions;
 
@@ -35,7 +35,7 @@ impl ClusterState {
             |record: &&AppRecord| record.pinned_version().into_iter().chain([&record.app]).any(|app| names_it(&app.options));
         let apps = self.apps.values().filter(may_use).map(|record| &record.app);
         let jobs = self.jobs.values().map(|entry| &entry.job).filter(|job| names_it(&job.options));
-        (apps.collect(), jobs.collect())
+        (apps.collect_vec(), jobs.collect_vec())
     }
 
     /// Gives all secrets of a definition their current version, also those that had an earlier one. Returns the errors.
@@ -50,7 +50,7 @@ impl ClusterState {
         for (list, all) in [("init", &mut options.init), ("sidecars", &mut options.sidecars)] {
             for (index, one) in all.iter_mut().enumerate() {
                 let variables = one.secret_env.iter_mut();
-                of_sidecars.extend(variables.map(|(name, secret)| (format!("/{list}({index})/env/{name}"), true, secret)));
+                of_sidecars.push_all(variables.map(|(name, secret)| (format!("/{list}({index})/env/{name}"), true, secret)));
                 of_sidecars
                     .extend(one.pull_secret.as_mut().map(|secret| (format!("/{list}({index})/container"), false, secret)));
             }

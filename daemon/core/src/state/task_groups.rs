@@ -9,6 +9,7 @@
 use super::{ClusterState, EventSink, Rejection};
 use crate::framework::Launch;
 use crate::ids::TaskId;
+use crate::ordered::Collect;
 use crate::task::{Task, TaskGroup, TaskState};
 use crate::time::Timestamp;
 
@@ -39,6 +40,6 @@ impl ClusterState {
         let why = format!("task {} of its group is {}", terminated.spec.workload.name(), terminated.state.as_str());
         let others =
             self.tasks_of_agent(&terminated.agent).filter(|task| task.group == terminated.group && task.kill.is_none());
-        others.map(|task| (task.id.clone(), why.clone())).collect()
+        others.map(|task| (task.id.clone(), why.clone())).collect_vec()
     }
 }

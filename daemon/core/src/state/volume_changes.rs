@@ -6,6 +6,7 @@ use super::{ClusterState, EventSink, Rejection};
 use crate::agent::Agent;
 use crate::event::EventKind;
 use crate::ids::{AgentId, TaskId, VolumeId};
+use crate::ordered::Collect;
 use crate::task::{KillRequest, Task, Workload};
 use crate::volume::{VOLUMES_MAX, Volume};
 use crate::volume_change::{VolumeChange, VolumeConflict, VolumeEvent};
@@ -87,7 +88,7 @@ impl ClusterState {
 
     pub(super) fn change_volumes(&mut self, change: &VolumeChange, events: &mut EventSink) -> Result<(), Rejection> {
         self.check_volume_change(change).map_err(|_| Rejection::Stale("the volume".to_owned()))?;
-        let ids_in = |state: &Self, id: &str| state.volumes_in_transfer(id).map(|volume| volume.id.clone()).collect::<Vec<_>>();
+        let ids_in = |state: &Self, id: &str| state.volumes_in_transfer(id).map(|volume| volume.id.clone()).collect_vec();
         match change {
             VolumeChange::DeleteVolume { volume: id, .. } | VolumeChange::Wipe { volume: id } => {
                 if let Some(transfer) = self.volumes.get(id).and_then(|volume| volume.phase.transfer()).cloned() {
@@ -130,10 +131,10 @@ impl ClusterState {
     /// After a recovery, any transfer may have been completed by the lost masters. Then its new directory is the only one with the data,
     /// so nothing is discarded. Any volume may also have been written, so none is made again.
     pub(super) fn forget_transfers(&mut self) {
-        let new: Vec<Volume> = self.volumes.values().filter(|volume| volume.is_new).cloned().collect();
+        let new: Vec<Volume> = self.volumes.values().filter(|volume| volume.is_new).cloned().collect_vec();
         new.into_iter().for_each(|volume| self.insert_volume(Volume { is_new: false, ..volume }));
         let in_transfer: Vec<Volume> =
-            self.volumes.values().filter(|volume| volume.phase.transfer().is_some()).cloned().collect();
+            self.volumes.values().filter(|volume| volume.phase.transfer().is_some()).cloned().collect_vec();
         for volume in in_transfer {
             let Some(transfer) = volume.phase.transfer() else { continue };
             let (copy, host) = (transfer.copy_of(&volume.id), &transfer.host);
@@ -147,7 +148,7 @@ impl ClusterState {
     /// A removed agent gets no more orders.
     pub(super) fn forget_discarded(&mut self, agent: &AgentId) {
         let there = self.discarded.values().filter(|volume| volume.agent == *agent);
-        let there: Vec<VolumeId> = there.map(|volume| volume.id.clone()).collect();
+        let there: Vec<VolumeId> = there.map(|volume| volume.id.clone()).collect_vec();
         there.iter().for_each(|id| _ = self.discarded.remove(id));
     }
 
@@ -200,7 +201,7 @@ impl ClusterState {
 
     fn kill_users(&mut self, volume: &VolumeId, why: &str, events: &mut EventSink) {
         let users = self.tasks_of_volume(volume).filter(|task| task.kill.is_none());
-        let users: Vec<(TaskId, Workload)> = users.map(|task| (task.id.clone(), task.spec.workload.clone())).collect();
+        let users: Vec<(TaskId, Workload)> = users.map(|task| (task.id.clone(), task.spec.workload.clone())).collect_vec();
         for (task, workload) in users {
             if let Workload::Run { run, .. } = &workload
                 && let Some(run) = self.runs.get_mut(run)

@@ -61,7 +61,7 @@ impl ClusterState {
             true => self.volume_of(user, instance, &request.name),
             false => self.borrowed_volume(user, request),
         };
-        let volumes: Vec<Option<&Volume>> = requests.iter().map(find).collect();
+        let volumes: Vec<Option<&Volume>> = requests.iter().map(find).collect_vec();
         let has_own = requests.iter().any(VolumeRequest::is_own);
         // A volume that is added lands beside the others of its instance, also those that the definition no longer names.
         let earlier = || self.volumes_of_instance(user, instance).next().filter(|_| has_own);

@@ -20,7 +20,7 @@ use super::facts::NodeFacts;
 use super::file_place::{FILES_VIEW, FilePlace, place_of};
 use super::name::{container_name, sandbox_directory};
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::permissions::is_within;
 use crate::sandbox::{self, Manager, PropertyError, PropertyValue};
 use crate::task::TaskSpec;
@@ -153,7 +153,7 @@ pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, task: &TaskI
     for cover in &covers {
         binds.extend([(format!("{view}/{FILES_COVERS}{cover}"), cover.clone(), false), (cover.clone(), of_node(cover), false)]);
         let in_run = MOUNTS_IN_RUN.iter().filter(|_| cover == "/run");
-        binds.extend(in_run.map(|path| ((*path).to_owned(), of_node(path), true)));
+        binds.push_all(in_run.map(|path| ((*path).to_owned(), of_node(path), true)));
     }
     if let V::Binds(all) = properties.entry("BindReadOnlyPaths".to_owned()).or_insert_with(|| V::Binds(Vec::new())) {
         all.extend(binds);
@@ -162,7 +162,7 @@ pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, task: &TaskI
     if let Some(V::Texts(hidden)) = properties.get_mut("InaccessiblePaths") {
         let covered = hidden.iter().map(|path| sandbox::plain_path(path));
         let covered = covered.filter(|path| covers.iter().any(|cover| is_within(path, cover)));
-        let also: Vec<String> = covered.map(|path| format!("-{}", of_node(&path))).collect();
+        let also: Vec<String> = covered.map(|path| format!("-{}", of_node(&path))).collect_vec();
         hidden.extend(also);
     }
     // Some distributions mount `/run` with `noexec`.

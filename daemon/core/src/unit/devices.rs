@@ -12,7 +12,7 @@ use super::name::unit_name;
 use super::observed::ObservedUnit;
 use crate::device::{self, GPUS, NodeDevice};
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, Order};
+use crate::ordered::{BTreeMap, Collect, Order};
 use crate::permissions::is_within;
 use crate::sandbox::{self, Manager, PropertyValue};
 use crate::task::TaskSpec;
@@ -69,10 +69,10 @@ pub(super) fn holders<'a>(
         let name = unit_name(id);
         // Also a unit that is not loaded: it is about to be created, or systemd is reloading.
         let paths: Vec<&String> = match units.get(&name) {
-            Some(unit) => unit.devices.iter().collect(),
+            Some(unit) => unit.devices.iter().collect_vec(),
             None => {
                 let wanted = device::wanted(&task.spec.options.devices, &task.spec.resources);
-                wanted.filter_map(|(device, _)| facts.devices.get(device)).flat_map(NodeDevice::paths).collect()
+                wanted.filter_map(|(device, _)| facts.devices.get(device)).flat_map(NodeDevice::paths).collect_vec()
             }
         };
         holders.extend(paths.into_iter().map(|path| (path.clone(), name.clone())));
@@ -96,18 +96,18 @@ pub(super) fn grant(spec: &TaskSpec, facts: &NodeFacts, holders: &Holders) -> Re
         };
         let count = if exclusive.is_empty() { 0 } else { usize::try_from(count).unwrap_or(usize::MAX) };
         let holder = |paths: &Vec<String>| paths.iter().find_map(|path| holders.get(path));
-        let mut chosen: Vec<_> = exclusive.iter().enumerate().filter(|(_, paths)| holder(paths).is_none()).collect();
+        let mut chosen = exclusive.iter().enumerate().filter(|(_, paths)| holder(paths).is_none()).collect_vec();
         // One that is broken or missing must not keep tasks from the others.
         chosen.order_by_key(|(_, paths)| facts.failed_devices.iter().rposition(|failed| paths.contains(failed)));
         chosen.truncate(count);
         chosen.order_by_key(|(number, _)| *number);
         if chosen.len() < count {
-            return Err(match exclusive.iter().filter_map(holder).map(String::as_str).collect::<Vec<_>>() {
+            return Err(match exclusive.iter().filter_map(holder).map(String::as_str).collect_vec() {
                 _ if count > exclusive.len() => missing(),
                 units => NoGrant::Taken(format!("waiting for the device {name}, which is still used by {}", units.join(", "))),
             });
         }
-        let paths: Vec<String> = chosen.iter().flat_map(|(_, paths)| *paths).chain(shared).cloned().collect();
+        let paths: Vec<String> = chosen.iter().flat_map(|(_, paths)| *paths).chain(shared).cloned().collect_vec();
         grant.variables.push((format!("DROVER_DEVICE_{}", name.to_ascii_uppercase().replace('-', "_")), paths.join(",")));
         if name == GPUS {
             // CUDA numbers the GPUs that a process can open, so the node's numbers are only right for one that can open all.
@@ -132,7 +132,7 @@ pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, grant: &Devi
     if facts.manager == Manager::System && properties.get("PrivateDevices") == Some(&PropertyValue::Bool(false)) {
         let is_got = |path: &String| grant.paths.iter().any(|own| is_within(own, path) || is_within(path, own));
         let others = facts.devices.values().flat_map(NodeDevice::paths).filter(|path| !is_got(path));
-        let others: Vec<String> = others.map(|path| format!("-{path}")).collect();
+        let others: Vec<String> = others.map(|path| format!("-{path}")).collect_vec();
         sandbox::append(properties, "InaccessiblePaths", others);
     }
 }

@@ -55,7 +55,7 @@ pub(crate) fn plan_download(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -
     let mut properties = sandbox::resolve(&asked, user, facts.manager, facts.systemd).ok()?.into_iter().collect_map();
     if facts.manager == Manager::System {
         let images = facts.images.as_ref().map(|images| &images.directory);
-        let own: Vec<&str> = [&facts.runtime, &facts.data_dir].into_iter().chain(images).map(String::as_str).collect();
+        let own: Vec<&str> = [&facts.runtime, &facts.data_dir].into_iter().chain(images).map(String::as_str).collect_vec();
         sandbox::hide(&mut properties, &asked, &own, &format!("{}/{SKELETON}", facts.runtime));
     }
     let unit = download_unit_name(task);
@@ -78,7 +78,7 @@ pub(crate) fn plan_download(task: &TaskId, spec: &TaskSpec, facts: &NodeFacts) -
         directory: sandbox_directory(task),
         downloads: spec.options.downloads.clone(),
         owner: cache_owner(spec),
-        mount_points: paths.filter(|path| !path.contains('/')).cloned().collect(),
+        mount_points: paths.filter(|path| !path.contains('/')).cloned().collect_vec(),
         disk_limit: disk_limit(spec),
     })
 }

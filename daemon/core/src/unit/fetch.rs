@@ -11,7 +11,7 @@ use super::name::{fetch_unit_name, pull_unit_name, slice_of};
 use super::plan::{describe, identifier, journal_fields, usec};
 use crate::ids::TaskId;
 use crate::image::ImageSource;
-use crate::ordered::BTreeSet;
+use crate::ordered::{BTreeSet, Collect};
 use crate::sandbox::PropertyValue;
 use crate::secret::SecretRef;
 use crate::store_paths::{FETCH_TIMEOUT, StorePath};
@@ -168,7 +168,7 @@ pub fn plan_fetch(
     let text = |text: &str| V::Text(text.to_owned());
     let options = OPTIONS.iter().flat_map(|(name, value)| ["--option", name, value]);
     let words = [nix_store, "--realise", "--no-gc-warning"].into_iter().chain(options).map(str::to_owned);
-    let argv = words.chain(paths.iter().map(ToString::to_string)).collect();
+    let argv = words.chain(paths.iter().map(ToString::to_string)).collect_vec();
     let own = [
         ("ExecStart", V::Exec { path: nix_store.to_owned(), argv }),
         ("Environment", V::Texts(vec!["NIX_REMOTE=daemon".to_owned()])),

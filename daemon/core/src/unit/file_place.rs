@@ -5,7 +5,7 @@
 //! * Elsewhere a directory of the node, such as `/etc`, is covered for this task by one that has the file, and a link to each
 //!   entry of the node's directory.
 
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect};
 use crate::permissions::is_within;
 use crate::sandbox::{OF_DROVER, SERVICES, parse_bool, plain_path};
 use crate::volume::VolumeRequest;
@@ -93,7 +93,7 @@ pub(super) fn place_of(
         };
     }
     let path = path.strip_prefix("/var/run/").map_or_else(|| path.to_owned(), |rest| format!("/run/{rest}"));
-    let names: Vec<&str> = path.split('/').skip(1).collect();
+    let names: Vec<&str> = path.split('/').skip(1).collect_vec();
     let depth = if TOO_WIDE.contains(&names[0]) { 2 } else { 1 };
     if names.len() <= depth {
         return elsewhere(

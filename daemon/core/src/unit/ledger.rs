@@ -453,7 +453,7 @@ impl Ledger {
         let assigned = needed.iter().map(|volumes| assigned(has_volumes(volumes).then(|| volumes.clone())));
         let tasks = self.tasks.iter().map(|(id, task)| Record::Task { id: id.clone(), task: Box::new(task.clone()) });
         let kept = (!self.kept_directories.is_empty()).then(|| Record::Uncollected { tasks: self.kept_directories.clone() });
-        opened.chain(assigned).chain(kept).chain(tasks).collect()
+        opened.chain(assigned).chain(kept).chain(tasks).collect_vec()
     }
 
     /// Must be called before the generation is set.

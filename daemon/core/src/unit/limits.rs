@@ -33,7 +33,7 @@ pub fn limits_of_running(spec: &TaskSpec, facts: &NodeFacts) -> Vec<(String, Pro
         properties.insert("CPUQuotaPerSecUSec".to_owned(), PropertyValue::U64(UNLIMITED));
     }
     add(&mut properties, spec, facts);
-    properties.into_iter().filter(|(name, _)| !["MemorySwapMax", "OOMScoreAdjust"].contains(&name.as_str())).collect()
+    properties.into_iter().filter(|(name, _)| !["MemorySwapMax", "OOMScoreAdjust"].contains(&name.as_str())).collect_vec()
 }
 
 /// The memory that is reserved for each running unit, and for each slice from `task_slice` down to theirs. The kernel only protects what

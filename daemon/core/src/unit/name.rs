@@ -3,7 +3,7 @@
 
 use crate::ids::{AppId, JobName, TaskId};
 use crate::image::ImageSource;
-use crate::ordered::BTreeSet;
+use crate::ordered::{BTreeSet, Collect};
 use crate::reservation::VolumeKey;
 use crate::secret::SecretRef;
 use crate::store_paths::StorePath;
@@ -57,7 +57,7 @@ pub(super) fn unit_of_key(prefix: &str, key: &str) -> String {
 /// Returns the unit that fetches a set of Nix store paths, such as `droverd-fetch-8a1c….service`. All tasks that name the
 /// same paths share it.
 pub(crate) fn fetch_unit_name(paths: &BTreeSet<StorePath>) -> String {
-    let names: Vec<&str> = paths.iter().map(StorePath::name).collect();
+    let names: Vec<&str> = paths.iter().map(StorePath::name).collect_vec();
     format!("{FETCH_PREFIX}{:016x}{SUFFIX}", hash(&names.join(" ")))
 }
 
@@ -171,7 +171,7 @@ pub(super) fn slice_for_one(slice: &str, task: &TaskId) -> String {
 }
 
 fn segments(app: &AppId) -> Vec<&str> {
-    app.segments().collect()
+    app.segments().collect_vec()
 }
 
 /// systemd's escaping: `\x2d` for characters other than letters, digits and those in `also`.

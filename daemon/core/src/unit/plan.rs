@@ -15,7 +15,7 @@ use super::shared;
 use super::volumes::{check_volumes, mount_volumes};
 use super::{FIELD_APP, FIELD_FRAMEWORK, FIELD_JOB, FIELD_RUN, FIELD_STEP_OF, FIELD_TASK};
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, Collect};
+use crate::ordered::{BTreeMap, Collect, PushAll};
 use crate::permissions::overlaps;
 use crate::reservation::check_container_paths;
 use crate::sandbox::{self, Manager, PropertyError, PropertyValue};
@@ -97,16 +97,17 @@ pub fn plan_with_devices(
     for download in &spec.options.downloads {
         let own = download.check().into_iter().map(|(_, why)| why.to_owned());
         let all = own.chain(download.check_with_image().filter(|_| spec.image.is_some()));
-        errors.extend(all.map(|why| PropertyError { property: "fetch".into(), why }));
+        errors.push_all(all.map(|why| PropertyError { property: "fetch".into(), why }));
     }
     let permissions = shared::permissions(spec, facts);
     let missing = spec.template().privileges().into_iter().filter(|privilege| !permissions.grant(privilege));
-    errors.extend(missing.map(|privilege| PropertyError { property: privilege.key().to_owned(), why: privilege.to_string() }));
+    errors
+        .push_all(missing.map(|privilege| PropertyError { property: privilege.key().to_owned(), why: privilege.to_string() }));
     let images = facts.images.as_ref().map(|images| &images.directory);
-    let own: Vec<&str> = [&facts.runtime, &facts.data_dir].into_iter().chain(images).map(String::as_str).collect();
+    let own: Vec<&str> = [&facts.runtime, &facts.data_dir].into_iter().chain(images).map(String::as_str).collect_vec();
     let is_own = |path: &str| own.iter().any(|own| overlaps(path, own));
     let of_drover = sandbox::credentials(&spec.properties).into_iter().filter(|(_, path)| is_own(path));
-    errors.extend(of_drover.map(|(name, path)| PropertyError {
+    errors.push_all(of_drover.map(|(name, path)| PropertyError {
         property: "credentials".into(),
         why: format!("{name} cannot be {path}, which is a directory of drover's own files on this node"),
     }));
@@ -130,7 +131,7 @@ pub fn plan_with_devices(
     };
     let mut properties = base_properties(task, spec, facts).into_iter().collect_map();
     let mut of_node = network::variables(spec);
-    of_node.extend(
+    of_node.push_all(
         limits::variables(spec, facts).chain(grant.variables.iter().cloned()).chain(scratch::variable(task, spec, facts)),
     );
     let environment = match spec.image.as_deref().zip(facts.images.as_ref()) {
@@ -295,7 +296,7 @@ fn unenforced(spec: &TaskSpec, facts: &NodeFacts) -> Vec<&'static str> {
         ("io", spec.properties.contains_key("IOWeight")),
     ];
     let missing = |(controller, is_wanted): &(&'static str, bool)| *is_wanted && !facts.enforces.contains(*controller);
-    wanted.iter().filter(|one| missing(one)).map(|(controller, _)| *controller).collect()
+    wanted.iter().filter(|one| missing(one)).map(|(controller, _)| *controller).collect_vec()
 }
 
 /// Returns the command line for systemd, and the task's environment. `of_node`: variables that the definition can override.
@@ -350,7 +351,7 @@ pub(crate) fn command_line(spec: &TaskSpec, environment: &Environment<'_>) -> Ve
         let guard = program.contains('=').then_some(["/bin/sh", "-c", r#"exec "$0" "$@""#].map(str::to_owned));
         let restore = restore.map(|words| ["-S".to_owned(), words]);
         let by_env = std::iter::once("/usr/bin/env".to_owned()).chain(restore.into_iter().flatten());
-        by_env.chain(guard.into_iter().flatten()).chain(argv).collect()
+        by_env.chain(guard.into_iter().flatten()).chain(argv).collect_vec()
     }
 }
 

@@ -6,7 +6,7 @@ use super::ledger::{Ledger, LedgerTask, Phase};
 use super::name::unit_name;
 use super::observed::ObservedUnit;
 use crate::ids::{TaskId, VolumeId};
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect};
 use crate::task::Workload;
 use crate::written_paths::WrittenPaths;
 
@@ -31,8 +31,8 @@ impl<'a> Predecessors<'a> {
         let stopping = ledger.tasks.iter().filter(is_stopping).map(|(id, task)| (id, task, WrittenPaths::of_task(&task.spec)));
         let writers = with_volumes(ledger, units).flat_map(|(id, task)| written_volumes(task).map(move |volume| (id, volume)));
         Self {
-            known: stopping.filter(|(_, task, paths)| !task.is_assigned || !paths.is_empty()).collect(),
-            writers: writers.collect(),
+            known: stopping.filter(|(_, task, paths)| !task.is_assigned || !paths.is_empty()).collect_vec(),
+            writers: writers.collect_vec(),
             orphan: orphan(ledger, units),
         }
     }
@@ -46,7 +46,7 @@ impl<'a> Predecessors<'a> {
             !other.is_assigned && (is_same_app || task.ports.iter().any(|port| other.ports.contains(port)))
         };
         let known = self.known.iter().find(|(_, other, written)| paths.overlaps(written) || holds_place(other));
-        let volumes: Vec<&VolumeId> = written_volumes(task).collect();
+        let volumes: Vec<&VolumeId> = written_volumes(task).collect_vec();
         let writer = self.writers.iter().find(|(_, volume)| volumes.contains(volume)).map(|(id, _)| *id);
         known.map(|(id, ..)| *id).or(writer).or(self.orphan.filter(|_| !paths.is_empty() || !volumes.is_empty()))
     }

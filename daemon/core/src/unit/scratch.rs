@@ -6,7 +6,7 @@ use super::name::sandbox_directory;
 use super::volumes::{bind, check_volume_path, real_sandbox};
 use crate::ids::TaskId;
 use crate::image::SANDBOX;
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect};
 use crate::permissions::{is_within, overlaps};
 use crate::sandbox::{Manager, PropertyError, PropertyValue, plain_path};
 use crate::sidecar::{Mount, SCRATCH, SCRATCH_VARIABLE};
@@ -40,7 +40,7 @@ pub(super) fn check(spec: &TaskSpec, facts: &NodeFacts, own: &[&str]) -> Vec<Pro
         Err(why.to_owned())
     };
     let errors = spec.options.scratch.iter().filter_map(|mount| Some(format!("{}: {}", mount.path, check(mount).err()?)));
-    errors.map(|why| PropertyError { property: "scratch".into(), why }).collect()
+    errors.map(|why| PropertyError { property: "scratch".into(), why }).collect_vec()
 }
 
 /// The variable with the path of the directory that all programs of an instance have.

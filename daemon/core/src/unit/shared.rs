@@ -6,7 +6,7 @@ use super::facts::NodeFacts;
 use super::volumes::{bind, check_volume_path, real_sandbox};
 use crate::container::HostVolume;
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::permissions::{EVERYTHING, Permissions, is_within, overlaps};
 use crate::sandbox::{self, Manager, OF_DROVER, PropertyError, PropertyValue, SERVICES, plain_path};
 use crate::task::{TaskSpec, Workload};
@@ -59,11 +59,11 @@ pub fn check_paths_of_node(spec: &TaskSpec) -> Vec<String> {
         }
         // The task could put a link in the way, which systemd would follow as root.
         let written = spec.properties.get("ReadWritePaths").into_iter().flat_map(|text| text.split_whitespace());
-        let mut others: Vec<String> = written.map(plain_path).collect();
-        others.extend(options.host_volumes[..index].iter().map(|other| other.container_path.clone()));
-        others.extend(options.volumes.iter().map(|other| other.path.clone()));
-        others.extend(options.files.iter().map(|other| other.path.clone()));
-        others.extend(spec.scratch_mounts().into_iter().map(|other| other.path));
+        let mut others: Vec<String> = written.map(plain_path).collect_vec();
+        others.push_all(options.host_volumes[..index].iter().map(|other| other.container_path.clone()));
+        others.push_all(options.volumes.iter().map(|other| other.path.clone()));
+        others.push_all(options.files.iter().map(|other| other.path.clone()));
+        others.push_all(spec.scratch_mounts().into_iter().map(|other| other.path));
         match others.iter().find(|other| !other.is_empty() && overlaps(container_path, other)) {
             Some(other) => {
                 Err(format!("must not overlap with {other}, which is another mount, a file or one of the ReadWritePaths"))
@@ -74,7 +74,7 @@ pub fn check_paths_of_node(spec: &TaskSpec) -> Vec<String> {
     let error = |(index, volume): (usize, &HostVolume)| {
         Some(format!("{} at {}: {}", volume.host_path, volume.container_path, check(index, volume).err()?))
     };
-    options.host_volumes.iter().enumerate().filter_map(error).collect()
+    options.host_volumes.iter().enumerate().filter_map(error).collect_vec()
 }
 
 /// What the node grants this task. Its container may have what is in a shared directory as a volume.
@@ -131,7 +131,7 @@ pub(super) fn check(spec: &TaskSpec, facts: &NodeFacts, own: &[&str]) -> Vec<Pro
     let inside = mount_points.filter(is_shared).map(|point| format!("{point} is in a shared directory"));
     let of_app = if is_of_framework { Vec::new() } else { check_paths_of_node(spec) };
     let errors = spec.options.host_volumes.iter().filter_map(check).chain(of_app).chain(inside).chain(of_drover);
-    errors.map(|why| PropertyError { property: "shared".into(), why }).collect()
+    errors.map(|why| PropertyError { property: "shared".into(), why }).collect_vec()
 }
 
 /// Adds the shared directories of a task without an image to the properties of its unit.

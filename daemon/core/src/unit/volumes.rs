@@ -12,7 +12,7 @@
 use super::facts::NodeFacts;
 use super::name::{container_name, sandbox_directory, unit_of_key};
 use crate::ids::{TaskId, VolumeId};
-use crate::ordered::BTreeMap;
+use crate::ordered::{BTreeMap, Collect};
 use crate::permissions::{is_within, overlaps};
 use crate::sandbox::{Manager, OF_DROVER, PropertyError, PropertyValue, plain_path};
 use crate::task::TaskSpec;
@@ -126,7 +126,7 @@ pub fn planned_volumes(spec: &TaskSpec, facts: &NodeFacts) -> Vec<PlannedVolume>
             None => owner.reference(&request.name, spec.instance_number().unwrap_or(0)),
         };
         let files = spec.options.files.iter().filter_map(|file| file.path.strip_prefix(&request.path)?.strip_prefix('/'));
-        let (group, files) = (owner.group().to_string(), files.map(str::to_owned).collect());
+        let (group, files) = (owner.group().to_string(), files.map(str::to_owned).collect_vec());
         Some(PlannedVolume {
             record: VolumeRecord { id: bound.id.clone(), volume, group, size_bytes: request.size, files },
             directory: volume_path(&facts.data_dir, &bound.id),
@@ -136,7 +136,7 @@ pub fn planned_volumes(spec: &TaskSpec, facts: &NodeFacts) -> Vec<PlannedVolume>
             is_new: bound.is_new,
         })
     };
-    spec.options.volumes.iter().filter_map(plan).collect()
+    spec.options.volumes.iter().filter_map(plan).collect_vec()
 }
 
 /// The unit that holds the dynamic user of a task with volumes, and the one that prepares its directories. All tasks of an instance
@@ -174,7 +174,7 @@ pub(super) fn check_volumes(spec: &TaskSpec, facts: &NodeFacts, own: &[&str]) ->
         Err(why.to_owned())
     };
     let errors = spec.options.volumes.iter().filter_map(|request| Some(format!("{}: {}", request.path, check(request).err()?)));
-    errors.map(|why| PropertyError { property: "volumes".into(), why }).collect()
+    errors.map(|why| PropertyError { property: "volumes".into(), why }).collect_vec()
 }
 
 /// Adds the mounts of a task without an image to the properties of its unit.

@@ -20,7 +20,7 @@ pub(super) async fn diagnose(host: &str, state: &ClusterState) -> String {
 }
 
 fn explain(host: &str, found: &BTreeSet<IpAddr>, edges: &BTreeSet<IpAddr>) -> String {
-    let list = |all: &BTreeSet<IpAddr>| all.iter().take(SHOWN_MAX).map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let list = |all: &BTreeSet<IpAddr>| all.iter().take(SHOWN_MAX).map(ToString::to_string).collect_vec().join(", ");
     let foreign = found.difference(edges).copied().collect_set();
     if found.is_empty() {
         format!("{host} has no address in the DNS, and the edges are at {}: add a record that leads to them", list(edges))

@@ -15,6 +15,7 @@ use drover_core::ids::{AgentId, TaskId};
 use drover_core::leader::edges::next_revision;
 use drover_core::leader::session::{self, SessionEffect, SessionInput, SessionOutput};
 use drover_core::network::Subnet;
+use drover_core::ordered::Collect;
 use drover_core::services::ServiceChange;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::TaskState;
@@ -418,7 +419,7 @@ impl Session {
 
     fn welcome(&mut self) -> MasterMessage {
         self.sent_membership = self.consensus.membership_index();
-        let masters = self.consensus.members().into_iter().map(|member| member.address).collect();
+        let masters = self.consensus.members().into_iter().map(|member| member.address).collect_vec();
         let (protocol, heartbeat) = (self.protocol, self.agents.heartbeat);
         MasterMessage::Welcome { protocol, heartbeat, masters, usage_every: Some(USAGE_EVERY) }
     }
@@ -493,7 +494,7 @@ impl Session {
             SessionEffect::Send(messages) => messages,
             SessionEffect::Propose(commands) => {
                 let ends: Vec<_> =
-                    self.consensus.read(|state| commands.iter().map(|it| ExecutorEvent::end(it, state)).collect());
+                    self.consensus.read(|state| commands.iter().map(|it| ExecutorEvent::end(it, state)).collect_vec());
                 let applied = self.propose(commands).await;
                 let recorded = ends.into_iter().zip(&applied).filter_map(|(end, is_applied)| end.filter(|_| *is_applied));
                 recorded.for_each(|end| end.send(&self.frameworks));
@@ -548,9 +549,9 @@ impl Session {
         if let [Command::AdmitAgent { info, .. }] = &commands[..] {
             info!(host = %info.host, "agent connected");
         }
-        let statuses: Vec<_> = commands.iter().map(status_in).collect();
+        let statuses = commands.iter().map(status_in).collect_vec();
         let results = self.consensus.propose_all(commands).await;
-        let applied = results.iter().map(Result::is_ok).collect();
+        let applied = results.iter().map(Result::is_ok).collect_vec();
         for (status, result) in statuses.into_iter().zip(results) {
             match (status, result) {
                 (Some((task, state)), Ok(index)) => {

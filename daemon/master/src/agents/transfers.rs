@@ -15,6 +15,7 @@ use super::{Agents, Opened, Piece, Stream, status};
 use bytes::{Bytes, BytesMut};
 use drover_api::agent::{MasterMessage, NodeQuery, NodeTransfer, TransferOrder, TransferProgress, TransferReport};
 use drover_core::ids::{AgentId, VolumeId};
+use drover_core::ordered::Collect;
 use drover_pki::client::{self, Body, BodyError};
 use futures_util::future::select_all;
 use futures_util::{FutureExt, StreamExt, stream};
@@ -265,7 +266,7 @@ async fn follow(
         }
         let limit = if sides.iter().any(|side| side.waits_for_disk) { DISK_TIMEOUT } else { STALL_TIMEOUT };
         if advanced_at.elapsed() > limit {
-            let hosts = sides.iter().map(|side| side.host.as_str()).collect::<Vec<_>>().join(" and ");
+            let hosts = sides.iter().map(|side| side.host.as_str()).collect_vec().join(" and ");
             let minutes = limit.as_secs() / 60;
             return Err(TransferError::Interrupted(format!("the transfer on {hosts} made no progress for {minutes} minutes")));
         }
@@ -276,7 +277,7 @@ async fn follow(
 /// The next report of a side that is not done, with the index of that side.
 async fn next_of_any(sides: &mut [Side]) -> Option<(usize, Result<TransferReport, TransferError>)> {
     let running = sides.iter_mut().enumerate().filter(|(_, side)| !side.is_done);
-    let reports: Vec<_> = running.map(|(index, side)| side.next().map(move |report| (index, report)).boxed()).collect();
+    let reports = running.map(|(index, side)| side.next().map(move |report| (index, report)).boxed()).collect_vec();
     if reports.is_empty() { None } else { Some(select_all(reports).await.0) }
 }
 

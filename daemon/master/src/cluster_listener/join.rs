@@ -3,6 +3,7 @@
 //! The token is checked before anything else. Then the certificate is made, but it is sent only after the use of the token has been
 //! committed. So a token for one node never admits two, even if they use different masters or the leader changes.
 
+use drover_core::ordered::Collect;
 use std::time::Duration;
 
 use drover_api::drover::code;
@@ -117,7 +118,7 @@ impl Admission {
             id,
             name: request.name,
             advertise: request.advertise.filter(|_| request.role == Role::Master),
-            peers: members.into_iter().map(|member| member.address).collect(),
+            peers: members.into_iter().map(|member| member.address).collect_vec(),
             bootstrap: false,
             has_log: false,
             has_pending_tokens: false,

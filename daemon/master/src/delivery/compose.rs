@@ -4,7 +4,7 @@ use super::mask::Mask;
 use super::text;
 use drover_api::drover::{ApiVersion, ExitStatus, Notification, NotificationItem};
 use drover_core::notice::{Cause, Notice, Subject};
-use drover_core::ordered::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 
 /// Number of lines of a log in a notice.
 pub(crate) const LOG_LINES: u64 = 20;
@@ -33,7 +33,7 @@ pub(super) fn to_explain(notices: &[Notice]) -> Vec<usize> {
     let mut subjects = BTreeSet::new();
     let problems = notices.iter().enumerate().rev().filter(|(_, notice)| notice.cause.is_problem());
     let newest = problems.filter(|(_, notice)| subjects.insert(notice.subject.to_string()));
-    newest.take(EXPLAINED_MAX).map(|(position, _)| position).collect()
+    newest.take(EXPLAINED_MAX).map(|(position, _)| position).collect_vec()
 }
 
 /// A notice as it is sent. `mask` has the secrets of its app or job.
@@ -45,7 +45,7 @@ pub(super) fn item(notice: &Notice, details: &Details, mask: &Mask) -> Notificat
         bytes += line.len() + 1;
         bytes <= LOG_BYTES_MAX
     });
-    let mut log: Vec<String> = newest.collect();
+    let mut log: Vec<String> = newest.collect_vec();
     log.reverse();
     let exit = ExitStatus::from(notice.exit);
     NotificationItem {
@@ -109,7 +109,7 @@ fn summary(notices: &[NotificationItem]) -> String {
         };
         format!("{who} {}", cause.replace('_', " "))
     });
-    Mask::default().line(&parts.collect::<Vec<_>>().join(", "), REASON_BYTES_MAX)
+    Mask::default().line(&parts.collect_vec().join(", "), REASON_BYTES_MAX)
 }
 
 fn count(number: u64, noun: &str) -> String {

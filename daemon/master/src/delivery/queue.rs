@@ -11,14 +11,15 @@ use crate::metrics;
 use crate::secret_keys::SecretKeys;
 use drover_api::drover::DeliveryAttempt;
 use drover_consensus::Consensus;
+use drover_consensus::tasks::join_all;
 use drover_core::ids::NotifierName;
 use drover_core::notice::Notice;
 use drover_core::notifier::{Channel, Notifier};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use drover_core::outbox::{self, Batch, Recipient};
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt, TryFutureExt};
 use std::collections::HashMap;
@@ -110,7 +111,7 @@ impl Deliveries {
         let mut retries: BTreeMap<Recipient, Retry> = BTreeMap::new();
         loop {
             // Before the state is copied, so that the copy has their acknowledgements.
-            finished.extend(std::iter::from_fn(|| attempts.next().now_or_never()?));
+            finished.push_all(std::iter::from_fn(|| attempts.next().now_or_never()?));
             for (to, changed_at, result) in finished.drain(..) {
                 busy.remove(&to);
                 let former = retries.remove(&to);
@@ -202,8 +203,7 @@ impl Deliveries {
         explain: &Explain,
     ) -> Result<(&'static str, Outcome), Failure> {
         let positions = compose::to_explain(&batch.notices);
-        let details =
-            join_all(positions.iter().map(|position| explain(batch.notices[*position].clone())).collect::<Vec<_>>()).await;
+        let details = join_all(positions.iter().map(|position| explain(batch.notices[*position].clone()))).await;
         let (_, state) = self.consensus.copy();
         let notifier = state.notifiers.get(name).ok_or_else(|| Failure::temporary("the notifier has been deleted"))?;
         let mut items = self.sender.items(&state, &batch.notices, positions.into_iter().zip(details).collect_map());

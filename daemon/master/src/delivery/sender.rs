@@ -11,7 +11,7 @@ use drover_api::drover::NotificationItem;
 use drover_core::ids::{JobName, SecretName};
 use drover_core::notice::{Cause, Notice, Subject};
 use drover_core::notifier::{Channel, Notifier, Setting};
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::secret::SecretRef;
 use drover_core::state::ClusterState;
 use reqwest::Url;
@@ -45,7 +45,7 @@ impl Sender {
             }
             compose::item(notice, &details, &mask)
         };
-        notices.iter().enumerate().map(item).collect()
+        notices.iter().enumerate().map(item).collect_vec()
     }
 
     /// Sends one message. `owner`: the address that gets it in place of those of a mail notifier.

@@ -4,7 +4,7 @@ use crate::config::Anonymous;
 use drover_api::drover::{AccessRole, WhoAmI};
 use drover_core::access::{Object, Verb, check};
 use drover_core::ids::{GroupId, Role};
-use drover_core::ordered::BTreeSet;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::principal::Grant;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
@@ -91,7 +91,7 @@ impl Caller {
             name: self.name.clone(),
             role: role_of(&self.grant),
             path: self.grant.path().map(ToString::to_string),
-            resource_roles: self.grant.resource_roles().map(ToString::to_string).collect(),
+            resource_roles: self.grant.resource_roles().map(ToString::to_string).collect_vec(),
             exec: check(&self.grant, Verb::Write, Object::Exec).is_ok(),
             via: via.to_owned(),
         }

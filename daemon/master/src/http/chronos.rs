@@ -42,7 +42,7 @@ use drover_core::access::check_all;
 use drover_core::ids::{JobName, TaskId};
 use drover_core::job::{AttemptReport, Job, Trigger};
 use drover_core::job_change::{self, Children, DefinitionRules, JobChangeError};
-use drover_core::ordered::{BTreeSet, Collect};
+use drover_core::ordered::{BTreeSet, Collect, PushAll};
 use drover_core::principal::Grant;
 use drover_core::runs::{self, PastStart, ReportError};
 use drover_core::state::{ClusterState, Command, JobEntry};
@@ -328,10 +328,10 @@ fn put(
         job.program = before.program.clone();
     }
     let waits = |parent| format!("parent '{parent}' does not exist: '{}' waits until it does", job.name);
-    let mut warnings: Vec<String> = ignored.iter().cloned().collect();
-    let unknown: Vec<_> = job_change::unknown_parents(state, &job).collect();
+    let mut warnings: Vec<String> = ignored.iter().cloned().collect_vec();
+    let unknown = job_change::unknown_parents(state, &job).collect_vec();
     let more = unknown.len().saturating_sub(PARENT_WARNINGS_MAX);
-    warnings.extend(unknown.into_iter().take(PARENT_WARNINGS_MAX).map(waits));
+    warnings.push_all(unknown.into_iter().take(PARENT_WARNINGS_MAX).map(waits));
     warnings.extend((more > 0).then(|| format!("{more} more parents do not exist")));
     if let Trigger::Schedule(schedule) = &job.trigger {
         warnings.extend(schedule.ignored_offset());
@@ -372,7 +372,7 @@ fn remove(request: &ParsedRequest<'_>, name: &JobName, state: &ClusterState, now
 fn kill_all(state: &ClusterState, grant: &Grant, now: Timestamp) -> HandlerResult {
     let jobs: BTreeSet<&JobName> = state.runs.values().map(|run| &run.job).collect_set();
     let kills = jobs.into_iter().filter_map(|job| job_change::plan_kill(state, job, "requested by a client", now).ok());
-    propose(kills.filter(|commands| check_all(grant, commands, state).is_ok()).flatten().collect())
+    propose(kills.filter(|commands| check_all(grant, commands, state).is_ok()).flatten().collect_vec())
 }
 
 fn add_progress(request: &ParsedRequest<'_>, state: &ClusterState, now: Timestamp) -> HandlerResult {
@@ -393,7 +393,7 @@ fn read_report<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Err
 
 fn report(state: &ClusterState, task: &TaskId, report: AttemptReport, now: Timestamp) -> HandlerResult {
     match runs::report(state, task, report, now) {
-        Ok(command) => propose(command.into_iter().collect()),
+        Ok(command) => propose(command.into_iter().collect_vec()),
         Err(error @ ReportError::Contradicts(_)) => Err(Error::Conflict(format!("task '{task}': {error}"))),
         Err(error) => Err(Error::BadRequest(format!("task '{task}': {error}"))),
     }

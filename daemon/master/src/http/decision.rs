@@ -15,6 +15,7 @@ use super::request::is_read;
 use super::response::ApiResponse;
 use drover_consensus::ProposeError;
 use drover_core::feature::Feature;
+use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::{data_nodes, declaration};
 use hyper::Method;
@@ -340,7 +341,7 @@ fn may_be_rejected(commands: &[Command]) -> Vec<bool> {
         | Command::RemovePrincipal { .. }
         | Command::By { .. } => false,
     };
-    commands.iter().map(may_be_rejected).collect()
+    commands.iter().map(may_be_rejected).collect_vec()
 }
 
 #[cfg(test)]

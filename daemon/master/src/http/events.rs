@@ -20,7 +20,7 @@ use drover_consensus::tasks;
 use drover_consensus::{EntryEvents, EventSubscriber, Gap};
 use drover_core::event::Event;
 use drover_core::health::cut;
-use drover_core::ordered::BTreeSet;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_pki::batch::batched;
 use drover_pki::client::Body;
 use hyper::body::Incoming;
@@ -45,7 +45,7 @@ pub(super) fn serve(api: &Arc<Api>, request: &Request<Incoming>, caller: &Caller
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
         return response;
     }
-    let query: Vec<(String, String)> = parameters(request.uri()).into_owned().collect();
+    let query: Vec<(String, String)> = parameters(request.uri()).into_owned().collect_vec();
     // Clients of Marathon also ask for types that drover never sends.
     if dialect == Dialect::Drover
         && let Err(problem) = check_query(&query)
@@ -90,14 +90,14 @@ fn check_query(query: &[(String, String)]) -> Result<(), ProblemResponse> {
         let message = match name.as_str() {
             "event_type" if !types().any(|known| known == value.as_str()) => match members::near(cut(value, 64), types()) {
                 Some(near) => format!("is unknown; did you mean '{near}'?"),
-                None => format!("must be one of {}", types().collect::<Vec<_>>().join(", ")),
+                None => format!("must be one of {}", types().collect_vec().join(", ")),
             },
             "newest" | "interval" if value.parse::<u64>().is_err() => "must be a whole number from 0".to_owned(),
             _ => return None,
         };
         Some(ValidationError { path: format!("/query/{name}"), message })
     };
-    let errors: Vec<_> = query.iter().filter_map(error).take(EventType::ALL.len()).collect();
+    let errors = query.iter().filter_map(error).take(EventType::ALL.len()).collect_vec();
     if errors.is_empty() { Ok(()) } else { Err(ProblemResponse::invalid(errors)) }
 }
 
@@ -232,11 +232,11 @@ impl EventStream {
         match self.dialect {
             Dialect::Marathon => {
                 let events = v2::event::render(event).into_iter().filter(|(event_type, _)| self.includes(event_type));
-                events.map(|(event_type, data)| self.encode(event_type, &data)).collect()
+                events.map(|(event_type, data)| self.encode(event_type, &data)).collect_vec()
             }
             Dialect::Chronos | Dialect::Mesos | Dialect::Drover => {
                 let event = if self.sees_environments { self.encoded.get(position, encode) } else { encode() };
-                self.includes(event.0).then_some(event).into_iter().collect()
+                self.includes(event.0).then_some(event).into_iter().collect_vec()
             }
         }
     }

@@ -20,6 +20,7 @@ use drover_core::ability::Ability;
 use drover_core::exec::{ExecUse, shortened};
 use drover_core::feature::Feature;
 use drover_core::ids::{AgentId, TaskId};
+use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::TaskState;
 use drover_pki::client::{Body, BodyError};
@@ -195,7 +196,7 @@ async fn connect(api: &Api, caller: &Caller, task: TaskId, head: &Parts, input: 
         }
     };
     let parts = [Some(problem.error), problem.because, problem.remedy.map(|remedy| format!("try: {remedy}"))];
-    Err(parts.into_iter().flatten().collect::<Vec<_>>().join("; "))
+    Err(parts.into_iter().flatten().collect_vec().join("; "))
 }
 
 /// The leader's part. Nothing reaches the agent unless its record is committed.

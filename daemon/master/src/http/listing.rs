@@ -132,7 +132,7 @@ impl ListQuery {
             matched: number(matched().map(BTreeSet::len).sum()),
             states: states().map(|(state, items)| (state.to_owned(), number(items.len()))).collect_map(),
         };
-        Some((matched().flatten().skip(self.offset).take(limit).collect(), counts))
+        Some((matched().flatten().skip(self.offset).take(limit).collect_vec(), counts))
     }
 
     /// Returns the items for the response, and the number of all items by state.
@@ -163,17 +163,17 @@ impl ListQuery {
         };
         let end = self.limit.map_or(found.len(), |limit| self.offset.saturating_add(limit).min(found.len()));
         let Some(order) = self.order else {
-            return (found.into_iter().take(end).skip(self.offset).map(|(_, item)| item).collect(), counts);
+            return (found.into_iter().take(end).skip(self.offset).map(|(_, item)| item).collect_vec(), counts);
         };
         let positions = first_positions(found.len(), end, &|a, b| order.compare(&found[a], &found[b]));
-        let mut found: Vec<_> = found.into_iter().map(Some).collect();
-        (positions.iter().skip(self.offset).filter_map(|at| Some(found[*at].take()?.1)).collect(), counts)
+        let mut found = found.into_iter().map(Some).collect_vec();
+        (positions.iter().skip(self.offset).filter_map(|at| Some(found[*at].take()?.1)).collect_vec(), counts)
     }
 }
 
 /// The positions of the first `end` of `len` items, in their order. Only these are sorted, out of possibly a hundred thousand.
 fn first_positions(len: usize, end: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
-    let mut positions: Vec<usize> = (0..len).collect();
+    let mut positions: Vec<usize> = (0..len).collect_vec();
     let compare = |a: &usize, b: &usize| compare(*a, *b);
     if 0 < end && end < len {
         positions.select_nth_unstable_by(end - 1, compare);

@@ -143,7 +143,7 @@ fn newest_for(
     readers: &[Weak<Reader>],
     is_usable: impl Fn(&FirstEvent) -> bool,
 ) -> (Option<Arc<FirstEvent>>, bool) {
-    let readers: Vec<Arc<Reader>> = readers.iter().filter_map(Weak::upgrade).collect();
+    let readers: Vec<Arc<Reader>> = readers.iter().filter_map(Weak::upgrade).collect_vec();
     let own = readers.iter().filter(|reader| reader.caller == caller);
     let own: BTreeSet<Instant> = own.map(|reader| reader.first.encoded_at).collect_set();
     let may_read_another = own.len() < STATES_PER_CALLER_MAX;

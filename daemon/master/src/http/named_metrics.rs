@@ -6,6 +6,7 @@
 use super::task_index::TaskIndex;
 use crate::metrics;
 use drover_core::job::{Run, RunState};
+use drover_core::ordered::Collect;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
 use drover_core::time::{Millis, Timestamp};
 use drover_telemetry::Samples;
@@ -59,7 +60,7 @@ fn choose<T>(samples: &mut Samples, kind: &str, all: impl Iterator<Item = (Rank,
     let hidden = in_trouble.saturating_sub(max);
     samples.put(&metrics::LEFT_OUT, [kind, "trouble"], hidden as f64);
     samples.put(&metrics::LEFT_OUT, [kind, "other"], (count.saturating_sub(max) - hidden) as f64);
-    by_rank.into_iter().flatten().take(max).collect()
+    by_rank.into_iter().flatten().take(max).collect_vec()
 }
 
 fn rank_of_job(JobEntry { job, record }: &JobEntry, now: Timestamp) -> Rank {

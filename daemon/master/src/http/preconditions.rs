@@ -1,6 +1,7 @@
 //! `ETag`, `If-Match` and `If-None-Match` (RFC 9110, 13.1). A client changes only the version that it has read, or only creates what does not
 //! exist yet, so that two clients do not overwrite each other's changes. The tag of an app or a job is the version of its definition.
 
+use drover_core::ordered::Collect;
 use drover_core::time::Timestamp;
 use hyper::header::{AsHeaderName, HeaderMap, IF_MATCH, IF_NONE_MATCH};
 
@@ -29,7 +30,7 @@ impl Preconditions {
 
 fn versions(headers: &HeaderMap, name: impl AsHeaderName) -> Vec<String> {
     let lists = headers.get_all(name).iter().filter_map(|list| list.to_str().ok());
-    lists.flat_map(|list| list.split(',')).map(|version| version.trim().trim_matches('"').to_owned()).collect()
+    lists.flat_map(|list| list.split(',')).map(|version| version.trim().trim_matches('"').to_owned()).collect_vec()
 }
 
 /// The `ETag` of a version.

@@ -7,6 +7,7 @@ use crate::command_log::CommandLog;
 use crate::metrics;
 use drover_consensus::{Proposal, ProposeError};
 use drover_core::access::check_all;
+use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command, Rejection};
 
 impl Api {
@@ -54,7 +55,7 @@ impl Api {
         state.check_size_limit(&commands)?;
         let logs = logs_of(&commands, state);
         let by_caller = |command| self.consensus.with_principal(Some(&caller.name), command);
-        Ok(Submitted { logs, proposal: self.consensus.submit(commands.into_iter().map(by_caller).collect()) })
+        Ok(Submitted { logs, proposal: self.consensus.submit(commands.into_iter().map(by_caller).collect_vec()) })
     }
 
     /// Submits commands that were planned on the predicted state, and applies them to it. They are rejected if other definitions have changed
@@ -91,8 +92,9 @@ impl Api {
 /// The log lines of each command. `state` is the one before the commands.
 fn logs_of(commands: &[Command], state: &ClusterState) -> Vec<Vec<CommandLog>> {
     let is_logged = |command: &&Command| is_always_logged(command) || tracing::enabled!(tracing::Level::DEBUG);
-    let logs = |command: &Command| command.members().iter().filter(is_logged).map(|one| CommandLog::new(one, state)).collect();
-    commands.iter().map(logs).collect()
+    let logs =
+        |command: &Command| command.members().iter().filter(is_logged).map(|one| CommandLog::new(one, state)).collect_vec();
+    commands.iter().map(logs).collect_vec()
 }
 
 /// Counts an error if the state would have become too large.

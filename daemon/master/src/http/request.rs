@@ -2,6 +2,7 @@
 
 use crate::clock;
 use drover_api::request_id::{REQUEST_ID_HEADER, RequestId, TRACEPARENT_HEADER};
+use drover_core::ordered::Collect;
 use hyper::header::HeaderMap;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
@@ -79,12 +80,12 @@ pub(super) fn parameters(uri: &Uri) -> form_urlencoded::Parse<'_> {
 
 /// The same as a list.
 pub(super) fn query(head: &Parts) -> Vec<(String, String)> {
-    parameters(&head.uri).into_owned().collect()
+    parameters(&head.uri).into_owned().collect_vec()
 }
 
 /// The pairs of the form in a body (`application/x-www-form-urlencoded`), decoded, in their order.
 pub(super) fn decode_pairs(text: &str) -> Vec<(String, String)> {
-    form_urlencoded::parse(text.as_bytes()).into_owned().collect()
+    form_urlencoded::parse(text.as_bytes()).into_owned().collect_vec()
 }
 
 #[cfg(test)]

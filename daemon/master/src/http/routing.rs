@@ -3,6 +3,7 @@
 use super::dialect::Dialect;
 use super::rejection::Rejection;
 use drover_api::routes::{Id, Open, ROUTES, Route, pattern};
+use drover_core::ordered::Collect;
 use hyper::Method;
 use percent_encoding::percent_decode_str;
 
@@ -32,7 +33,7 @@ pub(super) struct Match {
 /// Finds the first row that matches. Double and trailing slashes are ignored.
 pub(super) fn find(method: &Method, path: &str) -> Lookup {
     let decode = |segment| percent_decode_str(segment).decode_utf8_lossy().into_owned();
-    let mut segments: Vec<String> = path.split('/').filter(|segment| !segment.is_empty()).map(decode).collect();
+    let mut segments: Vec<String> = path.split('/').filter(|segment| !segment.is_empty()).map(decode).collect_vec();
     // Marathon joins a word such as `::status` to the id of a pod.
     if matches!(segments.as_slice(), [v2, pods, ..] if v2 == "v2" && pods == "pods")
         && let Some((index, at)) = segments.iter().enumerate().find_map(|(index, it)| Some((index, it.find("::")?)))
@@ -56,9 +57,9 @@ pub(super) fn find(method: &Method, path: &str) -> Lookup {
         return Lookup { dialect, id: Some(found.route.id), result: Ok(found) };
     }
     let has_path = |route: &&'static Route| !matches!(route.id, Id::Open(_)) && match_path(route, path, &segments).is_some();
-    let others: Vec<&Route> = ROUTES.iter().filter(has_path).collect();
+    let others: Vec<&Route> = ROUTES.iter().filter(has_path).collect_vec();
     let allowed = METHODS.into_iter().filter(|method| others.iter().any(|route| route.methods.contains(method)));
-    let allowed: Vec<String> = allowed.map(|method| method.to_string()).collect();
+    let allowed: Vec<String> = allowed.map(|method| method.to_string()).collect_vec();
     let rejection =
         if allowed.is_empty() { Rejection::NoRoute(path.to_owned()) } else { Rejection::MethodNotAllowed(allowed.join(", ")) };
     Lookup { dialect, id: others.first().map(|route| route.id), result: Err(rejection) }

@@ -22,15 +22,12 @@ use hyper::header::{
     HeaderName, HeaderValue, IF_NONE_MATCH, LOCATION, REFERRER_POLICY, VARY,
 };
 use hyper::{Request, Response, StatusCode};
-use std::borrow::Cow;
 use std::io::Write;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 /// The directory `ui/` at build time.
-#[derive(rust_embed::Embed)]
-#[folder = "../../ui"]
-struct Sources;
+static SOURCES: include_dir::Dir<'_> = include_dir::include_dir!("$CARGO_MANIFEST_DIR/../../ui");
 
 /// Suffixes of files that are needed for development only.
 const NOT_SERVED: [&str; 4] = ["tsconfig.json", ".d.ts", ".test.js", "vendor/update"];
@@ -85,16 +82,16 @@ impl File {
 impl WebUi {
     /// The page as it was at build time.
     pub(super) fn embedded() -> Self {
-        let served = Sources::iter().filter(|name| !NOT_SERVED.iter().any(|end| name.ends_with(end)));
-        let files = served.filter_map(|name| {
-            let content = match Sources::get(&name)?.data {
-                Cow::Borrowed(content) => Bytes::from_static(content),
-                Cow::Owned(content) => content.into(),
-            };
-            Some((name.into_owned(), content))
-        });
+        let (mut files, mut directories) = (BTreeMap::new(), vec![&SOURCES]);
+        while let Some(directory) = directories.pop() {
+            directories.extend(directory.dirs());
+            for file in directory.files() {
+                files.insert(file.path().display().to_string(), Bytes::from_static(file.contents()));
+            }
+        }
+        files.retain(|name, _| !NOT_SERVED.iter().any(|end| name.ends_with(end)));
         match std::env::var_os(DIRECTORY_VARIABLE).filter(|_| cfg!(debug_assertions)) {
-            None => Self::new(files.collect_map()),
+            None => Self::new(files),
             Some(directory) => Self::in_directory(directory.into()),
         }
     }

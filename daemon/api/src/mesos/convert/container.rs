@@ -6,7 +6,7 @@ use drover_core::container::{ContainerOptions, HostVolume, ITEMS_MAX, Network, O
 use drover_core::health::{AddressKind, Endpoint, PortRef};
 use drover_core::image::{ImageSource, TaskImage, check_reference};
 use drover_core::network::ClusterNetwork;
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::resources::Ports;
 use drover_core::sandbox;
 use drover_core::unit::check_host_volume;
@@ -227,11 +227,11 @@ fn read_arguments(command: &wire::CommandInfo, is_docker: bool, errors: &mut Err
     let has_value = value.clone().next().is_some();
     if command.shell() {
         errors.add_if(!has_value, "command.value", "must not be empty, unless 'shell' is false");
-        return (["/bin/sh", "-c"].map(str::to_owned).into_iter().chain(value).collect(), true);
+        return (["/bin/sh", "-c"].map(str::to_owned).into_iter().chain(value).collect_vec(), true);
     }
     // Then `value` is the program, and the first argument its name, as without an image.
     let is_program = has_value && !is_docker;
-    (value.chain(command.arguments.iter().skip(is_program.into()).cloned()).collect(), is_program)
+    (value.chain(command.arguments.iter().skip(is_program.into()).cloned()).collect_vec(), is_program)
 }
 
 /// Checks that the node, which runs the health checks, reaches this endpoint of a container.

@@ -7,7 +7,7 @@ use super::{Errors, NOT_SUPPORTED, wire};
 use drover_core::framework::{CustomGroup, ExecutorInfo, GROUP_TASKS_MAX, GroupInfo, TaskInfo};
 use drover_core::health::cut;
 use drover_core::ids::FrameworkTaskId;
-use drover_core::ordered::BTreeSet;
+use drover_core::ordered::{BTreeSet, Collect, PushAll};
 use prost::Message as _;
 
 /// Maximum length of the text about a group that is repeated for each of its tasks, in bytes.
@@ -65,7 +65,7 @@ pub fn group_info(
     let invalid = tasks.iter().zip(&results).find(|(_, result)| result.is_err());
     let shared = match (executor, invalid) {
         (Some(executor), None) if errors.0.is_empty() => {
-            let mut tasks: Vec<TaskInfo> = results.into_iter().flatten().collect();
+            let mut tasks: Vec<TaskInfo> = results.into_iter().flatten().collect_vec();
             let custom = tasks.first_mut().and_then(|first| first.executor.take()).map(|executor| {
                 Box::new(CustomGroup { executor: ExecutorInfo { task_info: String::new(), ..*executor }, task_infos })
             });
@@ -108,7 +108,7 @@ fn read_default_executor(executor: &wire::ExecutorInfo, errors: &mut Errors) -> 
     if !executor.resources.is_empty() {
         let mut own_errors = Errors::default();
         let parts = read_resources(&executor.resources, &mut own_errors);
-        errors.0.extend(own_errors.0.into_iter().map(|error| format!("executor.{error}")));
+        errors.0.push_all(own_errors.0.into_iter().map(|error| format!("executor.{error}")));
         // The resources of the executor stay free. The tasks would use these nevertheless.
         let is_for_tasks = parts.iter().any(|part| {
             part.volume.is_some() || !part.ports.is_empty() || part.scalars.gpus > 0 || !part.scalars.custom.is_empty()

@@ -4,6 +4,7 @@ use super::{resources, wire};
 use drover_core::agent::Agent;
 use drover_core::framework::{Capability, Framework};
 use drover_core::leader::offers::Offer;
+use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 
 /// The port in the address of an agent. Mesos agents listen there; drover's agents do not.
@@ -12,7 +13,7 @@ pub(in crate::mesos) const AGENT_PORT: u16 = 5051;
 /// Converts an offer for a framework. `None`: the agent was removed, so the offer is rescinded.
 pub fn offer(offer: &Offer, state: &ClusterState, framework: &Framework) -> Option<wire::Offer> {
     let executors = state.executors_of(&framework.id, Some(&offer.agent));
-    let executor_ids = executors.map(|executor| executor.spec.workload.name().into()).collect();
+    let executor_ids = executors.map(|executor| executor.spec.workload.name().into()).collect_vec();
     Some(wire::Offer { executor_ids, ..of_agent(offer, state.agents.get(&offer.agent)?, framework) })
 }
 

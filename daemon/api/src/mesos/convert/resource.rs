@@ -4,6 +4,7 @@
 use super::{Errors, MEGABYTE, NOT_SUPPORTED, wire};
 use drover_core::agent::Agent;
 use drover_core::ids::Role;
+use drover_core::ordered::{Collect, PushAll};
 use drover_core::reservation::{NamedResources, NamedVolume, RESERVATIONS_MAX, ReservationInfo, VOLUMES_MAX, reservations_of};
 use drover_core::resources::{CUSTOM_RESOURCES_MAX, CustomResources, CustomValue, Pool, Pools, Ports, ResourceName, Scalars};
 use std::sync::Arc;
@@ -38,13 +39,13 @@ pub fn resources(pools: &Pools, agent: &Agent, is_new_format: bool, allocated_to
             ("disk", disk),
             ("gpus", part.gpus as f64),
         ];
-        resources.extend(amounts.into_iter().filter(|(_, value)| *value > 0.0).map(|(name, value)| wire::Resource {
+        resources.push_all(amounts.into_iter().filter(|(_, value)| *value > 0.0).map(|(name, value)| wire::Resource {
             name: name.to_owned(),
             r#type: wire::ValueType::Scalar.into(),
             scalar: Some(wire::Scalar { value }),
             ..resource.clone()
         }));
-        resources.extend(part.custom.iter().map(|(name, value)| with_value(resource.clone(), name.as_str(), value)));
+        resources.push_all(part.custom.iter().map(|(name, value)| with_value(resource.clone(), name.as_str(), value)));
     }
     for (pool, ports) in pools.ports.iter().filter(|(_, ports)| !ports.is_empty()) {
         resources.extend(of_pool(pool).map(|resource| with_value(resource, "ports", &CustomValue::Ranges(ports.clone()))));
@@ -186,7 +187,7 @@ fn read_reservations(resource: &wire::Resource, field: &str, errors: &mut Errors
         let role = errors.check(&format!("{field}.role"), Role::parse(role.unwrap_or_default()))?;
         let is_dynamic = errors.check(&format!("{field}.reservations"), is_dynamic.ok_or("need the type STATIC or DYNAMIC"))?;
         let labels = info.labels.iter().flat_map(|labels| &labels.labels);
-        let labels = labels.map(|label| (label.key.clone(), label.value.clone())).collect();
+        let labels = labels.map(|label| (label.key.clone(), label.value.clone())).collect_vec();
         Some(ReservationInfo { role, is_dynamic, principal: info.principal.clone(), labels })
     };
     if !resource.reservations.is_empty() {
@@ -195,7 +196,11 @@ fn read_reservations(resource: &wire::Resource, field: &str, errors: &mut Errors
             wire::ReservationType::Dynamic => Some(true),
             wire::ReservationType::Unknown => None,
         };
-        return resource.reservations.iter().filter_map(|info| read(info, info.role.as_deref(), is_dynamic(info))).collect();
+        return resource
+            .reservations
+            .iter()
+            .filter_map(|info| read(info, info.role.as_deref(), is_dynamic(info)))
+            .collect_vec();
     }
     match &resource.reservation {
         None if resource.role() == "*" => Vec::new(),

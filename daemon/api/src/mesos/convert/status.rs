@@ -1,6 +1,7 @@
 //! The states of tasks, as the framework supports them.
 
 use super::wire;
+use crate::mesos::decode::stored;
 use crate::template::network::CLUSTER_NETWORK;
 use data_encoding::BASE64;
 use drover_core::framework::{Capability, Framework, StatusUpdate, StatusUpdates, TaskContainer};
@@ -9,7 +10,6 @@ use drover_core::ids::{AgentId, FrameworkTaskId, TaskId};
 use drover_core::leader::frameworks::LaunchError;
 use drover_core::task::{Reason, Task, TaskState};
 use drover_core::time::Timestamp;
-use prost::Message as _;
 use std::net::IpAddr;
 
 /// Converts a status update of a task. The framework must acknowledge it with its [`update_id`]. `current`: the task, if it still exists.
@@ -25,7 +25,7 @@ pub fn status(
     let is_change_of_health = update.state == TaskState::Running && update.healthy.is_some();
     let reason = if is_change_of_health { Some(wire::Reason::ReasonTaskHealthCheckStatusUpdated) } else { reason };
     let decode = |encoded: &Option<String>| BASE64.decode(encoded.as_ref()?.as_bytes()).ok();
-    let sent = decode(&update.details).and_then(|sent| wire::TaskStatus::decode(sent.as_slice()).ok()).unwrap_or_default();
+    let sent = decode(&update.details).and_then(|sent| stored::<wire::TaskStatus>(&sent).ok()).unwrap_or_default();
     // In Mesos a command has an executor with the id of its task, of which the master knows nothing.
     let executor = updates.executor.as_ref().or((source != wire::Source::SourceMaster).then_some(&updates.task));
     let mut container = update.container.as_ref().map(wire_container).or_else(|| current.map(container_status));

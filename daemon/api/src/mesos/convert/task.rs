@@ -11,7 +11,7 @@ use drover_core::download::{DOWNLOADS_MAX, Download, DownloadPart};
 use drover_core::framework::{EXECUTOR_DATA_BYTES_MAX, ExecutorInfo, TaskInfo};
 use drover_core::health::{AddressKind, Checks, Endpoint, HealthCheck, HttpRequest, PortRef, Probe};
 use drover_core::ids::{AgentId, FrameworkTaskId};
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect, PushAll};
 use drover_core::reservation::{NamedResources, check_container_paths};
 use drover_core::resource_limits::{ResourceLimits, UNLIMITED};
 use drover_core::resources::{Ports, Scalars};
@@ -91,7 +91,7 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
     errors.add_if(has_volume && image.is_some(), "resources.disk.disk", "is not supported in a task with an image");
     errors.add_if(info.command.is_none() && !has_executor && image.is_none(), "command", "is missing");
     let is_reserved = |part: &NamedResources| part.volume.is_some() || !part.reservations.is_empty() && !part.scalars.is_zero();
-    let reserved = parts.into_iter().filter(is_reserved).collect();
+    let reserved = parts.into_iter().filter(is_reserved).collect_vec();
     // An image has the program and the user.
     let on_node = info.command.as_deref().filter(|_| image.is_none());
     let program = on_node.map_or(Program::Argv(Vec::new()), |command| read_program(command, errors));
@@ -119,7 +119,7 @@ fn read_task(info: &wire::TaskInfo, id: &str, has_executor: bool, errors: &mut E
         agent: AgentId::new(info.agent_id.value.as_str()),
         resources,
         reserved,
-        ports: ports.iter().collect(),
+        ports: ports.iter().collect_vec(),
         program,
         user,
         env,
@@ -180,7 +180,7 @@ pub(super) fn read_executor(executor: &wire::ExecutorInfo, task: &wire::TaskInfo
     let image = process.as_ref().and_then(|process| process.image.as_ref());
     let why = "must be HOST: the executor connects to its agent at the node's loopback address";
     own_errors.add_if(image.is_some_and(|image| image.options.network != Network::Host), "container.docker.network", why);
-    errors.0.extend(own_errors.0.into_iter().map(|error| format!("executor.{error}")));
+    errors.0.push_all(own_errors.0.into_iter().map(|error| format!("executor.{error}")));
     // The leader fills these in, so they do not distinguish executors.
     let mut info = wire::ExecutorInfo { framework_id: None, ..executor.clone() };
     info.resources.iter_mut().for_each(|resource| resource.allocation_info = None);
@@ -231,7 +231,7 @@ fn read_environment(command: &wire::CommandInfo, errors: &mut Errors) -> Variabl
         }
     }
     let invalid = sandbox::check_env(env.iter().map(|(name, value)| (*name, *value)));
-    errors.0.extend(invalid.into_iter().map(|error| format!("command.environment.{error}")));
+    errors.0.push_all(invalid.into_iter().map(|error| format!("command.environment.{error}")));
     env.into()
 }
 

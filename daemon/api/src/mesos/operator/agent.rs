@@ -32,7 +32,7 @@ pub(super) enum Capability {
 pub(super) fn capabilities(agent: &agent::Agent) -> Vec<Capability> {
     let of_all =
         [Capability::MultiRole, Capability::HierarchicalRole, Capability::ReservationRefinement, Capability::AgentDraining];
-    of_all.into_iter().chain(agent.info.can(Ability::ResourceLimits).then_some(Capability::TaskResourceLimits)).collect()
+    of_all.into_iter().chain(agent.info.can(Ability::ResourceLimits).then_some(Capability::TaskResourceLimits)).collect_vec()
 }
 
 /// An agent with what the responses about it are made of.
@@ -46,7 +46,7 @@ pub(super) struct AgentRow<'a> {
 impl<'a> AgentRow<'a> {
     /// `offered`: what is offered of its resources.
     pub(super) fn new(state: &'a ClusterState, agent: &'a agent::Agent, offered: Pools) -> Self {
-        let tasks: Vec<&Task> = state.tasks_of_agent(&agent.info.id).collect();
+        let tasks: Vec<&Task> = state.tasks_of_agent(&agent.info.id).collect_vec();
         let mut used = agent.pools().into_owned();
         used.remove(&agent.free(tasks.iter().map(|task| &task.allocation)));
         Self { agent, tasks, used, offered }

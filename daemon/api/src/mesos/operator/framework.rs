@@ -27,9 +27,9 @@ pub(super) struct FrameworkRow<'a> {
 impl<'a> FrameworkRow<'a> {
     /// One registered framework.
     pub(super) fn new(Cluster { state, offers, .. }: Cluster<'a>, framework: framework::Framework) -> Self {
-        let tasks = state.tasks_of_framework(&framework.id).collect();
-        let executors = state.executors_of(&framework.id, None).collect();
-        let offers = offers.iter().map(|offer| &**offer).filter(|offer| offer.framework == framework.id).collect();
+        let tasks = state.tasks_of_framework(&framework.id).collect_vec();
+        let executors = state.executors_of(&framework.id, None).collect_vec();
+        let offers = offers.iter().map(|offer| &**offer).filter(|offer| offer.framework == framework.id).collect_vec();
         Self { state, framework, tasks, executors, offers }
     }
 }
@@ -176,12 +176,12 @@ impl<'a> From<FrameworkRow<'a>> for Framework<'a> {
             resources,
             role: info.roles.first().filter(|_| !is_multi_role).cloned(),
             roles: Some(info.roles).filter(|_| is_multi_role),
-            labels: info.labels.into_iter().map(|(key, value)| Label { key, value }).collect(),
+            labels: info.labels.into_iter().map(|(key, value)| Label { key, value }).collect_vec(),
             tasks: TaskList { state, tasks },
             unreachable_tasks: TaskList { state, tasks: unreachable },
             completed_tasks: [],
-            offers: offers.into_iter().map(OfferItem::from).collect(),
-            executors: executors.into_iter().map(Executor::from).collect(),
+            offers: offers.into_iter().map(OfferItem::from).collect_vec(),
+            executors: executors.into_iter().map(Executor::from).collect_vec(),
         }
     }
 }

@@ -101,15 +101,15 @@ pub fn quota_status(state: &ClusterState) -> QuotaStatus<'_> {
     let quotas = || state.roles.iter().filter_map(|(role, record)| Some((role, record.quota.as_ref()?)));
     QuotaStatus {
         infos: quotas()
-            .map(|(role, quota)| QuotaInfo { role, guarantee: amounts(&quota.guarantee).into_iter().map(info).collect() })
-            .collect(),
+            .map(|(role, quota)| QuotaInfo { role, guarantee: amounts(&quota.guarantee).into_iter().map(info).collect_vec() })
+            .collect_vec(),
         configs: quotas()
             .map(|(role, quota)| CurrentQuota {
                 role,
                 guarantees: scalars(amounts(&quota.guarantee)),
                 limits: scalars(limits(quota)),
             })
-            .collect(),
+            .collect_vec(),
     }
 }
 
@@ -129,7 +129,9 @@ pub fn weight_infos(state: &ClusterState) -> Vec<WeightInfo> {
     // A role with a quota also has a record if its weight is not set.
     let is_set = |weight_milli: u64, has_quota: bool| weight_milli != WEIGHT_DEFAULT || !has_quota;
     let weights = state.roles.iter().filter(|(_, record)| is_set(record.weight_milli, record.quota.is_some()));
-    weights.map(|(role, record)| WeightInfo { role: role.to_string(), weight: record.weight_milli as f64 / 1000.0 }).collect()
+    weights
+        .map(|(role, record)| WeightInfo { role: role.to_string(), weight: record.weight_milli as f64 / 1000.0 })
+        .collect_vec()
 }
 
 impl WeightInfo {

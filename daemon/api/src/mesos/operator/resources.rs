@@ -34,7 +34,7 @@ enum CustomAmount {
 
 impl Resources {
     pub(super) fn new(scalars: Scalars, ports: &Ports) -> Self {
-        let ranges: Vec<String> = ports.ranges().iter().map(|(low, high)| format!("{low}-{high}")).collect();
+        let ranges: Vec<String> = ports.ranges().iter().map(|(low, high)| format!("{low}-{high}")).collect_vec();
         let amount = |value: &CustomValue| match value {
             CustomValue::Milli(milli) => CustomAmount::Number(Decimal::milli(*milli)),
             other => CustomAmount::Text(other.to_string()),
@@ -111,5 +111,5 @@ pub(super) fn list_total(total: Scalars) -> Vec<Resource> {
         ..Resource::default()
     };
     let custom = total.custom.numbers().map(|(name, milli)| (name.as_str(), milli as f64 / 1000.0));
-    amounts.into_iter().chain(custom).filter(|(_, value)| *value > 0.0).map(resource).collect()
+    amounts.into_iter().chain(custom).filter(|(_, value)| *value > 0.0).map(resource).collect_vec()
 }

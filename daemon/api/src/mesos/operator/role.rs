@@ -71,5 +71,5 @@ pub(super) fn list_roles(cluster: Cluster<'_>) -> Vec<Role> {
         offered: totals.offered.into(),
         reserved: totals.reserved.into(),
     };
-    totals.into_iter().map(to_role).collect()
+    totals.into_iter().map(to_role).collect_vec()
 }

@@ -4,7 +4,7 @@ use super::cluster::seconds;
 use super::task::task_id;
 use crate::agent::TaskCounters;
 use drover_core::ids::{AgentId, FrameworkId, TaskId};
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::resource_limits::UNLIMITED;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
@@ -60,5 +60,5 @@ pub fn statistics(state: &ClusterState, agent: &AgentId, counters: &[TaskCounter
         let (id, executor_name, framework_id) = (task_id(task), task.spec.workload.name(), task.spec.workload.framework());
         Some(Executor { executor_id: id, executor_name, framework_id, source: id, statistics })
     });
-    executors.collect::<Vec<_>>()
+    executors.collect_vec()
 }

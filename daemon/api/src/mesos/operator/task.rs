@@ -129,7 +129,7 @@ struct DiscoveryPort {
 /// Labels in a message; `None` if there are none.
 pub(super) fn wire_labels(labels: Vec<Label<&str>>) -> Option<Labels> {
     let label = |Label { key, value }: Label<&str>| wire::Label { key: key.to_owned(), value: value.map(str::to_owned) };
-    (!labels.is_empty()).then(|| Labels { labels: labels.into_iter().map(label).collect() })
+    (!labels.is_empty()).then(|| Labels { labels: labels.into_iter().map(label).collect_vec() })
 }
 
 impl<'a> Task<'a> {
@@ -178,13 +178,13 @@ fn definition_of<'a>(state: &'a ClusterState, task: &task::Task) -> Option<&'a A
 
 /// `/shop/web` → `web.shop`, the name that Marathon gives to the tasks of this app.
 fn name_of_app(app: &AppId) -> String {
-    let mut segments: Vec<&str> = app.segments().collect();
+    let mut segments: Vec<&str> = app.segments().collect_vec();
     segments.reverse();
     segments.join(".")
 }
 
 fn labels<'a>(labels: impl IntoIterator<Item = (&'a String, &'a String)>) -> Vec<Label<&'a str>> {
-    labels.into_iter().map(|(key, value)| Label { key: key.as_str(), value: Some(value.as_str()) }).collect()
+    labels.into_iter().map(|(key, value)| Label { key: key.as_str(), value: Some(value.as_str()) }).collect_vec()
 }
 
 impl Discovery {
@@ -193,7 +193,7 @@ impl Discovery {
         // As in Marathon, a port that is not published is announced with the task's own number.
         let number = |to: &PortMapping| if to.host_port == 0 { to.container_port } else { to.host_port };
         let mapped: Option<Vec<u16>> =
-            task.spec.options.network.as_ref().map(|network| network.mappings.iter().map(number).collect());
+            task.spec.options.network.as_ref().map(|network| network.mappings.iter().map(number).collect_vec());
         let ports = definitions.iter().zip(mapped.as_ref().unwrap_or(&task.allocation.ports)).flat_map(|(port, number)| {
             // A port for `udp,tcp` appears once for each.
             port.protocol.split(',').map(move |protocol| DiscoveryPort {
@@ -206,7 +206,7 @@ impl Discovery {
         Self {
             visibility: Visibility::Framework.into(),
             name: name_of_app(app),
-            ports: DiscoveryPorts { ports: ports.collect() },
+            ports: DiscoveryPorts { ports: ports.collect_vec() },
         }
     }
 }
@@ -234,5 +234,5 @@ fn statuses(task: &task::Task) -> Vec<Status> {
         _ => Some(task.staged_at),
     };
     let running = task.started_at.map(|at| Status::new(task, TaskState::Running, at));
-    running.into_iter().chain(latest.map(|at| Status::new(task, state, at))).collect()
+    running.into_iter().chain(latest.map(|at| Status::new(task, state, at))).collect_vec()
 }

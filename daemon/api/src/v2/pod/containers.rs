@@ -6,7 +6,7 @@ use crate::template::resources::MEBIBYTES_MAX;
 use crate::v2::error::ValidationErrors;
 use crate::v2::persistent;
 use drover_core::image::SANDBOX;
-use drover_core::ordered::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::sidecar::ENTRIES_MAX;
 use drover_core::task::KILL_GRACE_DEFAULT;
 use serde_json::{Value, json};
@@ -424,7 +424,7 @@ impl<'a> Translation<'a, '_> {
                 item["command"]["value"] = match read_command(&exec, errors) {
                     Some(Command::Shell(line)) => line.value.clone(),
                     Some(Command::Argv(words)) => {
-                        words.words(errors).iter().flatten().map(quoted).collect::<Vec<_>>().join(" ").into()
+                        words.words(errors).iter().flatten().map(quoted).collect_vec().join(" ").into()
                     }
                     None => return,
                 };

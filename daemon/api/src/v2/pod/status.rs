@@ -8,6 +8,7 @@ use crate::v2::event::condition;
 use crate::v2::task::Task as TaskView;
 use crate::v2::{Decimal, Time, checks};
 use drover_core::app::App;
+use drover_core::ordered::Collect;
 use drover_core::sidecar::step_id;
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::task::{Task, TaskState};
@@ -92,7 +93,7 @@ fn instance(state: &ClusterState, record: &AppRecord, task: &Task) -> Value {
 fn containers(app: &App, task: &Task) -> Vec<Value> {
     let pod = written(app).unwrap_or_default();
     let published = app.ports.iter().enumerate().filter(|(index, _)| app.has_host_port(*index));
-    let host_ports: Vec<_> = published.map(|(_, port)| port.name.as_deref()).zip(&task.allocation.ports).collect();
+    let host_ports = published.map(|(_, port)| port.name.as_deref()).zip(&task.allocation.ports).collect_vec();
     // The app has the checks in the order of their containers.
     let mut results = task.health.checks.iter();
     let container = |container: &Value| {
@@ -126,7 +127,7 @@ fn containers(app: &App, task: &Task) -> Vec<Value> {
         });
         completed(status, since(task))
     };
-    pod["containers"].as_array().into_iter().flatten().map(container).collect()
+    pod["containers"].as_array().into_iter().flatten().map(container).collect_vec()
 }
 
 fn instance_state(task: &Task) -> &'static str {

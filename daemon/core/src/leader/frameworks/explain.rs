@@ -90,7 +90,7 @@ impl SubscribedFrameworks {
         let mut reasons: BTreeMap<NoOfferReason, AgentsWithoutOffer> = BTreeMap::new();
         let Some(suppressed) = self.suppressed_roles(&framework.id) else { return reasons };
         let roles = framework.info.roles.difference(suppressed).map(|role| WantedRole::new(role, queue));
-        let roles: Vec<WantedRole<'_>> = roles.collect();
+        let roles: Vec<WantedRole<'_>> = roles.collect_vec();
         if roles.is_empty() {
             return reasons;
         }

@@ -7,7 +7,7 @@ use super::updates::SentUpdates;
 use crate::framework::{Disconnection, Framework};
 use crate::ids::{AgentId, FrameworkId, Role, TaskId};
 use crate::leader::offers::OfferBook;
-use crate::ordered::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::state::{ClusterState, Command};
 use crate::table::Table;
 use crate::time::{Now, Timestamp};
@@ -81,7 +81,7 @@ impl Frameworks {
     /// Agents whose offers have ended since the last decision.
     pub(in crate::leader) fn take_returned(&mut self) -> Vec<AgentId> {
         self.retried = std::mem::take(&mut self.returned);
-        self.retried.keys().cloned().collect()
+        self.retried.keys().cloned().collect_vec()
     }
 
     pub(super) fn offer_timeout(&self) -> Duration {

@@ -228,7 +228,7 @@ impl Scheduler {
             }
         }
         let withheld = std::mem::take(&mut clients.withheld).into_iter();
-        let withheld: Vec<(Role, Limit)> = withheld.map(|role| (role.clone(), self.allowance(&role))).collect();
+        let withheld: Vec<(Role, Limit)> = withheld.map(|role| (role.clone(), self.allowance(&role))).collect_vec();
         let rounds = &mut self.frameworks.rounds;
         rounds.withheld.extend(withheld);
         rounds.next_at = now.monotonic + INTERVAL;
@@ -380,7 +380,7 @@ impl Scheduler {
     pub(super) fn rescind_excess_offers(&mut self) {
         for role in self.quotas.roles_above_limit() {
             let is_own = |offer: &&Arc<Offer>| offer.role.is_within(&role);
-            let offers: Vec<Arc<Offer>> = self.frameworks.book.oldest_first().filter(is_own).cloned().collect();
+            let offers: Vec<Arc<Offer>> = self.frameworks.book.oldest_first().filter(is_own).cloned().collect_vec();
             for offer in offers.iter().rev() {
                 let excess = self.quotas.excess(&role);
                 if !unreserved_part(&offer.resources.scalars).min(&excess).is_zero() {
@@ -417,7 +417,7 @@ impl Scheduler {
 
     /// Rescinds the offers of an agent for apps and jobs.
     pub(in crate::leader) fn rescind_offers_of(&mut self, agent: &AgentId) {
-        let offers: Vec<Arc<Offer>> = self.frameworks.book.of_agent(agent).cloned().collect();
+        let offers: Vec<Arc<Offer>> = self.frameworks.book.of_agent(agent).cloned().collect_vec();
         offers.iter().for_each(|offer| self.rescind(&offer.id));
         // Otherwise frameworks could be offered the same again before the launch.
         self.frameworks.returned.insert(agent.clone(), Duration::ZERO);
@@ -449,7 +449,7 @@ impl Scheduler {
             let share = is_new.then(|| self.share_without(state, &offer.role, offer));
             (offer, self.capacities.free_without_offers(&offer.agent), share)
         });
-        let offers: Vec<(&Arc<Offer>, Scalars, Option<Share>)> = offers.collect();
+        let offers: Vec<(&Arc<Offer>, Scalars, Option<Share>)> = offers.collect_vec();
         let largest = offers.iter().fold(Scalars::default(), |largest, (_, free, _)| largest.max(free));
         let mut agents: BTreeSet<AgentId> = BTreeSet::new();
         let (mut searched, mut examined) = (0, 0);

@@ -2,7 +2,7 @@
 
 use crate::ids::{AgentId, Role};
 use crate::leader::queue::QueuePosition;
-use crate::ordered::{BTreeMap, BTreeSet};
+use crate::ordered::{BTreeMap, BTreeSet, Collect};
 use crate::quota::Limit;
 use crate::state::ClusterState;
 use std::time::Duration;
@@ -42,9 +42,9 @@ impl Rounds {
         let mut agents: Vec<AgentId> = match std::mem::take(&mut self.has_all_agents) {
             true => {
                 self.offered_since.retain(|agent, _| state.agents.contains_key(agent));
-                state.agents.keys().cloned().collect()
+                state.agents.keys().cloned().collect_vec()
             }
-            false => agents.into_iter().collect(),
+            false => agents.into_iter().collect_vec(),
         };
         if let Some(next) = self.next_agent.take() {
             let first = agents.partition_point(|agent| *agent < next);

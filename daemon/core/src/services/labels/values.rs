@@ -1,6 +1,6 @@
 //! Parses values of labels. No valid value contains a character that is special to HAProxy.
 
-use crate::ordered::BTreeSet;
+use crate::ordered::{BTreeSet, Collect};
 use crate::route::{self, is_of_path};
 use std::net::IpAddr;
 
@@ -91,7 +91,7 @@ pub fn network(value: &str) -> Result<String, String> {
 
 pub(super) fn auth(value: &str) -> Result<Auth, ValueError> {
     let remedy = "use REALM:USER:PASSWORD, with the password as `openssl passwd -6` prints it";
-    let parts: Vec<&str> = value.splitn(3, ':').collect();
+    let parts: Vec<&str> = value.splitn(3, ':').collect_vec();
     let [realm, user, password] = parts[..] else { return Err(ValueError::new("does not have three parts", remedy)) };
     let is_name = |name: &str| {
         !name.is_empty()

@@ -8,13 +8,13 @@ use super::super::plan::UnitsPerSlice;
 use super::steps::Instance;
 use super::{ReconcileInput, StartBudget, StartCandidate, TaskInput, UnitAction};
 use crate::ids::TaskId;
-use crate::ordered::{BTreeMap, BTreeSet, Collect, Order};
+use crate::ordered::{BTreeMap, BTreeSet, Collect, Order, PushAll};
 use std::cell::OnceCell;
 
 /// Returns the actions: first those of tasks in the order of their ids, then those of instances with steps, then starts, then those of units without a task.
 /// They can be executed concurrently, because each concerns a different unit or only the ledger.
 pub fn reconcile(input: &ReconcileInput<'_>) -> Vec<UnitAction> {
-    let names: Vec<String> = input.ledger.tasks.keys().map(unit_name).collect();
+    let names: Vec<String> = input.ledger.tasks.keys().map(unit_name).collect_vec();
     let (mut actions, mut starts) = (Vec::new(), Vec::new());
     let predecessors = &OnceCell::new();
     // Tasks that run in an executor have no units.
@@ -47,7 +47,7 @@ pub fn reconcile(input: &ReconcileInput<'_>) -> Vec<UnitAction> {
         let claimed: BTreeSet<&String> = names.iter().collect_set();
         let orphans =
             input.units.values().filter(|unit| !claimed.contains(&unit.name) && !input.in_progress.contains(&unit.name));
-        actions.extend(orphans.filter_map(stop_orphan));
+        actions.push_all(orphans.filter_map(stop_orphan));
     }
     actions
 }

@@ -25,6 +25,7 @@ use crate::http::response::{empty, json};
 use data_encoding::HEXLOWER;
 use drover_api::drover::{ApiVersion, LinkRequest, LinkToken, LinkUse, SessionLink, SignIn, SignedIn, ValidationError};
 use drover_api::routes::{Call, Drover, Id, Mesos, Open, RedeemLink};
+use drover_core::ordered::Collect;
 use drover_core::principal::Grant;
 use drover_pki::client::Body;
 use drover_pki::{API_TOKEN_PREFIX, random_hex, sha256_hex};
@@ -176,7 +177,7 @@ fn decrypt(encrypted: &str, key: &str) -> Option<String> {
 }
 
 fn xor(text: &[u8], key: &[u8]) -> Vec<u8> {
-    text.iter().zip(key).map(|(text, key)| text ^ key).collect()
+    text.iter().zip(key).map(|(text, key)| text ^ key).collect_vec()
 }
 
 /// The contents of all cookies that may be session cookies.
@@ -184,9 +185,9 @@ fn cookies_of(cluster: Uuid, headers: &HeaderMap, origin: &Origin) -> Vec<String
     let (name, secure_name) = (cookie_name(cluster, false), cookie_name(cluster, true));
     let cookies =
         headers.get_all(COOKIE).iter().filter_map(|cookies| cookies.to_str().ok()).flat_map(|cookies| cookies.split(';'));
-    let cookies: Vec<(&str, &str)> = cookies.filter_map(|cookie| cookie.trim().split_once('=')).collect();
+    let cookies: Vec<(&str, &str)> = cookies.filter_map(|cookie| cookie.trim().split_once('=')).collect_vec();
     let named =
-        |name: &str| cookies.iter().filter(|(known, _)| *known == name).map(|(_, content)| (*content).to_owned()).collect();
+        |name: &str| cookies.iter().filter(|(known, _)| *known == name).map(|(_, content)| (*content).to_owned()).collect_vec();
     let secure: Vec<String> = named(&secure_name);
     // An attacker on the network, or a page on another port of this host, can set a cookie without the prefix.
     if origin.is_tls() { secure } else { [secure, named(&name)].concat() }

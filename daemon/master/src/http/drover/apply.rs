@@ -32,7 +32,7 @@ use drover_api::drover::{Applied, ApplyRequest, code};
 use drover_consensus::ProposeError;
 use drover_core::definition_change::{self, fits::Fits};
 use drover_core::ids::{DeploymentId, SecretName};
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::secret::SealedValue;
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
@@ -153,7 +153,7 @@ fn plan(
         Ok(plan) if invalid.is_empty() => plan,
         planned => return Err(errors::problem(request, invalid, planned.err().unwrap_or_default())),
     };
-    plan.commands = plan.commands.into_iter().map(|command| definitions.contents.add_to(command, state)).collect();
+    plan.commands = plan.commands.into_iter().map(|command| definitions.contents.add_to(command, state)).collect_vec();
     // `POST /plan` proposes nothing, but must report this error, too.
     ProposeError::check_cluster_version(state, &plan.commands)?;
     plan.warnings.extend(job_warnings::of(state, &plan.commands));
@@ -180,7 +180,7 @@ fn check_preconditions(
             Some(version) => format!("{name} is now of version {version}"),
             None => format!("{name} does not exist"),
         })
-        .collect();
+        .collect_vec();
     if changed.is_empty() {
         return Ok(());
     }

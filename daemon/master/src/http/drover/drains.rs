@@ -101,7 +101,7 @@ pub(super) fn preview(
     }
 
     let to_move: Vec<&Task> =
-        agents.iter().flat_map(|agent| drained.tasks_of_agent(agent)).filter(|task| task.kill.is_none()).collect();
+        agents.iter().flat_map(|agent| drained.tasks_of_agent(agent)).filter(|task| task.kill.is_none()).collect_vec();
     let mut here: BTreeMap<&AppId, u32> = BTreeMap::new();
     let mut all: BTreeMap<AppId, u32> = BTreeMap::new();
     let (mut jobs, mut every_node, mut framework_tasks) = (BTreeSet::new(), Vec::new(), 0);
@@ -141,7 +141,7 @@ pub(super) fn preview(
                 .filter(|paths| !paths.is_empty()),
         }
     };
-    let mut apps: Vec<DrainedApp> = here.into_iter().map(app_on).collect();
+    let mut apps: Vec<DrainedApp> = here.into_iter().map(app_on).collect_vec();
     apps.order_by_key(|app| Reverse((app.immovable > 0, app.data.is_some())));
     let more_apps = u32::try_from(apps.len().saturating_sub(APPS_MAX)).unwrap_or(u32::MAX);
     apps.truncate(APPS_MAX);
@@ -157,15 +157,15 @@ pub(super) fn preview(
         node: agent.host.clone(),
         apps,
         more_apps,
-        every_node: every_node.into_iter().take(APPS_MAX).collect(),
-        jobs: jobs.into_iter().collect(),
+        every_node: every_node.into_iter().take(APPS_MAX).collect_vec(),
+        jobs: jobs.into_iter().collect_vec(),
         framework_tasks,
         waits_for: state
             .is_draining(&agent.id)
             .then(|| waits_for(state, &agent.id, now))
             .flatten()
             .map(|wait| wait.to_string()),
-        data_of: data_of.take(APPS_MAX).map(|app| app.id.to_string()).collect(),
+        data_of: data_of.take(APPS_MAX).map(|app| app.id.to_string()).collect_vec(),
     })
 }
 

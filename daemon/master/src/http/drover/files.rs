@@ -6,6 +6,7 @@ use drover_api::files::encode;
 use drover_core::access::{Object, Verb, check};
 use drover_core::file::{FileContent, TaskFile};
 use drover_core::ids::AppId;
+use drover_core::ordered::Collect;
 use drover_core::principal::Grant;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
@@ -40,5 +41,5 @@ pub(super) fn show(state: &ClusterState, grant: &Grant, query: &[(String, String
             },
         }
     };
-    Ok(DefinedFiles { api_version: ApiVersion, files: options.files.iter().map(with_content).collect() })
+    Ok(DefinedFiles { api_version: ApiVersion, files: options.files.iter().map(with_content).collect_vec() })
 }

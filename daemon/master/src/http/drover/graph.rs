@@ -7,7 +7,7 @@ use drover_api::drover::{ApiVersion, GraphEdge, GraphJob, JobGraph};
 use drover_core::graph_layout::lay_out;
 use drover_core::ids::JobName;
 use drover_core::job_change::parents_of;
-use drover_core::ordered::{BTreeMap, Collect};
+use drover_core::ordered::{BTreeMap, Collect, PushAll};
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
 
@@ -47,7 +47,7 @@ pub(super) fn find(state: &ClusterState, query: &[(String, String)], now: Timest
     let mut edges = Vec::new();
     for (from, parent) in &jobs {
         let children = state.children_of(from).filter_map(|child| Some((indexes.get(child)?, jobs.get(child)?)));
-        edges.extend(children.map(|(to, child)| (indexes[from], *to, states.is_held_up_by(child, parent))));
+        edges.push_all(children.map(|(to, child)| (indexes[from], *to, states.is_held_up_by(child, parent))));
     }
     let job = |entry: &&JobEntry| GraphJob {
         name: entry.job.name.to_string(),
@@ -55,7 +55,7 @@ pub(super) fn find(state: &ClusterState, query: &[(String, String)], now: Timest
         run_on: run_on(&entry.job).map(str::to_owned),
         ..GraphJob::default()
     };
-    Ok(Graph { jobs: jobs.values().map(job).collect(), edges, is_truncated })
+    Ok(Graph { jobs: jobs.values().map(job).collect_vec(), edges, is_truncated })
 }
 
 /// The parents and dependents of a job that exist.
@@ -93,7 +93,7 @@ fn connected<'a>(
 impl Graph {
     /// Computes the position of each job.
     pub(super) fn lay_out(mut self) -> JobGraph {
-        let edges: Vec<(usize, usize)> = self.edges.iter().map(|(from, to, _)| (*from, *to)).collect();
+        let edges: Vec<(usize, usize)> = self.edges.iter().map(|(from, to, _)| (*from, *to)).collect_vec();
         let layout = lay_out(self.jobs.len(), &edges);
         for (job, cell) in self.jobs.iter_mut().zip(&layout.cells) {
             (job.column, job.row) = (cell.column, cell.row);
@@ -104,7 +104,7 @@ impl Graph {
             api_version: ApiVersion,
             columns: layout.columns,
             rows: layout.rows,
-            edges: self.edges.into_iter().zip(layout.bends).map(edge).collect(),
+            edges: self.edges.into_iter().zip(layout.bends).map(edge).collect_vec(),
             truncated: self.is_truncated,
             jobs: self.jobs,
         }

@@ -8,7 +8,7 @@ use crate::http::problem::{ProblemResponse, parse};
 use crate::metrics;
 use drover_api::drover::{self as api, ApiVersion, Token, TokenRequest, Tokens, UnusedToken, ValidationError};
 use drover_core::join_token::{JoinToken, NodeRole};
-use drover_core::ordered::Order;
+use drover_core::ordered::{Collect, Order};
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Millis;
 use drover_pki::token::ID_LENGTH;
@@ -30,7 +30,7 @@ pub(super) fn list(state: &ClusterState) -> Tokens {
         uses_left: token.uses_left,
         expires_at: token.expires_at.into(),
     };
-    let mut tokens: Vec<UnusedToken> = unused.map(to_api).collect();
+    let mut tokens: Vec<UnusedToken> = unused.map(to_api).collect_vec();
     tokens.order_by_key(|token| token.expires_at.millis());
     Tokens { api_version: ApiVersion, tokens }
 }

@@ -26,7 +26,7 @@ use drover_consensus::Leadership;
 use drover_consensus::tasks;
 use drover_core::ids::{AgentId, AppId, JobName, RunId, TaskId};
 use drover_core::job::Run;
-use drover_core::ordered::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 use drover_core::unit::{FIELD_APP, FIELD_JOB, FIELD_RUN, FIELD_TASK};
@@ -260,7 +260,7 @@ impl LogStream {
         let is_new = |id: &AgentId, host: &String| !self.agents.contains(id) && (nodes.is_empty() || nodes.contains(host));
         let (new, started): (Vec<(AgentId, String)>, _) = self.api.read(|state| {
             let agents = state.agents.iter().filter(|(id, agent)| is_new(id, &agent.info.host));
-            let new: Vec<_> = agents.map(|(id, agent)| (id.clone(), agent.info.host.clone())).collect();
+            let new = agents.map(|(id, agent)| (id.clone(), agent.info.host.clone())).collect_vec();
             let started = if new.is_empty() { BTreeMap::new() } else { first_starts(state, &query.matches) };
             (new, started)
         });

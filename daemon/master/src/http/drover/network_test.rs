@@ -8,14 +8,14 @@ use crate::http::api::Api;
 use crate::http::problem::ProblemResponse;
 use drover_api::agent::{NodeQuery, NodeReply, PROBED_ROUTERS_MAX};
 use drover_api::drover::{ApiVersion, NetworkPath, NetworkTest, Severity, Subject, SubjectKind, Warning};
+use drover_consensus::tasks::join_all;
 use drover_core::agent::{Agent, Reachability};
 use drover_core::ids::AgentId;
 use drover_core::network::{NetworkSettings, Transport};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use drover_core::run_spec;
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
-use futures_util::future::join_all;
 use std::net::Ipv4Addr;
 
 /// Most nodes that send packets in one test. Together they reach all 2,048 nodes of the default range.
@@ -75,12 +75,14 @@ pub(super) async fn of_subject(api: &Api, subject: &Subject) -> Vec<Warning> {
 fn tasks_of<'a>(state: &'a ClusterState, subject: &Subject) -> Vec<&'a Task> {
     let name = subject.name.as_str();
     match subject.kind {
-        SubjectKind::App => state.apps.get(name).into_iter().flat_map(|record| state.tasks_of_app(&record.app.id)).collect(),
+        SubjectKind::App => {
+            state.apps.get(name).into_iter().flat_map(|record| state.tasks_of_app(&record.app.id)).collect_vec()
+        }
         SubjectKind::Job => {
             let runs = state.jobs.get(name).into_iter().flat_map(|entry| state.runs_of_job(&entry.job.name));
-            runs.filter_map(|run| state.tasks.get(&run_spec::task_id(run))).collect()
+            runs.filter_map(|run| state.tasks.get(&run_spec::task_id(run))).collect_vec()
         }
-        _ => state.tasks.get(name).into_iter().collect(),
+        _ => state.tasks.get(name).into_iter().collect_vec(),
     }
 }
 
@@ -102,16 +104,16 @@ fn members(state: &ClusterState, is_chosen: &dyn Fn(&AgentId) -> bool) -> Vec<Me
             is_up: agent.is_up(),
         })
     };
-    state.agents.values().filter(|agent| is_chosen(&agent.info.id)).filter_map(member).collect()
+    state.agents.values().filter(|agent| is_chosen(&agent.info.id)).filter_map(member).collect_vec()
 }
 
 /// The senders, spread evenly, each with the members that follow it in a ring.
 fn choose_paths<'a>(members: &'a [Member], may_send: &dyn Fn(&AgentId) -> bool) -> Vec<(&'a Member, Vec<&'a Member>)> {
-    let senders: Vec<usize> = (0..members.len()).filter(|at| members[*at].is_up && may_send(&members[*at].id)).collect();
+    let senders: Vec<usize> = (0..members.len()).filter(|at| members[*at].is_up && may_send(&members[*at].id)).collect_vec();
     let count = if members.len() > 1 { senders.len().min(SENDERS_MAX) } else { 0 };
     let with_targets =
-        |at: usize| (&members[at], members[at + 1..].iter().chain(&members[..at]).take(PROBED_ROUTERS_MAX).collect::<Vec<_>>());
-    (0..count).map(|number| with_targets(senders[number * senders.len() / count])).collect()
+        |at: usize| (&members[at], members[at + 1..].iter().chain(&members[..at]).take(PROBED_ROUTERS_MAX).collect_vec());
+    (0..count).map(|number| with_targets(senders[number * senders.len() / count])).collect_vec()
 }
 
 async fn test(api: &Api, members: &[Member], may_send: &(dyn Fn(&AgentId) -> bool + Sync)) -> NetworkTest {
@@ -134,14 +136,14 @@ async fn test(api: &Api, members: &[Member], may_send: &(dyn Fn(&AgentId) -> boo
 /// Adds the result for each path, or a warning about its sender.
 async fn probe(api: &Api, chosen: &[(&Member, Vec<&Member>)], paths: &mut Vec<NetworkPath>, warnings: &mut Vec<Warning>) {
     let queries = chosen.iter().map(|(from, targets)| {
-        api.agents.query(&from.id, NodeQuery::ProbeNetwork { routers: targets.iter().map(|to| to.router).collect() })
+        api.agents.query(&from.id, NodeQuery::ProbeNetwork { routers: targets.iter().map(|to| to.router).collect_vec() })
     });
-    let queries: Vec<_> = queries.collect();
+    let queries = queries.collect_vec();
     let replies = join_all(queries).await;
     for ((from, targets), reply) in chosen.iter().zip(replies) {
         match reply {
             Ok(NodeReply::NetworkProbed { mtu, peers }) => {
-                paths.extend(targets.iter().zip(peers).map(|(to, peer)| NetworkPath {
+                paths.push_all(targets.iter().zip(peers).map(|(to, peer)| NetworkPath {
                     from: from.host.clone(),
                     to: to.host.clone(),
                     mtu,
@@ -159,7 +161,7 @@ async fn probe(api: &Api, chosen: &[(&Member, Vec<&Member>)], paths: &mut Vec<Ne
 
 fn explain(paths: &[NetworkPath], members: &[Member], settings: &NetworkSettings) -> Vec<Warning> {
     let endpoint = |host: &str| members.iter().find(|member| member.host == host).map_or("", |member| &member.endpoint);
-    let closed = by_node(paths.iter().filter(|path| path.largest_packet.is_none()).collect()).into_iter().map(|group| {
+    let closed = by_node(paths.iter().filter(|path| path.largest_packet.is_none()).collect_vec()).into_iter().map(|group| {
         let Failures { host, others, .. } = &group;
         let next = match settings.transport {
             Transport::Wireguard => format!(
@@ -177,7 +179,7 @@ fn explain(paths: &[NetworkPath], members: &[Member], settings: &NetworkSettings
         group.warning(message, format!("Other nodes reach {host} at {}.", endpoint(host)), next)
     });
     let is_narrow = |path: &&NetworkPath| path.largest_packet.is_some_and(|size| size < path.mtu);
-    let narrow: Vec<&NetworkPath> = paths.iter().filter(is_narrow).collect();
+    let narrow: Vec<&NetworkPath> = paths.iter().filter(is_narrow).collect_vec();
     // One setting must suit all paths.
     let passing = narrow.iter().filter_map(|path| path.largest_packet).min().unwrap_or_default();
     let narrow = by_node(narrow).into_iter().map(|group| {
@@ -188,7 +190,7 @@ fn explain(paths: &[NetworkPath], members: &[Member], settings: &NetworkSettings
             format!("Set mtu = {passing} in [master.network] and restart the masters, or correct the MTU of the nodes' links."),
         )
     });
-    closed.chain(narrow).collect()
+    closed.chain(narrow).collect_vec()
 }
 
 /// The failed paths from and to one node.
@@ -225,7 +227,7 @@ fn by_node(mut paths: Vec<&NetworkPath>) -> Vec<Failures<'_>> {
         let mtu = paths.iter().copied().filter(has_host).map(|path| path.mtu).max().unwrap_or_default();
         paths.retain(|path| !has_host(path));
         let more = others.len().checked_sub(NAMED_MAX).filter(|more| *more > 0).map(|more| format!(" and {more} more"));
-        let others = others.into_iter().take(NAMED_MAX).collect::<Vec<_>>().join(", ") + &more.unwrap_or_default();
+        let others = others.into_iter().take(NAMED_MAX).collect_vec().join(", ") + &more.unwrap_or_default();
         groups.push(Failures { host, others, mtu });
     }
     groups

@@ -11,6 +11,7 @@ use drover_api::notifier::NotifierDefinition;
 use drover_core::ids::NotifierName;
 use drover_core::notice::{Cause, Notice, Subject};
 use drover_core::notifier::{Channel, Notifier};
+use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command};
 use drover_core::{notifier_change, outbox};
 
@@ -18,20 +19,20 @@ use drover_core::{notifier_change, outbox};
 const NOTICES_SHOWN: usize = 20;
 
 pub(super) fn list(api: &Api) -> Notifiers {
-    let notifiers = api.read(|state| state.notifiers.values().map(|notifier| item(api, state, notifier)).collect());
+    let notifiers = api.read(|state| state.notifiers.values().map(|notifier| item(api, state, notifier)).collect_vec());
     Notifiers { api_version: ApiVersion, notifiers }
 }
 
 pub(super) fn show(api: &Api, name: &str) -> Result<NotifierDetail, ProblemResponse> {
     api.read(|state| {
         let notifier = find(state, name)?;
-        let waiting: Vec<&Notice> = waiting(state, &notifier.name).collect();
+        let waiting: Vec<&Notice> = waiting(state, &notifier.name).collect_vec();
         let shown = |notice: &&Notice| WaitingNotice { id: notice.id(), at: notice.at.into(), headline: notice.headline() };
         Ok(NotifierDetail {
             api_version: ApiVersion,
             notifier: item(api, state, notifier),
             definition: drover_json::to_value(&NotifierDefinition::from(notifier)),
-            notices: waiting[waiting.len().saturating_sub(NOTICES_SHOWN)..].iter().map(shown).collect(),
+            notices: waiting[waiting.len().saturating_sub(NOTICES_SHOWN)..].iter().map(shown).collect_vec(),
         })
     })
 }
@@ -60,7 +61,7 @@ pub(super) async fn test(api: &Api, caller: &Caller, name: &str) -> Result<Notif
 pub(super) async fn delete(api: &Api, caller: &Caller, name: &str) -> Result<Notifiers, ProblemResponse> {
     let decide = |state: &ClusterState| -> Result<Decision<()>, ProblemResponse> {
         let commands = notifier_change::plan(state, &find(state, name)?.name, None, clock::now()).map_err(|errors| {
-            let reasons: Vec<String> = errors.iter().map(ToString::to_string).collect();
+            let reasons: Vec<String> = errors.iter().map(ToString::to_string).collect_vec();
             ProblemResponse::conflict(format!("the notifier {name} cannot be deleted"))
                 .because(reasons.join("; "))
                 .remedy(format!("drover notifiers show {name}"))
@@ -94,8 +95,8 @@ fn item(api: &Api, state: &ClusterState, notifier: &Notifier) -> NotifierItem {
         name: name.to_string(),
         kind: kind.to_owned(),
         owner: notifier.owner.as_ref().map(ToString::to_string),
-        apps: apps.iter().map(ToString::to_string).collect(),
-        jobs: jobs.iter().map(ToString::to_string).collect(),
+        apps: apps.iter().map(ToString::to_string).collect_vec(),
+        jobs: jobs.iter().map(ToString::to_string).collect_vec(),
         nodes: notifier.nodes,
         waiting: count(waiting(state, name)),
         waiting_since: waiting(state, name).next().map(|notice| notice.at.into()),

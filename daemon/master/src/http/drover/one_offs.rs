@@ -9,6 +9,7 @@ use drover_api::read_one_off;
 use drover_consensus::ProposeError;
 use drover_core::feature::Feature;
 use drover_core::ids::{AppId, TaskId};
+use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command};
 use drover_core::time::Timestamp;
 
@@ -29,7 +30,7 @@ pub(super) fn plan(
     ProposeError::require(state.version, Feature::OneOffs)?;
     let command = read_one_off(&parse(body)?).map_err(|errors| {
         let error = |(path, why): (&str, &str)| ValidationError { path: path.to_owned(), message: why.to_owned() };
-        ProblemResponse::invalid(errors.iter().map(error).collect())
+        ProblemResponse::invalid(errors.iter().map(error).collect_vec())
     })?;
     let app = AppId::parse(path).ok().filter(|id| state.apps.contains_key(id));
     let app = app.ok_or_else(|| ProblemResponse::not_found(format!("app {path}")).remedy("drover apps list"))?;

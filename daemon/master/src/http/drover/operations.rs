@@ -11,6 +11,7 @@ use drover_api::drover::{self as api, ApiVersion, Stopped, ValidationError, code
 use drover_consensus::{ProposeError, RaiseError};
 use drover_core::feature::Feature;
 use drover_core::ids::{AgentId, FrameworkId, JobName, TaskId};
+use drover_core::ordered::Collect;
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::Timestamp;
 use hyper::StatusCode;
@@ -117,7 +118,7 @@ pub(super) async fn raise_version(api: &Arc<Api>, caller: &Caller, body: &Bytes)
                 ProblemResponse::new(StatusCode::CONFLICT, code::VERSION, error.to_string()).remedy("drover masters list");
             if let RaiseError::Unsupported { masters, .. } = error {
                 let to_error = |(name, message)| ValidationError { path: format!("/masters/{name}"), message };
-                response.problem.validation_errors = masters.into_iter().map(to_error).collect();
+                response.problem.validation_errors = masters.into_iter().map(to_error).collect_vec();
             }
             Err(response)
         }

@@ -50,14 +50,14 @@ pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fit
             None => format!("it had no owner: {after} adopts it"),
             Some(before) => format!("{after} takes it over from {before}"),
         }));
-        let fields = fields.into_iter().map(FieldChange::shortened).collect();
+        let fields = fields.into_iter().map(FieldChange::shortened).collect_vec();
         let files = if is_notifier { Vec::new() } else { differences.remove(change.name.as_str()).unwrap_or_default() };
         PlannedChange { kind, name: change.name.clone(), change: change_kind, fields, files, effect }
     };
     let apps = response.apps.iter().map(|change| (SubjectKind::App, change));
     let jobs = response.jobs.iter().map(|change| (SubjectKind::Job, change));
     let notifiers = response.notifiers.iter().map(|change| (SubjectKind::Notifier, change));
-    let changes = apps.chain(jobs).chain(notifiers).map(|(kind, change)| planned(kind, change)).collect();
+    let changes = apps.chain(jobs).chain(notifiers).map(|(kind, change)| planned(kind, change)).collect_vec();
     let (secrets, pulls) = (response.secrets.clone(), pulls::of_commands(state, commands));
     Plan { api_version: ApiVersion, changes, secrets, pulls, warnings: response.warnings.clone() }
 }
@@ -65,7 +65,7 @@ pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fit
 /// The apps and jobs that a command changes. They cannot be confused: the id of an app begins with a slash.
 fn names_changed_by(command: &Command) -> Vec<&str> {
     match command {
-        Command::ChangeApps { changes, .. } => changes.iter().map(|change| change.id.as_str()).collect(),
+        Command::ChangeApps { changes, .. } => changes.iter().map(|change| change.id.as_str()).collect_vec(),
         Command::PutJob { job, .. } => vec![job.name.as_str()],
         Command::RemoveJob { name, .. } => vec![name.as_str()],
         _ => Vec::new(),

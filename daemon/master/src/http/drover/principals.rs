@@ -10,7 +10,7 @@ use crate::metrics;
 use drover_api::drover::{AccessGrant, AccessList, AccessPrincipal, AccessRequest, AccessRole, ApiVersion, ValidationError};
 use drover_consensus::ProposeError;
 use drover_core::ids::{GroupId, PrincipalName, Role};
-use drover_core::ordered::BTreeSet;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::principal::{Grant, Principal};
 use drover_core::state::{ClusterState, Command, Rejection};
 use drover_core::time::Millis;
@@ -30,7 +30,7 @@ const RESOURCE_ROLES_MAX: usize = 100;
 const RESOURCE_ROLE_BYTES_MAX: usize = 255;
 
 pub(super) fn list(state: &ClusterState) -> AccessList {
-    let principals = state.principals.iter().map(|(name, principal)| to_api(name, principal)).collect();
+    let principals = state.principals.iter().map(|(name, principal)| to_api(name, principal)).collect_vec();
     AccessList { api_version: ApiVersion, principals }
 }
 
@@ -39,7 +39,7 @@ fn to_api(name: &PrincipalName, principal: &Principal) -> AccessPrincipal {
         name: name.to_string(),
         role: role_of(&principal.grant),
         path: principal.grant.path().map(ToString::to_string),
-        resource_roles: principal.grant.resource_roles().map(ToString::to_string).collect(),
+        resource_roles: principal.grant.resource_roles().map(ToString::to_string).collect_vec(),
         exec: principal.grant.has_exec(),
         created_at: principal.created_at.into(),
         expires_at: principal.expires_at.into(),

@@ -13,7 +13,7 @@ use drover_core::app::App;
 use drover_core::feature::Feature;
 use drover_core::ids::{AgentId, AppId};
 use drover_core::leader::rebalance::{self, AppPlan, Move, Stays};
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::principal::Grant;
 use drover_core::scaling::ReplacementLimits;
 use drover_core::state::{ClusterState, Command, Rejection};
@@ -53,7 +53,7 @@ pub(super) fn plan(
     let cancellation = |app: &App| Command::MoveInstances { app: app.id.clone(), tasks: Vec::new(), at: now };
     let moving = |app: &App| count(state.tasks_of_app(&app.id).filter(|task| task.is_moving));
     let mut apps = named_apps(state, &request.apps)?;
-    let on_named: Vec<Command> = apps.iter().map(|app| cancellation(app)).collect();
+    let on_named: Vec<Command> = apps.iter().map(|app| cancellation(app)).collect_vec();
     access::check_all(grant, &on_named, state).map_err(ProposeError::Forbidden)?;
     if request.apps.is_empty() {
         let concerned = state.apps.values().map(|record| &record.app);
@@ -70,17 +70,17 @@ pub(super) fn plan(
     let host = |id: &AgentId| state.agents.get(id).map_or_else(|| id.to_string(), |agent| agent.info.host.clone());
     let to_move = |one: &Move| InstanceMove { task: one.task.to_string(), from: host(&one.from), to: host(&one.to) };
     let to_api = |plan: &AppPlan| RebalancedApp {
-        moves: plan.moves.iter().flatten().map(to_move).collect(),
+        moves: plan.moves.iter().flatten().map(to_move).collect_vec(),
         because: plan.moves.as_ref().err().map(ToString::to_string),
         ..without_moves(&state.apps[&plan.app].app)
     };
     let (commands, apps, partial): (Vec<Command>, Vec<RebalancedApp>, bool) = if request.cancel {
-        let commands = apps.iter().filter(|app| moving(app) > 0).map(|app| cancellation(app)).collect();
-        (commands, apps.iter().map(|app| without_moves(app)).collect(), false)
+        let commands = apps.iter().filter(|app| moving(app) > 0).map(|app| cancellation(app)).collect_vec();
+        (commands, apps.iter().map(|app| without_moves(app)).collect_vec(), false)
     } else {
         let plan = rebalance::plan(state, &apps, now);
         let shown = plan.apps.iter().filter(|app| !request.apps.is_empty() || app.moves != Err(Stays::Even));
-        (plan.commands(now), shown.map(to_api).collect(), plan.is_partial)
+        (plan.commands(now), shown.map(to_api).collect_vec(), plan.is_partial)
     };
     Ok((state.atomic(commands).pop().filter(|_| !request.dry_run), RebalancePlan { api_version: ApiVersion, apps, partial }))
 }
@@ -100,5 +100,5 @@ fn named_apps<'a>(state: &'a ClusterState, ids: &[String]) -> Result<Vec<&'a App
             }
         }
     }
-    if errors.is_empty() { Ok(apps.into_values().collect()) } else { Err(ProblemResponse::invalid(errors)) }
+    if errors.is_empty() { Ok(apps.into_values().collect_vec()) } else { Err(ProblemResponse::invalid(errors)) }
 }

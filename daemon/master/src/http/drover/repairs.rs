@@ -11,6 +11,7 @@ use drover_consensus::{ProposeError, tasks};
 use drover_core::access;
 use drover_core::feature::Feature;
 use drover_core::ids::JobName;
+use drover_core::ordered::Collect;
 use drover_core::repair::{RepairChange, RepairKind, RepairSlot, Step};
 use drover_core::repair_plan::{self, PlanError, Request, Results};
 use drover_core::runs::{self, SkipError};
@@ -85,7 +86,7 @@ pub(super) fn backfill(input: &Input<'_>) -> Result<Planned<api::RepairPlan>, Pr
     let times = match (input.times(&job, "/from", &request.from), input.times(&job, "/to", &request.to)) {
         (Ok(from), Ok(to)) if from.start() <= to.end() => *from.start()..=*to.end(),
         (Ok(_), Ok(_)) => return Err(invalid("/to", "is before `from`; swap them")),
-        (from, to) => return Err(ProblemResponse::invalid(from.err().into_iter().chain(to.err()).collect())),
+        (from, to) => return Err(ProblemResponse::invalid(from.err().into_iter().chain(to.err()).collect_vec())),
     };
     let api::BackfillRequest { only, all, dry_run, .. } = request;
     input.repair(&Request { kind: RepairKind::Backfill, job, times: Some(times), only, all }, dry_run)
@@ -163,7 +164,7 @@ impl Input<'_> {
         let describe = |slot: &RepairSlot| {
             let jobs = |steps: &[Step]| -> Vec<String> {
                 let is_among = |job: &&JobName| slot.steps.get(*job).is_some_and(|step| steps.contains(step));
-                plan.jobs.iter().filter(is_among).map(ToString::to_string).collect()
+                plan.jobs.iter().filter(is_among).map(ToString::to_string).collect_vec()
             };
             api::PlannedSlot {
                 slot: slot.at.into(),
@@ -173,7 +174,7 @@ impl Input<'_> {
                 left_out: jobs(&[Step::LeftOut, Step::Tolerated]),
             }
         };
-        let slots: Vec<api::PlannedSlot> = plan.slots.iter().map(describe).collect();
+        let slots: Vec<api::PlannedSlot> = plan.slots.iter().map(describe).collect_vec();
         // A run finishes after its slot and the creation of its job.
         let created_at = plan.jobs.iter().filter_map(|job| self.state.jobs.get(job)).map(|entry| entry.record.created_at).min();
         let since = plan.slots.first().map(|slot| slot.at).max(created_at).filter(|_| !request.all && plan.repair.is_some());

@@ -5,7 +5,7 @@ use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, Run, Slot, Time, Timeline};
 use drover_core::ids::JobName;
 use drover_core::job::{self, Job};
-use drover_core::ordered::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::{Millis, Timestamp};
 use drover_history::{ALL_TIMES, Outcome, Reader, Row};
@@ -149,7 +149,7 @@ impl TimelineQuery {
     ) -> Option<JobName> {
         if self.concurrent.is_none() && !self.names.is_empty() {
             let left = self.names.iter().filter(|name| last.is_none_or(|last| *name > last));
-            let requested: Vec<&JobEntry> = left.filter_map(|name| state.jobs.get(name)).collect();
+            let requested: Vec<&JobEntry> = left.filter_map(|name| state.jobs.get(name)).collect_vec();
             requested.into_iter().for_each(|entry| due.extend(self.read_job(state, history, entry)));
             return None;
         }
@@ -297,15 +297,15 @@ impl TimelineQuery {
             count += more;
             u32::try_from(count).unwrap_or(0)
         });
-        let concurrent: Vec<u32> = concurrent.collect();
+        let concurrent: Vec<u32> = concurrent.collect_vec();
         Timeline {
             api_version: ApiVersion,
             from: self.from.into(),
             to: self.to.into(),
-            runs: self.runs.values().filter_map(|row| history.run(row)).map(|run| Run::from(&run)).collect(),
+            runs: self.runs.values().filter_map(|row| history.run(row)).map(|run| Run::from(&run)).collect_vec(),
             kept_since: self.kept_since,
-            upcoming: self.upcoming.into_values().collect(),
-            at_once: concurrent.chunks_exact(CELLS_PER_PART).filter_map(|part| part.iter().max().copied()).collect(),
+            upcoming: self.upcoming.into_values().collect_vec(),
+            at_once: concurrent.chunks_exact(CELLS_PER_PART).filter_map(|part| part.iter().max().copied()).collect_vec(),
             truncated: self.is_truncated,
         }
     }

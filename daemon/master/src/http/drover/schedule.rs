@@ -7,6 +7,7 @@ use drover_core::ids::JobName;
 use drover_core::job::{Job, Trigger};
 use drover_core::job_change::parents_of;
 use drover_core::job_policies::RunOn;
+use drover_core::ordered::Collect;
 use drover_core::schedule::{self, Part, Schedule};
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
@@ -33,7 +34,7 @@ pub(super) fn upcoming(state: &ClusterState, query: &[(String, String)], now: Ti
             let schedule = schedule::parse(text, parameter("zone").unwrap_or_default(), now).map_err(|errors| {
                 let path = |part| if part == Part::Zone { "/zone" } else { "/schedule" };
                 ProblemResponse::invalid(
-                    errors.into_iter().map(|e| ValidationError { path: path(e.part).into(), message: e.reason }).collect(),
+                    errors.into_iter().map(|e| ValidationError { path: path(e.part).into(), message: e.reason }).collect_vec(),
                 )
             })?;
             let slots = successors(schedule.slot_at_or_after(now), |slot| schedule.slot_after(*slot));
@@ -60,15 +61,15 @@ fn upcoming_of_job(entry: &JobEntry, count: usize) -> Upcoming {
         let slots = successors(record.next, |slot| job.slot_after(*slot));
         upcoming.next = first(slots.map(|slot| job.due_at(slot)), record.remaining, count);
     }
-    let schedules = several_schedules(job).into_iter().map(str::to_owned).collect();
+    let schedules = several_schedules(job).into_iter().map(str::to_owned).collect_vec();
     Upcoming { job: Some(job.name.to_string()), meaning: in_words(job), schedules, ..upcoming }
 }
 
 /// Describes when a job runs.
 pub(super) fn in_words(job: &Job) -> String {
-    let parents: Vec<&str> = parents_of(job).into_iter().map(JobName::as_str).collect();
+    let parents: Vec<&str> = parents_of(job).into_iter().map(JobName::as_str).collect_vec();
     let when = match (&job.trigger, job.policies.run_on) {
-        (Trigger::Schedule(_), _) => job.schedules().map(Schedule::in_words).collect::<Vec<_>>().join(", and "),
+        (Trigger::Schedule(_), _) => job.schedules().map(Schedule::in_words).collect_vec().join(", and "),
         _ if parents.is_empty() => "only on request".to_owned(),
         (_, RunOn::Success) => format!("when {} succeeded since they last started", parents.join(" and ")),
         (_, RunOn::Failure) => format!("when {} failed", parents.join(" or ")),
@@ -90,7 +91,7 @@ fn meaning(schedule: &Schedule) -> Upcoming {
 
 /// The first `count` slots. `left` is how many the schedule still has; `None`: any number.
 fn first(slots: impl Iterator<Item = Timestamp>, left: Option<u32>, count: usize) -> Vec<api::Time> {
-    slots.take(left.map_or(count, |left| count.min(left as usize))).map(Into::into).collect()
+    slots.take(left.map_or(count, |left| count.min(left as usize))).map(Into::into).collect_vec()
 }
 
 #[cfg(test)]

@@ -136,7 +136,7 @@ pub(super) fn list(api: &Api) -> Secrets {
                 items.get_mut(secret).into_iter().for_each(|item| item.notifiers.push(name.to_string()));
             }
         }
-        Secrets { api_version: ApiVersion, secrets: items.into_values().collect() }
+        Secrets { api_version: ApiVersion, secrets: items.into_values().collect_vec() }
     })
 }
 
@@ -173,7 +173,7 @@ pub(super) async fn delete(api: &Api, caller: &Caller, name: &str) -> Result<Sec
         let users = apps.iter().map(|app| format!("app {}", app.id)).chain(jobs.iter().map(|job| format!("job {}", job.name)));
         let (notifiers, pinging) = state.destinations_of_secret(&name);
         let users = users.chain(notifiers.iter().map(|name| format!("notifier {name}")));
-        let mut users: Vec<String> = users.chain(pinging.iter().map(|name| format!("the ping of job {name}"))).collect();
+        let mut users: Vec<String> = users.chain(pinging.iter().map(|name| format!("the ping of job {name}"))).collect_vec();
         if users.is_empty() {
             let commands = vec![Command::RemoveSecret { name: name.clone(), at: clock::now() }];
             return Ok(Decision::Propose { commands, response: () });
@@ -268,7 +268,7 @@ async fn put(
             warnings: Vec::new(),
         })?;
         let warning = (!change.secret.readable).then(|| OpenError::NoKey(name.clone()).to_string());
-        Some(SecretChange { warnings: warning.into_iter().collect(), ..change })
+        Some(SecretChange { warnings: warning.into_iter().collect_vec(), ..change })
     };
     if let Some(response) = unchanged(&api.consensus.copy().1) {
         return Ok(response);
@@ -301,7 +301,7 @@ fn plan(
     })?;
     let replaced = apps.deployment.apps().into_iter().flat_map(|app| state.deployments_of(app)).map(|other| &other.id);
     let mut warnings: Vec<String> =
-        replaced.map(|id| format!("deployment {id} is cancelled; the new one continues it")).collect();
+        replaced.map(|id| format!("deployment {id} is cancelled; the new one continues it")).collect_vec();
     warnings.order();
     warnings.dedup();
     warnings.extend(about_key);
@@ -324,9 +324,9 @@ fn new_item(state: &ClusterState, name: &SecretName) -> SecretItem {
         name: name.to_string(),
         version: state.next_secret_version(name),
         changed_at: clock::now().into(),
-        apps: apps.iter().map(|app| app.id.to_string()).collect(),
-        jobs: jobs.iter().map(|job| job.name.to_string()).collect(),
-        notifiers: state.destinations_of_secret(name).0.iter().map(ToString::to_string).collect(),
+        apps: apps.iter().map(|app| app.id.to_string()).collect_vec(),
+        jobs: jobs.iter().map(|job| job.name.to_string()).collect_vec(),
+        notifiers: state.destinations_of_secret(name).0.iter().map(ToString::to_string).collect_vec(),
         readable: true,
     }
 }

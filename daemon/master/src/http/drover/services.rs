@@ -11,6 +11,7 @@ use drover_api::drover::{
 };
 use drover_consensus::tasks;
 use drover_core::ids::AgentId;
+use drover_core::ordered::Collect;
 use drover_core::services::{EdgeReport, Tracker};
 use drover_pki::batch::{batched, write_line};
 use drover_pki::client::Body;
@@ -96,7 +97,7 @@ pub(super) fn edges(api: &Api) -> EdgeList {
                 faults: report.routing_errors.clone(),
             })
         };
-        connected.reports().filter_map(edge).collect()
+        connected.reports().filter_map(edge).collect_vec()
     });
     EdgeList { api_version: ApiVersion, edges }
 }

@@ -11,7 +11,7 @@ use crate::volume_transfers::{place_of, place_of_copy};
 use drover_api::drover::{self as api, ApiVersion, CONSISTENCY_HEADER, MoveRequest, TAR, VolumeDetail, Volumes, code};
 use drover_consensus::ProposeError;
 use drover_core::ids::AgentId;
-use drover_core::ordered::Order;
+use drover_core::ordered::{Collect, Order};
 use drover_core::principal::Grant;
 use drover_core::state::{ClusterState, Command};
 use drover_core::volume::Volume;
@@ -45,7 +45,7 @@ pub(super) fn list(api: &Api, parameters: &Parameters) -> Result<Volumes, Proble
         allows(&["app", "job"], &[volume.owner.as_str()]) && allows(&["node"], &[volume.agent.as_str(), &volume.host])
     };
     api.read(|state| {
-        let mut found: Vec<&Volume> = state.volumes.values().chain(state.discarded.values()).filter(is_wanted).collect();
+        let mut found: Vec<&Volume> = state.volumes.values().chain(state.discarded.values()).filter(is_wanted).collect_vec();
         found.order_by_key(|volume| (&volume.owner, volume.instance, &volume.name));
         let (volumes, counts) = query.select(found.into_iter().map(|volume| view(api, state, volume)));
         Ok(Volumes { api_version: ApiVersion, volumes, counts })
@@ -83,7 +83,7 @@ pub(super) async fn start_move(api: &Api, caller: &Caller, text: &str, body: &[u
     let moving = |volume: &&Volume| Volume { phase: Phase::Copying(Box::new(transfer.clone())), ..(*volume).clone() };
     let shown = volumes.iter().map(|volume| view(api, &state, &moving(volume)));
     let (shown, counts) = ListQuery::default().select(shown);
-    let volumes = volumes.iter().map(|volume| volume.id.clone()).collect();
+    let volumes = volumes.iter().map(|volume| volume.id.clone()).collect_vec();
     let change = match is_lost {
         true => VolumeChange::Reattach { volumes, to: transfer.to },
         false => VolumeChange::StartMove { volumes, transfer },

@@ -23,7 +23,7 @@ use drover_core::job_change::parents_of;
 use drover_core::job_policies::RunOn;
 use drover_core::leader::{self, LaunchKey, LaunchQueue, recent_failures};
 use drover_core::matcher::NoMatchReason;
-use drover_core::ordered::{BTreeMap, Collect};
+use drover_core::ordered::{BTreeMap, Collect, PushAll};
 use drover_core::quota::QuotaReason;
 use drover_core::resources::Scalars;
 use drover_core::run_spec;
@@ -51,7 +51,7 @@ pub(super) async fn app(api: &Api, path: &str, parameters: &[(String, String)]) 
     let mut staging_task = None;
     let why = api.read(|state| {
         let record = state.apps.get(&id)?;
-        let reports: Vec<_> = edges.reports().map(|(edge, applied, _)| (edge, applied)).collect();
+        let reports = edges.reports().map(|(edge, applied, _)| (edge, applied)).collect_vec();
         Some(Why {
             not_served: routing_errors(state, &record.app, &reports),
             warnings: certificate_warnings(api, Some(&id)),
@@ -85,9 +85,9 @@ pub(super) fn of_app(
         "it has everyNode, and no node that is not drained fits its constraints".to_owned()
     } else if let Some(launch) = &launch {
         let last_failure = last_failure(record).filter(|_| launch.entry.delayed_until.is_some());
-        [Some(launch.explanation()), last_failure].into_iter().flatten().collect::<Vec<_>>().join("; ")
+        [Some(launch.explanation()), last_failure].into_iter().flatten().collect_vec().join("; ")
     } else if let Some((task, reasons)) = queue.kept_instance(state, id) {
-        let reasons = reasons.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
+        let reasons = reasons.iter().map(ToString::to_string).collect_vec().join("; ");
         let (because, way_out) =
             if app.every_node { ("", String::new()) } else { (", which has its volumes", format!(" {VOLUME_WAY_OUT}")) };
         format!(
@@ -104,7 +104,7 @@ pub(super) fn of_app(
             1 => "its instance runs".to_owned(),
             n => format!("all {n} instances run"),
         };
-        [runs].into_iter().chain(last_restart(state, app)).collect::<Vec<_>>().join("; ")
+        [runs].into_iter().chain(last_restart(state, app)).collect_vec().join("; ")
     } else {
         let is_recent = record.failures.count > 0 && now.since(record.failures.last_at) < RECENT;
         let reason = staging(state.tasks_of_app(id), named).or_else(|| stopping_or_unreachable(state, app));
@@ -129,7 +129,7 @@ pub(super) fn of_app(
         wanted: app.instances,
         running,
         up,
-        waiting: launch.iter().map(|launch| launch.to_api(requirements.clone())).collect(),
+        waiting: launch.iter().map(|launch| launch.to_api(requirements.clone())).collect_vec(),
         not_served: Vec::new(),
         warnings: Vec::new(),
         summary,
@@ -166,7 +166,7 @@ async fn with_progress(api: &Api, mut why: Why, task: Option<TaskId>, parameters
 /// The first nodes of an app with `everyNode` that cannot get its current version.
 fn left_out(state: &ClusterState, app: &App) -> Option<String> {
     let mut nodes = every_node::left_out(state, app);
-    let named: Vec<String> = nodes.by_ref().take(LEFT_OUT_MAX).map(|node| format!("{node}. ")).collect();
+    let named: Vec<String> = nodes.by_ref().take(LEFT_OUT_MAX).map(|node| format!("{node}. ")).collect_vec();
     let more = Some(nodes.count()).filter(|more| *more > 0).map(|more| format!("{more} more nodes lack it. "));
     (!named.is_empty()).then(|| format!("{}{}It starts there as soon as it can.", named.concat(), more.unwrap_or_default()))
 }
@@ -241,9 +241,9 @@ pub(super) async fn job(api: &Api, name: &str, parameters: &[(String, String)]) 
 /// `named`: as for [`staging`].
 fn of_job(state: &ClusterState, queue: &LaunchQueue, entry: &JobEntry, now: Timestamp, named: &mut Option<TaskId>) -> Why {
     let (job, name) = (&entry.job, &entry.job.name);
-    let live: Vec<&Run> = state.runs_of_job(name).collect();
+    let live: Vec<&Run> = state.runs_of_job(name).collect_vec();
     let find = |run: &&Run| ExplainedLaunch::find(state, queue, LaunchKey::Run(run.id.clone()), now);
-    let launches: Vec<ExplainedLaunch<'_>> = live.iter().filter_map(find).take(LAUNCHES_MAX).collect();
+    let launches: Vec<ExplainedLaunch<'_>> = live.iter().filter_map(find).take(LAUNCHES_MAX).collect_vec();
     let requirements = requirements(&job.template().room(), 0, &job.constraints);
     let has_failed = live.is_empty() && entry.record.errors_since_success > 0;
     let on_nodes = live.iter().filter(|run| run.node.is_some()).count();
@@ -258,7 +258,7 @@ fn of_job(state: &ClusterState, queue: &LaunchQueue, entry: &JobEntry, now: Time
         job_notes::skipped(entry).map(job_notes::describe_skipped),
     ];
     let rerun = has_failed.then(|| continue_chain(state, name)).flatten();
-    let parts: Vec<String> = parts.into_iter().flatten().chain(job_notes::repairs(state, name)).chain(rerun).collect();
+    let parts: Vec<String> = parts.into_iter().flatten().chain(job_notes::repairs(state, name)).chain(rerun).collect_vec();
     let (last, others) = parts.split_last().expect("one part is always there");
     Why {
         api_version: ApiVersion,
@@ -266,10 +266,10 @@ fn of_job(state: &ClusterState, queue: &LaunchQueue, entry: &JobEntry, now: Time
         wanted: count(live.iter()),
         running: count(live.iter().filter(|run| run.started_at.is_some())),
         up: 0,
-        waiting: launches.iter().map(|launch| launch.to_api(requirements.clone())).collect(),
+        waiting: launches.iter().map(|launch| launch.to_api(requirements.clone())).collect_vec(),
         not_served: Vec::new(),
         warnings: Vec::new(),
-        summary: others.iter().map(|part| part.trim_end_matches('.')).chain([last.as_str()]).collect::<Vec<_>>().join("; "),
+        summary: others.iter().map(|part| part.trim_end_matches('.')).chain([last.as_str()]).collect_vec().join("; "),
     }
 }
 
@@ -312,18 +312,18 @@ fn job_summary(state: &ClusterState, entry: &JobEntry, live: &[&Run], now: Times
     } else if entry.record.parent_successes.is_empty() {
         "its schedule has no more slots".to_owned()
     } else if entry.job.policies.run_on == RunOn::Failure {
-        let parents: Vec<&str> = parents_of(&entry.job).into_iter().map(JobName::as_str).collect();
+        let parents: Vec<&str> = parents_of(&entry.job).into_iter().map(JobName::as_str).collect_vec();
         format!("it has nothing to do: it runs when {} fails", parents.join(" or "))
     } else {
         let result = if entry.job.policies.run_on == RunOn::Always { "end" } else { "success" };
-        let parents: Vec<&str> = entry.record.parents_awaited().map(JobName::as_str).collect();
+        let parents: Vec<&str> = entry.record.parents_awaited().map(JobName::as_str).collect_vec();
         let failed = JobStates::new(state, now).failed_ancestor(&entry.job.name);
         let parts = [
             Some(format!("waits for the {result} of {}", parents.join(", "))),
             failed.map(|job| format!("{job} has failed")),
             failed.filter(|_| entry.record.errors_since_success == 0).and_then(|job| continue_chain(state, job)),
         ];
-        parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+        parts.into_iter().flatten().collect_vec().join("; ")
     }
 }
 
@@ -367,7 +367,7 @@ pub(super) async fn task(api: &Api, id: &str, parameters: &[(String, String)]) -
 
 /// A summary of the failing checks of an app's running instances. `None` if all pass.
 fn unhealthy(state: &ClusterState, app: &App) -> Option<String> {
-    let running: Vec<&Task> = state.tasks_of_app(&app.id).filter(|task| task.is_running()).collect();
+    let running: Vec<&Task> = state.tasks_of_app(&app.id).filter(|task| task.is_running()).collect_vec();
     let failing = |task: &&Task| task.verdict() >= Verdict::Failing;
     let example = |task: &Task| {
         let cause = health_cause(task).map(|cause| format!(": {cause}")).unwrap_or_default();
@@ -405,7 +405,7 @@ fn requirements(scalars: &Scalars, ports: usize, constraints: &[drover_core::app
     if scalars.gpus > 0 {
         requirements.push(format!("gpus {}", scalars.gpus));
     }
-    requirements.extend(drover_core::device::named_in(scalars).map(|(name, count)| format!("device {name} {count}")));
+    requirements.push_all(drover_core::device::named_in(scalars).map(|(name, count)| format!("device {name} {count}")));
     if ports > 0 {
         requirements.push(format!("{ports} ports"));
     }
@@ -457,7 +457,7 @@ impl<'a> ExplainedLaunch<'a> {
         let mut by_agent: BTreeMap<&AgentId, Vec<NodeReason>> = self
             .no_match_reasons
             .iter()
-            .map(|(agent, reasons)| (agent, reasons.iter().map(to_node_reason).collect()))
+            .map(|(agent, reasons)| (agent, reasons.iter().map(to_node_reason).collect_vec()))
             .collect_map();
         for (agent, failures) in &self.recent_failures {
             by_agent.entry(agent).or_default().push(preference(*failures));
@@ -472,7 +472,7 @@ impl<'a> ExplainedLaunch<'a> {
             count: self.entry.count,
             since: self.entry.since.into(),
             held: self.delay_reason(),
-            nodes: nodes.map(|(agent, reasons)| NodeReasons { node: host(agent), reasons }).collect(),
+            nodes: nodes.map(|(agent, reasons)| NodeReasons { node: host(agent), reasons }).collect_vec(),
         }
     }
 
@@ -481,7 +481,7 @@ impl<'a> ExplainedLaunch<'a> {
         match (self.delay_reason(), ClosestMatch::new(self.state, &self.no_match_reasons)) {
             (Some(reason), _) => reason,
             (None, Some(closest)) => {
-                [Some(closest.explanation()), closest.way_out()].into_iter().flatten().collect::<Vec<_>>().join(" ")
+                [Some(closest.explanation()), closest.way_out()].into_iter().flatten().collect_vec().join(" ")
             }
             (None, None) => "it is about to be started".to_owned(),
         }

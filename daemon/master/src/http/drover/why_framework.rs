@@ -9,7 +9,7 @@ use drover_api::drover::{ApiVersion, FrameworkState, FrameworkWhy, NodesWithoutO
 use drover_core::framework::Framework;
 use drover_core::ids::{AgentId, FrameworkId, Role};
 use drover_core::leader::frameworks::{AgentsWithoutOffer, NoOfferReason};
-use drover_core::ordered::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::state::ClusterState;
 use drover_core::time::Now;
 
@@ -43,7 +43,7 @@ fn to_api(
         name: framework.info.name.clone(),
         state: if framework.disconnected.is_none() { FrameworkState::Connected } else { FrameworkState::Disconnected },
         offers,
-        nodes: reasons.iter().map(|(reason, group)| nodes_to_api(state, reason, group, now)).collect(),
+        nodes: reasons.iter().map(|(reason, group)| nodes_to_api(state, reason, group, now)).collect_vec(),
         summary,
         next,
     }
@@ -88,7 +88,7 @@ fn nodes_to_api(state: &ClusterState, reason: &NoOfferReason, group: &AgentsWith
         kind: kind(reason).to_owned(),
         message: message(reason),
         count: count(group.agents.iter()),
-        names: group.agents.iter().take(NodesWithoutOffer::NAMES_MAX).map(host).collect(),
+        names: group.agents.iter().take(NodesWithoutOffer::NAMES_MAX).map(host).collect_vec(),
         until: group.until.map(|until| Time::from(now.after(until))),
     }
 }

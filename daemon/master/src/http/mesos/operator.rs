@@ -19,7 +19,7 @@ use crate::http::response::ApiResponse;
 use drover_api::mesos::operator::{self, Cluster, Master, ServerInfo, task_id};
 use drover_api::routes::Mesos;
 use drover_consensus::tasks;
-use drover_core::ordered::Order;
+use drover_core::ordered::{Collect, Order};
 use drover_core::state::ClusterState;
 use drover_core::task::Task;
 use drover_core::time::Timestamp;
@@ -108,7 +108,7 @@ fn select_tasks<'a>(state: &'a ClusterState, parameters: &Parameters) -> Vec<&'a
             && id.is_none_or(|id| task_id(task) == id)
             && framework.is_none_or(|id| task.spec.workload.framework().as_str() == id)
     };
-    let mut tasks: Vec<&Task> = state.tasks.values().filter(is_requested).collect();
+    let mut tasks: Vec<&Task> = state.tasks.values().filter(is_requested).collect_vec();
     tasks.order_by(|a, b| (b.staged_at, &b.id).cmp(&(a.staged_at, &a.id)));
     if find(parameters, "order") == Some("asc") {
         tasks.reverse();
@@ -116,5 +116,5 @@ fn select_tasks<'a>(state: &'a ClusterState, parameters: &Parameters) -> Vec<&'a
     let number = |name: &str| find(parameters, name).and_then(|text| text.parse::<i64>().ok());
     let offset = number("offset").and_then(|offset| usize::try_from(offset).ok()).unwrap_or(0);
     let limit = number("limit").map_or(TASKS_DEFAULT, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
-    tasks.into_iter().skip(offset).take(limit).collect()
+    tasks.into_iter().skip(offset).take(limit).collect_vec()
 }

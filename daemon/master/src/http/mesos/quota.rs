@@ -13,6 +13,7 @@ use crate::http::problem::propose_error_status;
 use crate::http::response::empty;
 use drover_api::mesos::operator::{QuotaConfig, QuotaRequest, WeightInfo, role_field_name};
 use drover_core::ids::Role;
+use drover_core::ordered::Collect;
 use drover_core::quota::Quota;
 use drover_core::role_change::{self, CHANGES_MAX, RoleChange, RoleChangeError};
 use drover_core::state::{ClusterState, Command};
@@ -111,7 +112,7 @@ async fn change(
             let text = |error: &RoleChangeError| {
                 format!("{} of role {}: {}", role_field_name(error.field.clone()), valid[error.index].role, error.why)
             };
-            let texts: Vec<String> = errors.iter().map(text).collect();
+            let texts: Vec<String> = errors.iter().map(text).collect_vec();
             let can_be_forced = errors.iter().all(|error| error.can_be_forced);
             let status =
                 if can_be_forced && requires == Requires::NoQuota { StatusCode::CONFLICT } else { StatusCode::BAD_REQUEST };

@@ -35,7 +35,7 @@ use drover_core::framework::{self, Framework};
 use drover_core::health::cut;
 use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId, OfferId, Role};
 use drover_core::leader::frameworks::{FrameworkCall, LaunchError, NamedTask};
-use drover_core::ordered::{BTreeSet, Collect};
+use drover_core::ordered::{BTreeSet, Collect, PushAll};
 use drover_core::state::{ClusterState, Command};
 use drover_core::task::Task;
 use drover_core::time::Millis;
@@ -139,7 +139,7 @@ impl Handler<'_> {
             }
             Type::Reconcile => {
                 let requested = call.reconcile.iter().flat_map(|reconcile| &reconcile.tasks);
-                let tasks = requested.map(|task| named_task(&task.task_id, task.agent_id.as_ref())).collect();
+                let tasks = requested.map(|task| named_task(&task.task_id, task.agent_id.as_ref())).collect_vec();
                 self.queue(FrameworkCall::Reconcile { framework, tasks }).await;
             }
             Type::Teardown => {
@@ -189,7 +189,7 @@ impl Handler<'_> {
                 && task.spec.workload.framework() == self.framework.id
         };
         let in_groups = self.state.tasks_of_agent(&AgentId::new(agent.value.as_str())).filter(is_in_group);
-        let mut tasks: Vec<&Task> = in_groups.collect();
+        let mut tasks: Vec<&Task> = in_groups.collect_vec();
         if tasks.is_empty() {
             tasks.extend(self.executor(agent, executor));
         }
@@ -263,8 +263,9 @@ impl Handler<'_> {
                         Ok(group) => operations.push(framework::Operation::LaunchGroup(group)),
                         Err(messages) => {
                             let tasks = group.task_group.tasks.iter().zip(messages);
-                            errors
-                                .extend(tasks.map(|(task, why)| self.invalid_task(task, Reason::ReasonTaskGroupInvalid, &why)));
+                            errors.push_all(
+                                tasks.map(|(task, why)| self.invalid_task(task, Reason::ReasonTaskGroupInvalid, &why)),
+                            );
                         }
                     }
                 }
@@ -377,7 +378,7 @@ fn named_task(task: &Id, agent: Option<&Id>) -> NamedTask {
 }
 
 fn offer_ids(ids: &[Id]) -> Vec<OfferId> {
-    ids.iter().map(|id| OfferId::new(id.value.as_str())).collect()
+    ids.iter().map(|id| OfferId::new(id.value.as_str())).collect_vec()
 }
 
 /// How long the resources are not offered again.

@@ -45,7 +45,7 @@ pub(super) fn list(request: &ParsedRequest, context: &RequestContext<'_>) -> Han
             && selector.as_ref().is_none_or(|selector| selector.matches(&app.labels))
     };
     let apps = context.state.apps.values().filter(|record| is_selected(&record.app));
-    let apps: Vec<App<'_>> = apps.map(|record| App::of(context.state, record, &embed, context.now)).collect();
+    let apps: Vec<App<'_>> = apps.map(|record| App::of(context.state, record, &embed, context.now)).collect_vec();
     ok(&Apps { apps }).into()
 }
 
@@ -59,7 +59,7 @@ pub(super) fn show(request: &ParsedRequest, context: &RequestContext<'_>, id: &A
 pub(super) fn list_below(request: &ParsedRequest, context: &RequestContext<'_>, group: &GroupId) -> HandlerResult {
     let embed = request.embed(Embed::list());
     let apps = apps_below(context.state, group);
-    let apps: Vec<App<'_>> = apps.map(|(_, record)| App::of(context.state, record, &embed, context.now)).collect();
+    let apps: Vec<App<'_>> = apps.map(|(_, record)| App::of(context.state, record, &embed, context.now)).collect_vec();
     if apps.is_empty() {
         return Err(Error::NotFound(format!("Group '{group}' does not exist")));
     }
@@ -68,7 +68,7 @@ pub(super) fn list_below(request: &ParsedRequest, context: &RequestContext<'_>, 
 
 /// The versions of an app, newest first.
 pub(super) fn versions(context: &RequestContext<'_>, id: &AppId) -> HandlerResult {
-    let versions: Vec<String> = find_app(context, id)?.versions.keys().rev().map(Timestamp::to_string).collect();
+    let versions: Vec<String> = find_app(context, id)?.versions.keys().rev().map(Timestamp::to_string).collect_vec();
     ok(&Versions { versions }).into()
 }
 

@@ -19,7 +19,7 @@ use hyper::StatusCode;
 
 pub(super) fn list(context: &RequestContext<'_>) -> HandlerResult {
     let deployments = context.state.deployments.values().map(|deployment| Progress::of(context.state, deployment));
-    ApiResponse::json(StatusCode::OK, &deployments.collect::<Vec<_>>()).into()
+    ApiResponse::json(StatusCode::OK, &deployments.collect_vec()).into()
 }
 
 pub(super) fn show(context: &RequestContext<'_>, id: &str) -> HandlerResult {

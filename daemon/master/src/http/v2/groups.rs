@@ -17,7 +17,7 @@ use drover_api::v2::group_definition::{GroupUpdate, read_group, unknown_group};
 use drover_api::v2::{Error, Time, ValidationErrors};
 use drover_core::group_change::{self, GroupEdit, Plan};
 use drover_core::ids::{AppId, GroupId};
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::time::Timestamp;
 use hyper::StatusCode;
 use hyper::header::{ETAG, LOCATION};
@@ -38,14 +38,14 @@ pub(super) fn show(
 /// The versions of a group, newest first.
 pub(super) fn versions(context: &RequestContext<'_>, id: &GroupId) -> HandlerResult {
     check_exists(context, id)?;
-    ok(&context.state.group_versions(id).into_iter().map(Time).collect::<Vec<_>>()).into()
+    ok(&context.state.group_versions(id).into_iter().map(Time).collect_vec()).into()
 }
 
 pub(super) fn apps(request: &ParsedRequest, context: &RequestContext<'_>, id: &GroupId) -> HandlerResult {
     check_exists(context, id)?;
     let embed = request.embed(Embed::default());
     let apps = apps_below(context.state, id).filter(|(_, record)| record.app.pod.is_none());
-    let apps: Vec<App<'_>> = apps.map(|(_, record)| App::of(context.state, record, &embed, context.now)).collect();
+    let apps: Vec<App<'_>> = apps.map(|(_, record)| App::of(context.state, record, &embed, context.now)).collect_vec();
     ok(&apps).into()
 }
 
@@ -116,7 +116,7 @@ fn respond(
     created: Option<&GroupId>,
 ) -> Decision<ApiResponse> {
     if is_dry_run(request) {
-        let steps = plan.apps.deployment.steps.iter().map(|step| Step::of(step)).collect();
+        let steps = plan.apps.deployment.steps.iter().map(|step| Step::of(step)).collect_vec();
         return Decision::Respond(ok(&GroupResult::Planned { steps }));
     }
     let response = match created {

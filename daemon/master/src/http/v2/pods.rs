@@ -12,7 +12,7 @@ use drover_api::v2::pod::{self, instance_id, killed_instance, view};
 use drover_api::v2::{Error, ValidationErrors};
 use drover_core::change::Edit;
 use drover_core::ids::AppId;
-use drover_core::ordered::BTreeSet;
+use drover_core::ordered::{BTreeSet, Collect};
 use drover_core::state::AppRecord;
 use drover_core::task::Task;
 use drover_core::time::Timestamp;
@@ -21,7 +21,7 @@ use hyper::header::{ETAG, LOCATION};
 use serde_json::Value;
 
 pub(super) fn list(context: &RequestContext<'_>) -> HandlerResult {
-    ok(&context.state.apps.values().filter_map(|record| view(&record.app)).collect::<Vec<_>>()).into()
+    ok(&context.state.apps.values().filter_map(|record| view(&record.app)).collect_vec()).into()
 }
 
 pub(super) fn show(context: &RequestContext<'_>, path: &str) -> HandlerResult {
@@ -30,7 +30,7 @@ pub(super) fn show(context: &RequestContext<'_>, path: &str) -> HandlerResult {
 }
 
 pub(super) fn statuses(context: &RequestContext<'_>) -> HandlerResult {
-    ok(&context.state.apps.values().filter_map(|record| pod::status(context.state, record)).collect::<Vec<_>>()).into()
+    ok(&context.state.apps.values().filter_map(|record| pod::status(context.state, record)).collect_vec()).into()
 }
 
 pub(super) fn status(context: &RequestContext<'_>, path: &str) -> HandlerResult {
@@ -40,7 +40,7 @@ pub(super) fn status(context: &RequestContext<'_>, path: &str) -> HandlerResult 
 /// The versions of a pod, newest first.
 pub(super) fn versions(context: &RequestContext<'_>, path: &str) -> HandlerResult {
     let versions = find(context, path)?.versions.values().rev().filter(|app| app.pod.is_some());
-    ok(&versions.map(|app| app.version.to_string()).collect::<Vec<_>>()).into()
+    ok(&versions.map(|app| app.version.to_string()).collect_vec()).into()
 }
 
 pub(super) fn show_version(context: &RequestContext<'_>, path: &str, version: &str) -> HandlerResult {
@@ -93,13 +93,13 @@ pub(super) fn kill_listed(request: &ParsedRequest, context: &RequestContext<'_>,
         return Err(Error::WrongType(errors));
     };
     let tasks = instances(context, record, &ids);
-    let killed: Vec<_> = tasks.iter().map(|task| killed_instance(&record.app, task)).collect();
+    let killed = tasks.iter().map(|task| killed_instance(&record.app, task)).collect_vec();
     kill_or_wipe(request, context, &tasks, ok(&killed))
 }
 
 fn instances<'a>(context: &RequestContext<'a>, record: &'a AppRecord, ids: &BTreeSet<&str>) -> Vec<&'a Task> {
     let tasks = context.state.instances_of_app(&record.app.id).map(|instance| instance.task());
-    tasks.filter(|task| ids.contains(instance_id(task).as_str())).collect()
+    tasks.filter(|task| ids.contains(instance_id(task).as_str())).collect_vec()
 }
 
 fn find<'a>(context: &RequestContext<'a>, path: &str) -> Result<&'a AppRecord, Error> {

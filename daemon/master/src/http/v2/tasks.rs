@@ -12,7 +12,7 @@ use drover_api::v2::task::{self, app_and_version};
 use drover_api::v2::{Error, ValidationErrors};
 use drover_core::app::App;
 use drover_core::ids::{AppId, GroupId, TaskId};
-use drover_core::ordered::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use drover_core::state::Command;
 use drover_core::task::{Task, TaskState};
 use drover_core::volume_change::VolumeChange;
@@ -23,7 +23,7 @@ pub(super) fn list_all(request: &ParsedRequest, context: &RequestContext<'_>) ->
     if request.wants_text {
         return text(context, context.state.apps.values().map(|record| &record.app));
     }
-    let states: Vec<&str> = request.values("status").chain(request.values("status[]")).collect();
+    let states: Vec<&str> = request.values("status").chain(request.values("status[]")).collect_vec();
     let is_selected = |task: &&Task| {
         let state = match task.visible_state() {
             TaskState::Staging | TaskState::Starting => "staging",
@@ -61,7 +61,7 @@ pub(super) fn kill_of_app(request: &ParsedRequest, context: &RequestContext<'_>,
         .state
         .tasks_of_app(id)
         .filter(|task| host == "*" || task.host == host || task.reachable_address() == host)
-        .collect();
+        .collect_vec();
     kill(request, context, tasks, |tasks| ok(&Tasks { tasks }))
 }
 
@@ -128,7 +128,7 @@ fn kill<'a>(
         );
         return scale_down(request, context, &counts, kill_first);
     }
-    let response = to_response(tasks.iter().filter_map(|task| task::Task::of(context.state, task)).collect());
+    let response = to_response(tasks.iter().filter_map(|task| task::Task::of(context.state, task)).collect_vec());
     kill_or_wipe(request, context, &tasks, response)
 }
 
@@ -146,8 +146,8 @@ pub(super) fn kill_or_wipe(
     let wipes =
         wiped.map(|id| Command::ChangeVolumes { change: Box::new(VolumeChange::Wipe { volume: id.clone() }), at: context.now });
     // Together, so that no replacement starts with only some of its volumes.
-    let mut commands = context.state.atomic(wipes.collect());
-    commands.extend(tasks.iter().filter(|task| task.kill.is_none()).map(kill));
+    let mut commands = context.state.atomic(wipes.collect_vec());
+    commands.push_all(tasks.iter().filter(|task| task.kill.is_none()).map(kill));
     Ok(if commands.is_empty() { Decision::Respond(response) } else { Decision::Propose { commands, response } })
 }
 
@@ -168,7 +168,7 @@ fn check_highest(context: &RequestContext<'_>, tasks: &[&Task], counts: &BTreeMa
 }
 
 fn tasks<'a>(context: &RequestContext<'a>, tasks: impl Iterator<Item = &'a Task>) -> HandlerResult {
-    let tasks: Vec<task::Task<'_>> = tasks.filter_map(|task| task::Task::of(context.state, task)).collect();
+    let tasks: Vec<task::Task<'_>> = tasks.filter_map(|task| task::Task::of(context.state, task)).collect_vec();
     ok(&Tasks { tasks }).into()
 }
 

@@ -8,6 +8,7 @@ use crate::mesos::operator::agent::{AgentRow, Capability, DrainInfo, capabilitie
 use crate::mesos::operator::cluster::MESOS_VERSION;
 use crate::mesos::operator::resources::list;
 use drover_core::agent;
+use drover_core::ordered::Collect;
 use serde::Serialize;
 
 /// An agent.
@@ -65,7 +66,7 @@ impl From<AgentRow<'_>> for Agent {
             total_resources: list(&row.agent.pools(), row.agent, None),
             allocated_resources: list(&row.used, row.agent, None),
             offered_resources: list(&row.offered, row.agent, None),
-            capabilities: capabilities(row.agent).into_iter().map(|kind| AgentCapability { r#type: kind.into() }).collect(),
+            capabilities: capabilities(row.agent).into_iter().map(|kind| AgentCapability { r#type: kind.into() }).collect_vec(),
             drain_info,
             estimated_drain_start_time: drained_since.map(time),
         }

@@ -5,6 +5,7 @@ use crate::mesos::messages::{Id, Resource};
 use crate::mesos::operator::quota::{QuotaConfig, QuotaRequest, WeightInfo};
 use crate::mesos::{Encoding, decode, json};
 use drover_core::ids::{AgentId, FrameworkId};
+use drover_core::ordered::Collect;
 use drover_core::time::Millis;
 
 /// A call.
@@ -200,7 +201,7 @@ pub fn read_call(encoding: Encoding, body: &[u8]) -> Result<Call, CallError> {
         CallType::UpdateWeights => Change::UpdateWeights(required(fields.update_weights, "update_weights")?.weight_infos),
         CallType::UpdateQuota => {
             let Quotas { force, quota_configs } = required(fields.update_quota, "update_quota")?;
-            let quota_configs = quota_configs.into_iter().map(Into::into).collect();
+            let quota_configs = quota_configs.into_iter().map(Into::into).collect_vec();
             Change::UpdateQuota(UpdateQuota { force: force.unwrap_or_default(), quota_configs })
         }
         CallType::SetQuota => Change::SetQuota(required(fields.set_quota, "set_quota")?.quota_request),

@@ -16,6 +16,7 @@ use crate::mesos::{Encoding, record};
 use drover_core::agent::Reachability;
 use drover_core::event::{Event, EventKind};
 use drover_core::ids::{AgentId, FrameworkId};
+use drover_core::ordered::Collect;
 use drover_core::resources::Pools;
 use drover_core::state::ClusterState;
 use drover_core::table::Table;
@@ -74,7 +75,7 @@ impl Known {
                 let mut newer = frameworks();
                 // That state may lack frameworks whose removal is a later event.
                 let removed = newer.changes_since(&self.frameworks).filter(|(_, _, after)| after.is_none());
-                let removed: Vec<_> = removed.filter_map(|(id, before, _)| Some((id.clone(), before?.clone()))).collect();
+                let removed = removed.filter_map(|(id, before, _)| Some((id.clone(), before?.clone()))).collect_vec();
                 for (id, framework) in removed {
                     newer.insert(id, framework);
                 }

@@ -7,6 +7,7 @@ use crate::mesos::operator::framework::FrameworkRow;
 use crate::mesos::operator::resources::list_total;
 use drover_core::framework::{self, Capability};
 use drover_core::ids::{FrameworkId, Role};
+use drover_core::ordered::Collect;
 use serde::Serialize;
 
 /// A framework.
@@ -52,7 +53,7 @@ impl From<FrameworkRow<'_>> for Framework {
             registered_time: time(framework.registered_at),
             reregistered_time: time(framework.subscribed_at),
             unregistered_time: framework.disconnected.map(|disconnection| time(disconnection.since)),
-            offers: offers.collect(),
+            offers: offers.collect_vec(),
             allocated_resources,
             offered_resources,
             framework_info: framework_info(&framework.id, framework.info),
@@ -64,8 +65,8 @@ impl From<FrameworkRow<'_>> for Framework {
 pub(super) fn framework_info(id: &FrameworkId, info: framework::FrameworkInfo) -> FrameworkInfo {
     let mut roles = info.roles.iter().map(Role::to_string);
     let is_multi_role = info.capabilities.contains(&Capability::MultiRole);
-    let (role, roles) = if is_multi_role { (None, roles.collect()) } else { (roles.next(), Vec::new()) };
-    let labels: Vec<Label> = info.labels.into_iter().map(|(key, value)| Label { key, value }).collect();
+    let (role, roles) = if is_multi_role { (None, roles.collect_vec()) } else { (roles.next(), Vec::new()) };
+    let labels: Vec<Label> = info.labels.into_iter().map(|(key, value)| Label { key, value }).collect_vec();
     FrameworkInfo {
         user: info.user,
         name: info.name,

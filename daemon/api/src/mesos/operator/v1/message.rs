@@ -5,6 +5,7 @@
 
 use crate::mesos::Encoding;
 use crate::mesos::messages::Nanoseconds;
+use drover_core::ordered::Collect;
 use drover_core::time::Timestamp;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use serde::ser::SerializeMap;
@@ -91,7 +92,7 @@ impl<T: Encode> Encode for One<T> {
 pub(super) struct List<T>(&'static str, Vec<T>);
 
 pub(super) fn list<T>(name: &'static str, items: impl IntoIterator<Item = T>) -> List<T> {
-    List(name, items.into_iter().collect())
+    List(name, items.into_iter().collect_vec())
 }
 
 impl<T: Serialize> Serialize for List<T> {

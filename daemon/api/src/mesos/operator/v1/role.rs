@@ -3,6 +3,7 @@
 use crate::mesos::messages::{Id, Resource};
 use crate::mesos::operator::resources::list_total;
 use crate::mesos::operator::role;
+use drover_core::ordered::Collect;
 use drover_core::role_change::weight_milli;
 use drover_core::state::ClusterState;
 use serde::Serialize;
@@ -27,7 +28,7 @@ impl Role {
     pub(super) fn new(state: &ClusterState, role::Role { name, frameworks, used, .. }: role::Role) -> Self {
         Self {
             weight: weight_milli(state, name.as_str()) as f64 / 1000.0,
-            frameworks: frameworks.iter().map(|id| id.as_str().into()).collect(),
+            frameworks: frameworks.iter().map(|id| id.as_str().into()).collect_vec(),
             resources: list_total(used),
             name: name.to_string(),
         }

@@ -6,6 +6,7 @@ use crate::mesos::json::{Name, OptionalName};
 use crate::mesos::messages::{ContainerStatus, ExecutorType, Id, Labels, Reason, Resource, Source, TaskState};
 use crate::mesos::operator::resources::list_allocation;
 use crate::mesos::operator::task::{Discovery, Limit, Status, Task as OlderTask, task_id, wire_labels};
+use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::task;
 use drover_core::time::Timestamp;
@@ -128,7 +129,7 @@ impl Task {
             agent_id: task.agent.as_str().into(),
             state: state.into(),
             resources: agent.map(|agent| list_allocation(&task.allocation, agent, &role)).unwrap_or_default(),
-            statuses: statuses.into_iter().map(|status| TaskStatus::new(task, status)).collect(),
+            statuses: statuses.into_iter().map(|status| TaskStatus::new(task, status)).collect_vec(),
             status_update_state: state.into(),
             labels: wire_labels(labels),
             discovery,

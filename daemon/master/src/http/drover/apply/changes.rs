@@ -40,10 +40,10 @@ pub(super) fn response(state: &ClusterState, definitions: &Definitions, plan: &d
         api_version: ApiVersion,
         deployment: has_deployment.then(|| apps.awaited_deployment().to_string()),
         version: has_deployment.then(|| apps.deployment.version.to_string()),
-        apps: definitions.app_ids.iter().chain(removed_apps).map(|id| app_change(state, apps, id, declaration)).collect(),
-        jobs: jobs.map(|name| job_change(state, name.as_str(), commands.get(name).copied(), declaration)).collect(),
+        apps: definitions.app_ids.iter().chain(removed_apps).map(|id| app_change(state, apps, id, declaration)).collect_vec(),
+        jobs: jobs.map(|name| job_change(state, name.as_str(), commands.get(name).copied(), declaration)).collect_vec(),
         notifiers: notifier_changes(state, definitions, plan),
-        secrets: secrets.collect(),
+        secrets: secrets.collect_vec(),
         warnings: plan.warnings.clone(),
     }
 }
@@ -67,7 +67,7 @@ fn notifier_changes(state: &ClusterState, definitions: &Definitions, plan: &defi
         let definition = |notifier: &Notifier| to_json(&NotifierDefinition::from(notifier));
         Change { name: name.to_string(), before: before.map(definition), after: after.map(definition), owner }
     };
-    definitions.valid.notifiers.iter().flatten().map(|notifier| &notifier.name).chain(removed).map(change).collect()
+    definitions.valid.notifiers.iter().flatten().map(|notifier| &notifier.name).chain(removed).map(change).collect_vec()
 }
 
 fn app_change(state: &ClusterState, plan: &Plan, id: &AppId, declaration: Option<&Declaration>) -> Change {

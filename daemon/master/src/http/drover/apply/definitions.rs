@@ -55,7 +55,7 @@ impl Definitions {
         let (jobs, job_errors) = chronos::read_applied_for(&request.jobs, &current_job, has_network, now);
         let (notifiers, notifier_errors) = notifier::read_applied(&request.notifiers);
         let errors = app_errors.iter().chain(job_errors.iter()).chain(notifier_errors.iter());
-        let mut errors: Vec<ValidationError> = errors.map(|(path, message)| validation_error(path, message)).collect();
+        let mut errors: Vec<ValidationError> = errors.map(|(path, message)| validation_error(path, message)).collect_vec();
         for job in jobs.iter().map(|read| &read.job) {
             let before = state.jobs.get(&job.name).and_then(|entry| entry.job.kill_grace);
             if job.kill_grace > Some(limits.kill_grace) && job.kill_grace != before {
@@ -64,7 +64,7 @@ impl Definitions {
                 errors.push(validation_error(&format!("/jobs/{}/taskKillGracePeriodSeconds", index.unwrap_or_default()), &why));
             }
         }
-        let app_ids = updates.iter().map(|update| update.app().clone()).collect();
+        let app_ids = updates.iter().map(|update| update.app().clone()).collect_vec();
         let (mut apps, mut rollbacks) = (Vec::new(), Vec::new());
         for update in updates {
             match update {
@@ -77,7 +77,7 @@ impl Definitions {
             apps,
             rollbacks,
             says_disabled: jobs.iter().filter(|read| read.says_disabled).map(|read| read.job.name.clone()).collect(),
-            jobs: (jobs.len() == request.jobs.len()).then(|| jobs.into_iter().map(|read| read.job).collect()),
+            jobs: (jobs.len() == request.jobs.len()).then(|| jobs.into_iter().map(|read| read.job).collect_vec()),
             notifiers: (notifiers.len() == request.notifiers.len()).then_some(notifiers),
             declaration: read_declaration(request, &mut errors),
             force: request.force,
@@ -100,7 +100,7 @@ impl Definitions {
         for (job, index) in self.valid.jobs.iter().flatten().filter_map(|job| Some((job, jobs.get(&job.name)?))) {
             self.contents.check_job(job, state, &format!("/jobs/{index}"), &mut errors);
         }
-        errors.iter().map(|(path, message)| validation_error(path, message)).collect()
+        errors.iter().map(|(path, message)| validation_error(path, message)).collect_vec()
     }
 
     /// Whether the apps have not changed since the definitions were read.

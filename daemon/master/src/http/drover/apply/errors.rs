@@ -80,7 +80,7 @@ pub(super) fn problem(request: &ApplyRequest, mut listed: Vec<ValidationError>, 
                 list(&format!("{}/volumes/{index}/of", job_path(&name)), &why);
             }
             Error::Removal(JobChangeError::HasChildren { parent, children }) => {
-                let children = children.iter().map(JobName::as_str).collect::<Vec<_>>().join(", ");
+                let children = children.iter().map(JobName::as_str).collect_vec().join(", ");
                 list(
                     "/jobs",
                     &format!("{parent} is not among them any more and cannot be removed: others depend on it: {children}"),
@@ -112,7 +112,7 @@ fn belongs_to(other: &OwnerName, request: &ApplyRequest) -> String {
 fn deployment_problem(error: drover_api::v2::Error) -> ProblemResponse {
     match error {
         drover_api::v2::Error::Locked(deployments) => {
-            let ids: Vec<&str> = deployments.iter().map(DeploymentId::as_str).collect();
+            let ids: Vec<&str> = deployments.iter().map(DeploymentId::as_str).collect_vec();
             ProblemResponse::conflict("another deployment is at work there")
                 .because(format!("deployment {}", ids.join(", ")))
                 .remedy("repeat the command with --force, which cancels that deployment; `drover plan --force` shows what that does")

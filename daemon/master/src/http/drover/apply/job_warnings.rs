@@ -20,7 +20,7 @@ pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
              to keep it so"
         ))
     });
-    enabled.chain(unequal_limits(state, &changes)).collect()
+    enabled.chain(unequal_limits(state, &changes)).collect_vec()
 }
 
 /// A warning for each pool of a changed job whose jobs have different limits.
@@ -47,7 +47,7 @@ fn unequal_limits(state: &ClusterState, changes: &BTreeMap<&JobName, Option<&Job
             pool.name
         ))
     });
-    warnings.collect()
+    warnings.collect_vec()
 }
 
 #[cfg(test)]

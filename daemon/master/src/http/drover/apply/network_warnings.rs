@@ -2,7 +2,7 @@
 
 use drover_core::job::Job;
 use drover_core::network::Scope;
-use drover_core::ordered::{BTreeSet, Collect};
+use drover_core::ordered::{BTreeSet, Collect, PushAll};
 use drover_core::state::{ClusterState, Command};
 use drover_core::task_options::TaskOptions;
 
@@ -14,7 +14,7 @@ pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
         match command {
             Command::ChangeApps { changes, .. } => {
                 let apps = changes.iter().filter_map(|change| change.to.as_ref());
-                changed.extend(apps.map(|app| (Scope::of_app(&app.id), &app.options)));
+                changed.push_all(apps.map(|app| (Scope::of_app(&app.id), &app.options)));
             }
             Command::PutJob { job, .. } => changed.push((of_job(job), &job.options)),
             _ => {}
@@ -31,14 +31,14 @@ pub(super) fn of(state: &ClusterState, commands: &[Command]) -> Vec<String> {
         all.range(start.clone()..).next().is_none_or(|first| !first.starts_with(&start))
     };
     let warnings = changed.iter().filter_map(|(scope, options)| {
-        let unknown = paths(options).filter(names_nothing).collect::<Vec<_>>().join(", ");
+        let unknown = paths(options).filter(names_nothing).collect_vec().join(", ");
         (!unknown.is_empty()).then(|| {
             format!(
                 "{scope}: reachableFrom names {unknown}, where no app or job is yet; check the spelling with `drover apps list`"
             )
         })
     });
-    warnings.collect()
+    warnings.collect_vec()
 }
 
 /// The entries that are paths below the root. A role has no tasks until a framework launches some.

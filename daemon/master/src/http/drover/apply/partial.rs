@@ -2,7 +2,7 @@
 //! own result, and the next attempt makes the remaining changes.
 
 use drover_api::drover::{Applied, Change};
-use drover_core::ordered::{BTreeMap, Collect};
+use drover_core::ordered::{BTreeMap, Collect, PushAll};
 use drover_core::state::Command;
 use drover_core::time::Timestamp;
 
@@ -44,8 +44,8 @@ impl EarlierAttempts {
                 Some(first) => Change { before: first.before, owner: first.owner.or(last.owner), ..last },
                 None => last,
             };
-            let mut merged: Vec<Change> = last.into_iter().map(since_first).collect();
-            merged.extend(first.into_values().filter(|change| change.after.is_none()));
+            let mut merged: Vec<Change> = last.into_iter().map(since_first).collect_vec();
+            merged.push_all(first.into_values().filter(|change| change.after.is_none()));
             merged
         };
         Applied {

@@ -5,6 +5,7 @@ use bytes::BytesMut;
 use drover_api::agent::{JOURNAL_UNREADABLE, LogLine, LogNote, LogQuery, MasterMessage};
 use drover_consensus::Consensus;
 use drover_core::ids::AgentId;
+use drover_core::ordered::Collect;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -172,7 +173,7 @@ fn take_lines(buffer: &mut BytesMut, host: &str) -> Vec<LogLine> {
     let Some(end) = buffer.iter().rposition(|byte| *byte == b'\n') else { return Vec::new() };
     let complete = buffer.split_to(end + 1);
     let lines = complete[..end].split(|byte| *byte == b'\n');
-    lines.map(|line| drover_json::from_slice(line).unwrap_or_else(|error| invalid_line(host, &error))).collect()
+    lines.map(|line| drover_json::from_slice(line).unwrap_or_else(|error| invalid_line(host, &error))).collect_vec()
 }
 
 fn invalid_line(host: &str, error: &serde_json::Error) -> LogLine {

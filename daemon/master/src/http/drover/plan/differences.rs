@@ -5,7 +5,7 @@ use drover_api::files::as_text;
 use drover_consensus::computing;
 use drover_core::file::{Content, FileContent};
 use drover_core::ids::ContentHash;
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use drover_core::state::{ClusterState, Command};
 use drover_core::task_options::TaskOptions;
 use similar::algorithms::{Capture, Compact, Replace, myers};
@@ -31,7 +31,7 @@ pub(super) fn of_commands<'a>(state: &'a ClusterState, commands: &'a [Command]) 
             Command::PutContents { contents, .. } => new.extend(contents),
             Command::ChangeApps { changes, .. } => {
                 let apps = changes.iter().filter_map(|change| Some((&state.apps.get(&change.id)?.app, change.to.as_ref()?)));
-                changed.extend(apps.map(|(before, after)| (after.id.as_str(), &before.options, &after.options)));
+                changed.push_all(apps.map(|(before, after)| (after.id.as_str(), &before.options, &after.options)));
             }
             Command::PutJob { job, .. } => {
                 changed
@@ -50,7 +50,7 @@ pub(super) fn of_commands<'a>(state: &'a ClusterState, commands: &'a [Command]) 
         let (before, after) = (hashes(before), hashes(after));
         let paths: BTreeSet<&str> = before.keys().chain(after.keys()).copied().collect_set();
         let paths = paths.into_iter().filter(|path| before.get(path) != after.get(path));
-        all.insert(name, paths.map(|path| budget.compare(path, bytes(before.get(path)), bytes(after.get(path)))).collect());
+        all.insert(name, paths.map(|path| budget.compare(path, bytes(before.get(path)), bytes(after.get(path)))).collect_vec());
     }
     all
 }
@@ -92,7 +92,7 @@ impl Budget {
             return None;
         }
         // Only `\n` ends a line, as for `diff`.
-        let [before, after] = [before, after].map(|text| text.split_inclusive('\n').collect::<Vec<_>>());
+        let [before, after] = [before, after].map(|text| text.split_inclusive('\n').collect_vec());
         // `similar::capture_diff` would compile all algorithms.
         let mut hook = Compact::new(Replace::new(Capture::new()), &before[..], &after[..]);
         myers::diff_deadline(&mut hook, &before[..], 0..before.len(), &after[..], 0..after.len(), Some(self.deadline)).ok()?;

@@ -7,7 +7,7 @@ use drover_core::deployment::ActionKind;
 use drover_core::ids::{AppId, Role};
 use drover_core::job::Job;
 use drover_core::leader::{placement_preview, resizes, role_of_app, role_of_jobs};
-use drover_core::ordered::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use drover_core::resources::Scalars;
 use drover_core::scaling::ReplacementLimits;
 use drover_core::state::{AppChange, ClusterState, Command};
@@ -125,14 +125,14 @@ impl<'a> Effects<'a> {
             None => effect.push("no instance is started until it is scaled up".to_owned()),
             _ => {}
         }
-        let earlier: Vec<&str> = self.state.dependencies_of(app).filter(|path| self.is_changed_at_or_below(path)).collect();
+        let earlier: Vec<&str> = self.state.dependencies_of(app).filter(|path| self.is_changed_at_or_below(path)).collect_vec();
         if !earlier.is_empty() {
             effect.push(format!("that begins once {} {} up", list(&earlier), if earlier.len() == 1 { "is" } else { "are" }));
         }
         if replaced > 0 || has > had {
             // If not all instances have to stay up, some are killed before their replacements start, which frees resources.
             let without_instances = app.every_node || (replaced > 0 && has <= had && limits.min_healthy < instances);
-            effect.extend(self.fits.of_app(self.state, app, without_instances).into_iter().flat_map(describe_nodes));
+            effect.push_all(self.fits.of_app(self.state, app, without_instances).into_iter().flat_map(describe_nodes));
             // In the end it has its instances, and a replacement that starts first needs one more.
             let starts_first = replaced > 0 && has <= instances && limits.min_healthy >= has;
             let role = role_of_app(app);
@@ -149,7 +149,7 @@ impl<'a> Effects<'a> {
         let nowhere = fit.filter(|nodes| nodes.iter().all(|(_, reasons)| !reasons.is_empty()));
         let quota = self.quota(&role_of_app(app), &one_off.template().room(), 1, std::iter::empty());
         let waits = nowhere.iter().flat_map(describe_nodes).chain(quota).map(|line| format!("beforeDeploy: {line}"));
-        std::iter::once("beforeDeploy runs first".to_owned()).chain(waits).collect()
+        std::iter::once("beforeDeploy runs first".to_owned()).chain(waits).collect_vec()
     }
 
     /// What happens to the instances of a removed app.
@@ -164,7 +164,7 @@ impl<'a> Effects<'a> {
     /// The deployments of an app that the change cancels.
     fn cancelled_deployments(&self, app: &AppId) -> Vec<String> {
         let cancelled = self.state.deployments_of(app).filter(|_| self.is_forced);
-        cancelled.map(|other| format!("deployment {}, which changes it now, is cancelled", other.id)).collect()
+        cancelled.map(|other| format!("deployment {}, which changes it now, is cancelled", other.id)).collect_vec()
     }
 
     /// What happens to the runs of a removed job.
@@ -194,7 +194,7 @@ impl<'a> Effects<'a> {
             effect.push("its current runs continue unchanged".to_owned());
         }
         if !job.disabled {
-            effect.extend(self.fits.of_job(self.state, job).iter().flat_map(describe_nodes));
+            effect.push_all(self.fits.of_job(self.state, job).iter().flat_map(describe_nodes));
             effect.extend(self.quota(&role_of_jobs(), &job.resources, 1, self.state.tasks_of_job(&job.name)));
         }
         effect
@@ -232,18 +232,19 @@ fn instances_are(count: usize, more: &str, verb: &str) -> String {
 }
 
 fn describe_nodes(nodes: &Fit) -> Vec<String> {
-    let fitting: Vec<&str> = nodes.iter().filter(|(_, against)| against.is_empty()).map(|(host, _)| host.as_str()).collect();
+    let fitting: Vec<&str> =
+        nodes.iter().filter(|(_, against)| against.is_empty()).map(|(host, _)| host.as_str()).collect_vec();
     match (fitting.len(), nodes.len()) {
         (_, 0) => vec!["it waits: the cluster has no nodes".to_owned()],
         (0, all) => {
             let mut reasons: BTreeMap<((bool, usize), String), Vec<&str>> = BTreeMap::new();
             for (host, against) in nodes {
-                let text = against.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ");
+                let text = against.iter().map(ToString::to_string).collect_vec().join("; ");
                 reasons.entry((distance(against), text)).or_default().push(host);
             }
             let reasons = reasons.into_iter().take(REASONS_MAX).map(|((_, text), hosts)| format!("{}: {text}", list(&hosts)));
             let nodes = if all == 1 { "the only node".to_owned() } else { format!("any of {all} nodes") };
-            std::iter::once(format!("it waits, because it does not fit on {nodes} now")).chain(reasons).collect()
+            std::iter::once(format!("it waits, because it does not fit on {nodes} now")).chain(reasons).collect_vec()
         }
         (some, all) if some == all => {
             vec![if all == 1 { "it fits on the only node".to_owned() } else { format!("it fits on all {all} nodes") }]
@@ -254,7 +255,7 @@ fn describe_nodes(nodes: &Fit) -> Vec<String> {
 
 /// The first names, and the number of others.
 fn list(names: &[&str]) -> String {
-    let named = names.iter().take(NAMED_MAX).copied().collect::<Vec<_>>().join(", ");
+    let named = names.iter().take(NAMED_MAX).copied().collect_vec().join(", ");
     match names.len().saturating_sub(NAMED_MAX) {
         0 => named,
         more => format!("{named} and {more} more"),

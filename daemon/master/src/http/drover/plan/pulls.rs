@@ -4,7 +4,7 @@
 use drover_api::drover::PlannedPull;
 use drover_core::app::App;
 use drover_core::image::{ImageName, ImageSource};
-use drover_core::ordered::{BTreeMap, BTreeSet};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::state::{ClusterState, Command};
 
 pub(super) fn of_commands(state: &ClusterState, commands: &[Command]) -> Vec<PlannedPull> {
@@ -28,7 +28,10 @@ pub(super) fn of_commands(state: &ClusterState, commands: &[Command]) -> Vec<Pla
             }
         }
     }
-    pulls.into_iter().map(|((image, force), nodes)| PlannedPull { image, nodes: nodes.into_iter().collect(), force }).collect()
+    pulls
+        .into_iter()
+        .map(|((image, force), nodes)| PlannedPull { image, nodes: nodes.into_iter().collect_vec(), force })
+        .collect_vec()
 }
 
 /// The images of an instance that a node pulls with its own credentials.

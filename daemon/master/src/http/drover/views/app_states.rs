@@ -54,7 +54,7 @@ impl<'a> AppStates<'a> {
     /// All apps, in the order of their ids.
     pub(super) fn all(&self, index: &mut TaskIndex) -> Vec<AppRow<'a>> {
         let index = index.update(self.state, self.now);
-        self.state.apps.iter().map(|(id, record)| self.row(record, index.tally(id))).collect()
+        self.state.apps.iter().map(|(id, record)| self.row(record, index.tally(id))).collect_vec()
     }
 
     /// One app.
@@ -217,7 +217,7 @@ impl<'a> AppStates<'a> {
             .filter(|action| action.kind != ActionKind::StartApplication)
             .map(|action| &action.app)
             .filter(|other| *other != app)
-            .collect()
+            .collect_vec()
     }
 }
 

@@ -9,6 +9,7 @@ use crate::http::listing::ListQuery;
 use crate::http::problem::ProblemResponse;
 use drover_api::drover::{ApiVersion, AppDetail, AppItem, Apps, ValidationError};
 use drover_core::ids::{AppId, GroupId};
+use drover_core::ordered::Collect;
 use drover_core::task::Task;
 
 /// Maximum number of instances in the response for one app.
@@ -31,7 +32,7 @@ pub(crate) fn apps(api: &Api, parameters: &[(String, String)]) -> Result<Apps, P
             let usage = tasks::total_usage(state.tasks_of_app(&row.record.app.id), &usage);
             AppItem { usage, ..states.to_api(row) }
         };
-        Apps { api_version: ApiVersion, apps: selected.iter().map(item).collect(), counts }
+        Apps { api_version: ApiVersion, apps: selected.iter().map(item).collect_vec(), counts }
     }))
 }
 
@@ -44,7 +45,7 @@ pub(crate) fn app(api: &Api, path: &str) -> Result<AppDetail, ProblemResponse> {
     let detail = api.read(|state| {
         let states = AppStates::new(state, &queue, clock::now());
         let row = states.one(state.apps.get(&id)?);
-        let edges: Vec<_> = edges.reports().map(|(edge, applied, _)| (edge, applied)).collect();
+        let edges = edges.reports().map(|(edge, applied, _)| (edge, applied)).collect_vec();
         let routing_errors = routing_errors(state, &row.record.app, &edges);
         let (instances, _) = ListQuery::worst(TASKS_MAX).select(state.tasks_of_app(&id).collect::<Vec<&Task>>());
         Some(AppDetail {
@@ -53,9 +54,9 @@ pub(crate) fn app(api: &Api, path: &str) -> Result<AppDetail, ProblemResponse> {
             warnings: warnings::app_warning(&states, &row)
                 .into_iter()
                 .chain(warnings::routing_warning(&id, &routing_errors))
-                .collect(),
+                .collect_vec(),
             rollout_status: drover_api::drover::RolloutStatus::of(row.record),
-            one_offs: row.record.one_offs.iter().map(Into::into).collect(),
+            one_offs: row.record.one_offs.iter().map(Into::into).collect_vec(),
             rollout: progress::rollout(&states, &row, api.config.limits.restart_pause),
             tasks: tasks::tasks_with_usage(state, instances, states.now, &usage),
         })

@@ -8,7 +8,7 @@ use drover_api::drover::{ApiVersion, CertificateItem, CertificateState, Certific
 use drover_core::certificate::HOSTS_MAX;
 use drover_core::certificate_orders::{Planner, Wait};
 use drover_core::ids::AppId;
-use drover_core::ordered::Order;
+use drover_core::ordered::{Collect, Order};
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 
@@ -34,7 +34,7 @@ pub(crate) fn certificate_warnings(api: &Api, app: Option<&AppId>) -> Vec<Warnin
         let because = item.last_error.as_deref().map(words::sentence);
         Warning { because, remedy: item.remedy, ..warning(SubjectKind::App, &app, severity, item.message) }
     };
-    items.into_iter().take(PER_KIND_MAX).map(to_warning).collect()
+    items.into_iter().take(PER_KIND_MAX).map(to_warning).collect_vec()
 }
 
 fn items(api: &Api, app: Option<&AppId>) -> Vec<CertificateItem> {
@@ -43,10 +43,10 @@ fn items(api: &Api, app: Option<&AppId>) -> Vec<CertificateItem> {
     let is_full = state.certificates.hosts.values().filter(|record| record.is_used).count() >= HOSTS_MAX;
     let wanted = hosts.iter().filter(|(_, apps)| app.is_none_or(|app| apps.contains(app)));
     let with_apps = wanted.map(|(host, apps)| CertificateItem {
-        apps: apps.iter().map(ToString::to_string).collect(),
+        apps: apps.iter().map(ToString::to_string).collect_vec(),
         ..item(&state, &planner, host, is_full, now)
     });
-    with_apps.collect()
+    with_apps.collect_vec()
 }
 
 fn item(state: &ClusterState, planner: &Planner<'_>, host: &str, is_full: bool, now: Timestamp) -> CertificateItem {

@@ -6,7 +6,7 @@ use crate::http::listing::Listed;
 use drover_api::drover::{ApiVersion, Framework, FrameworkState, Frameworks, Offer, Offers, Resources};
 use drover_core::ids::FrameworkId;
 use drover_core::leader::frameworks::SubscribedFrameworks;
-use drover_core::ordered::{BTreeMap, Order};
+use drover_core::ordered::{BTreeMap, Collect, Order};
 use drover_core::resources::{Ports, Scalars};
 use drover_core::state::ClusterState;
 use drover_core::{framework, leader};
@@ -37,10 +37,10 @@ fn list_frameworks(
         let offers = offer_counts.get(&framework.id).copied().unwrap_or_default();
         let suppressed = subscribed.suppressed_roles(&framework.id).into_iter().flatten();
         // It may have given up a role that it has suppressed before.
-        let suppressed = suppressed.filter(|role| framework.info.roles.contains(*role)).map(ToString::to_string).collect();
+        let suppressed = suppressed.filter(|role| framework.info.roles.contains(*role)).map(ToString::to_string).collect_vec();
         Framework { suppressed_roles: suppressed, ..framework_to_api(state, framework, offers) }
     };
-    Frameworks { api_version: ApiVersion, frameworks: state.frameworks.values().map(to_api).collect() }
+    Frameworks { api_version: ApiVersion, frameworks: state.frameworks.values().map(to_api).collect_vec() }
 }
 
 fn framework_to_api(state: &ClusterState, framework: &framework::Framework, offers: u32) -> Framework {
@@ -59,7 +59,7 @@ fn framework_to_api(state: &ClusterState, framework: &framework::Framework, offe
     Framework {
         id: id.to_string(),
         name: info.name.clone(),
-        roles: info.roles.iter().map(ToString::to_string).collect(),
+        roles: info.roles.iter().map(ToString::to_string).collect_vec(),
         suppressed_roles: Vec::new(),
         user: Some(info.user.clone()).filter(|user| !user.is_empty()),
         principal: info.principal.clone(),
@@ -77,7 +77,7 @@ fn framework_to_api(state: &ClusterState, framework: &framework::Framework, offe
 
 /// `now`: the time of the monotonic clock by which the offers were made.
 fn list_offers(state: &ClusterState, offers: &[Arc<leader::offers::Offer>], now: Duration) -> Offers {
-    let mut offers: Vec<&leader::offers::Offer> = offers.iter().map(Arc::as_ref).collect();
+    let mut offers: Vec<&leader::offers::Offer> = offers.iter().map(Arc::as_ref).collect_vec();
     offers.order_by(|a, b| (a.made_at, &a.id).cmp(&(b.made_at, &b.id)));
     let to_api = |offer: &leader::offers::Offer| {
         let ports = Ports::from_ranges(offer.resources.ports.values().flat_map(|ports| ports.ranges().iter().copied()));
@@ -93,7 +93,7 @@ fn list_offers(state: &ClusterState, offers: &[Arc<leader::offers::Offer>], now:
             age_ms: u64::try_from(now.saturating_sub(offer.made_at).as_millis()).unwrap_or(u64::MAX),
         }
     };
-    Offers { api_version: ApiVersion, offers: offers.into_iter().map(to_api).collect() }
+    Offers { api_version: ApiVersion, offers: offers.into_iter().map(to_api).collect_vec() }
 }
 
 #[cfg(test)]

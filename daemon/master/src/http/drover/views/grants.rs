@@ -6,6 +6,7 @@ use drover_api::drover::{Severity, SubjectKind, Warning};
 use drover_core::agent::Agent;
 use drover_core::feature::Feature;
 use drover_core::leader::placement_preview;
+use drover_core::ordered::Collect;
 use drover_core::permissions::Privilege;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
 use drover_core::template::Template;
@@ -23,7 +24,7 @@ pub(super) fn add_warnings(state: &ClusterState, warnings: &mut Warnings) {
     let apps = apps.take(COMPARED_MAX).filter(|(app, _)| {
         !are_grants_known(state) || placement_preview::for_app(state, app, true).iter().all(|(_, against)| !against.is_empty())
     });
-    warnings.add(apps.collect(), |(app, missing)| Some(describe(state, SubjectKind::App, app.id.as_str(), missing)));
+    warnings.add(apps.collect_vec(), |(app, missing)| Some(describe(state, SubjectKind::App, app.id.as_str(), missing)));
 
     // A run that waits has a warning of its own.
     let is_idle = |JobEntry { job, record }: &&JobEntry| {
@@ -34,7 +35,7 @@ pub(super) fn add_warnings(state: &ClusterState, warnings: &mut Warnings) {
         let by_node: Option<Vec<_>> = state.agents.values().map(|agent| not_granted(state, agent, &needed)).collect();
         Some((job, by_node?.into_iter().next()?))
     });
-    warnings.add(jobs.collect(), |(job, missing)| Some(describe(state, SubjectKind::Job, job.name.as_str(), missing)));
+    warnings.add(jobs.collect_vec(), |(job, missing)| Some(describe(state, SubjectKind::Job, job.name.as_str(), missing)));
 }
 
 /// Agents enforce their grants at any version.

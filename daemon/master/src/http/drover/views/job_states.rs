@@ -5,7 +5,7 @@ use drover_api::drover::JobState;
 use drover_core::ids::JobName;
 use drover_core::job::{Run, RunState};
 use drover_core::job_policies::RunOn;
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::runs;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::{Millis, Timestamp};
@@ -60,7 +60,7 @@ impl<'a> JobStates<'a> {
                 None => {
                     let awaited = entry.record.parents_awaited().filter_map(|parent| state.jobs.get(parent));
                     let blocking = awaited.filter(|parent| self.is_held_up_by(entry, parent));
-                    let names: Vec<&str> = blocking.map(|parent| parent.job.name.as_str()).collect();
+                    let names: Vec<&str> = blocking.map(|parent| parent.job.name.as_str()).collect_vec();
                     (Some(format!("waits for {}", names.join(", "))), self.held_up.get(name).map(|(since, _)| *since))
                 }
             },

@@ -5,6 +5,7 @@ use super::warnings::{Warnings, warning};
 use super::words::sentence;
 use drover_api::drover::{Repair, Severity, SubjectKind, Warning};
 use drover_core::job::RunState;
+use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::time::{Millis, Timestamp};
 
@@ -14,7 +15,7 @@ const CALLBACK_WARNING: Millis = Millis::from_secs(3600);
 pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings) {
     let about = |name: &str, severity, message| warning(SubjectKind::Job, name, severity, message);
     let disabled = state.jobs.values().filter_map(|entry| Some((entry, job_notes::disabled_after(entry)?)));
-    warnings.add(disabled.collect(), |(entry, disabled)| {
+    warnings.add(disabled.collect_vec(), |(entry, disabled)| {
         let name = entry.job.name.as_str();
         Some(Warning {
             since: entry.record.last_error.map(Into::into),
@@ -26,7 +27,7 @@ pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings)
     });
     let enabled = state.jobs.values().filter(|entry| !entry.job.disabled);
     let lost = enabled.filter_map(|entry| job_notes::skipped(entry).filter(|skipped| job_notes::is_lost(&entry.job, skipped)));
-    warnings.add(lost.collect(), |skipped| {
+    warnings.add(lost.collect_vec(), |skipped| {
         let name = skipped.job.as_str();
         Some(Warning {
             since: Some(skipped.first.into()),
@@ -37,7 +38,7 @@ pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings)
         })
     });
     let stopped = state.repairs.values().filter_map(|repair| Some((repair, job_notes::stopped_at(state, repair)?)));
-    warnings.add(stopped.collect(), |(repair, failed)| {
+    warnings.add(stopped.collect_vec(), |(repair, failed)| {
         let name = repair.tag.job.as_str();
         Some(Warning {
             since: repair.end.as_ref().map(|(_, at)| (*at).into()),
@@ -50,7 +51,7 @@ pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings)
         let RunState::AttemptEnded { at, .. } = run.state else { return None };
         (state.jobs.get(&run.job)?.job.run_time_max.is_none() && now.since(at) >= CALLBACK_WARNING).then_some((run, at))
     });
-    warnings.add(overdue.collect(), |(run, at)| {
+    warnings.add(overdue.collect_vec(), |(run, at)| {
         let name = run.job.as_str();
         Some(Warning {
             since: Some(at.into()),

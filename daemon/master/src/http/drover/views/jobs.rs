@@ -12,7 +12,7 @@ use drover_api::drover::{ApiVersion, Job, JobDetail, Jobs, Repair, Run};
 use drover_core::ids::JobName;
 use drover_core::job::{self, Trigger};
 use drover_core::job_policies::RunOn;
-use drover_core::ordered::Order;
+use drover_core::ordered::{Collect, Order};
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
 use std::cmp::Ordering;
@@ -26,7 +26,7 @@ fn list(state: &ClusterState, query: &ListQuery, now: Timestamp) -> Jobs {
     let states = JobStates::new(state, now);
     let rows = state.jobs.values().map(|entry| Row { entry, state: states.of(entry).label() });
     let (selected, counts) = query.select(rows);
-    let jobs = selected.into_iter().map(|row| to_api(state, row.entry, &states)).collect();
+    let jobs = selected.into_iter().map(|row| to_api(state, row.entry, &states)).collect_vec();
     Jobs { api_version: ApiVersion, jobs, counts }
 }
 
@@ -76,7 +76,7 @@ pub(crate) fn job(api: &Api, name: &str) -> Result<JobDetail, ProblemResponse> {
         let entry = state.jobs.get(&name)?;
         let job = to_api(state, entry, &JobStates::new(state, clock::now()));
         let terminated = entry.record.history.iter().map(Run::from);
-        let mut runs: Vec<Run> = terminated.chain(job.live.iter().cloned()).collect();
+        let mut runs: Vec<Run> = terminated.chain(job.live.iter().cloned()).collect_vec();
         runs.reverse();
         Some(JobDetail { api_version: ApiVersion, job, runs })
     })
@@ -91,7 +91,7 @@ fn to_api(state: &ClusterState, entry: &JobEntry, states: &JobStates<'_>) -> Job
             schedule = Some(trigger.text.clone());
             zone = Some(trigger.zone.name().to_owned()).filter(|zone| !zone.is_empty());
         }
-        Trigger::Parents(names) => parents = names.iter().map(ToString::to_string).collect(),
+        Trigger::Parents(names) => parents = names.iter().map(ToString::to_string).collect_vec(),
     }
     let mut live: Vec<&job::Run> = states.live(&job.name).to_vec();
     live.order_by_key(|run| run.slot);
@@ -103,7 +103,7 @@ fn to_api(state: &ClusterState, entry: &JobEntry, states: &JobStates<'_>) -> Job
         blocked_by: states.failed_ancestor(&job.name).map(ToString::to_string),
         since: since.map(Into::into),
         schedule,
-        schedules: several_schedules(job).into_iter().map(str::to_owned).collect(),
+        schedules: several_schedules(job).into_iter().map(str::to_owned).collect_vec(),
         zone,
         meaning: in_words(job),
         usual_ms: record.usual_duration().map(|usual| usual.0),
@@ -113,14 +113,14 @@ fn to_api(state: &ClusterState, entry: &JobEntry, states: &JobStates<'_>) -> Job
             .parents_awaited()
             .filter(|_| job.policies.run_on != RunOn::Failure)
             .map(ToString::to_string)
-            .collect(),
+            .collect_vec(),
         disabled: job.disabled,
         next: record.next.map(Into::into),
         next_due: record.next.filter(|_| job.policies.spread.is_some()).map(|slot| job.due_at(slot).into()),
         skipped: job_notes::skipped(entry).map(Into::into),
         remaining: record.remaining,
         repair: Repair::of_job(state, &job.name),
-        live: live.into_iter().map(Run::from).collect(),
+        live: live.into_iter().map(Run::from).collect_vec(),
         last: record.history.last().map(Run::from),
         success_count: record.success_count,
         error_count: record.error_count,

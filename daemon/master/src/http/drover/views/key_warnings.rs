@@ -5,6 +5,7 @@ use super::words;
 use crate::http::api::Api;
 use crate::secret_keys::RESTORE_KEY;
 use drover_api::drover::{Severity, SubjectKind, Warning};
+use drover_core::ordered::Collect;
 
 /// Those about this master, and about the others if it leads.
 pub(super) fn of_masters(api: &Api) -> Vec<Warning> {
@@ -30,5 +31,5 @@ pub(super) fn of_masters(api: &Api) -> Vec<Warning> {
         remedy: Some(format!("drover doctor   # on {name}")),
         ..warning(SubjectKind::Master, &name, Severity::Warning, format!("master {name} lacks the key of the secrets"))
     });
-    own.into_iter().chain(others).collect()
+    own.into_iter().chain(others).collect_vec()
 }

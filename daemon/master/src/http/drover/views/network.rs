@@ -5,7 +5,7 @@ use super::words::sentence;
 use drover_api::drover::{ApiVersion, Network, NetworkNode, Severity, SubjectKind, Warning};
 use drover_core::agent::Agent;
 use drover_core::network::{NetworkSettings, NoAddress, Transport};
-use drover_core::ordered::Order;
+use drover_core::ordered::{Collect, Order};
 use drover_core::state::ClusterState;
 use std::net::SocketAddr;
 
@@ -23,7 +23,7 @@ pub(crate) fn network(state: &ClusterState, configured: &NetworkSettings) -> Net
         public_key: agent.info.network.as_ref().and_then(|network| network.public_key.clone()),
         problem: agent.info.network.as_ref().map_or_else(|| Some(UNSUPPORTED.to_owned()), |_| problem_of(state, agent)),
     };
-    let mut nodes: Vec<NetworkNode> = state.agents.values().map(to_api).collect();
+    let mut nodes: Vec<NetworkNode> = state.agents.values().map(to_api).collect_vec();
     nodes.order_by(|a, b| a.name.cmp(&b.name));
     Network {
         api_version: ApiVersion,
@@ -65,14 +65,17 @@ pub(crate) fn network_warnings(state: &ClusterState, configured: &NetworkSetting
         });
     }
     let up = state.agents.values().filter(|agent| agent.is_up());
-    warnings.add(up.filter_map(|agent| Some((&agent.info.host, problem_of(state, agent)?))).collect(), |(host, problem)| {
-        Some(Warning {
-            because: Some(sentence(&problem)),
-            next: Some("Tasks on the cluster network start on other nodes, or wait.".to_owned()),
-            remedy: Some("drover network".to_owned()),
-            ..warning(SubjectKind::Node, host, Severity::Warning, format!("node {host} gives no task an address"))
-        })
-    });
+    warnings.add(
+        up.filter_map(|agent| Some((&agent.info.host, problem_of(state, agent)?))).collect_vec(),
+        |(host, problem)| {
+            Some(Warning {
+                because: Some(sentence(&problem)),
+                next: Some("Tasks on the cluster network start on other nodes, or wait.".to_owned()),
+                remedy: Some("drover network".to_owned()),
+                ..warning(SubjectKind::Node, host, Severity::Warning, format!("node {host} gives no task an address"))
+            })
+        },
+    );
     warnings.list
 }
 

@@ -22,14 +22,15 @@ pub(crate) fn nodes(api: &Api, parameters: &[(String, String)]) -> Result<Nodes,
     let now = clock::time_and_monotonic().monotonic;
     let seen_ago_ms = |at: &Duration| u64::try_from(now.saturating_sub(*at).as_millis()).unwrap_or(u64::MAX);
     Ok(api.read(|state| {
-        let mut rows: Vec<Row<'_>> = state.agents.values().map(|agent| Row::new(state, agent, query.is_by_field())).collect();
+        let mut rows: Vec<Row<'_>> =
+            state.agents.values().map(|agent| Row::new(state, agent, query.is_by_field())).collect_vec();
         rows.order_by(|a, b| a.name().cmp(b.name()));
         let (selected, counts) = query.select(rows);
         let node = |Row { agent, .. }: Row<'_>| {
             let id = &agent.info.id;
             to_api(state, agent, last_contact.get(id).map(seen_ago_ms), usage.of_node(id))
         };
-        Nodes { api_version: ApiVersion, nodes: selected.into_iter().map(node).collect(), counts }
+        Nodes { api_version: ApiVersion, nodes: selected.into_iter().map(node).collect_vec(), counts }
     }))
 }
 
@@ -112,7 +113,7 @@ fn to_api(state: &ClusterState, agent: &Agent, seen_ago_ms: Option<u64>, usage: 
         tasks: count(state.tasks_of_agent(&info.id)),
         systemd: info.systemd,
         version: info.version.clone(),
-        enforces: info.enforces.iter().cloned().collect(),
+        enforces: info.enforces.iter().cloned().collect_vec(),
         boot_id: info.boot_id.clone(),
         seen_ago_ms,
         usage: usage.to_use().map(|usage| Use { mem_pressure: None, ..usage }),

@@ -5,6 +5,7 @@ use super::words;
 use crate::clock;
 use crate::http::api::Api;
 use drover_api::drover::{Severity, SubjectKind, Warning};
+use drover_core::ordered::Collect;
 use drover_core::time::Millis;
 
 /// A notice leads to a warning at this age if the last attempt has failed.
@@ -30,6 +31,6 @@ pub(super) fn of_notifiers(api: &Api) -> Vec<Warning> {
                 ..warning(SubjectKind::Notifier, name.as_str(), Severity::Error, format!("notifier {name} does not deliver"))
             })
         });
-        warnings.collect()
+        warnings.collect_vec()
     })
 }

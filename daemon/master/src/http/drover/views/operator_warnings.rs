@@ -4,6 +4,7 @@ use super::warnings::{Warnings, warning};
 use super::words::sentence;
 use drover_api::drover::{RolloutStatus, Severity, SubjectKind, Warning};
 use drover_core::node_upgrade::UpgradedNode;
+use drover_core::ordered::Collect;
 use drover_core::state::{AppRecord, ClusterState};
 use drover_core::time::{Millis, Timestamp};
 
@@ -11,9 +12,9 @@ use drover_core::time::{Millis, Timestamp};
 const REMEMBERED: Millis = Millis::from_secs(86_400);
 
 pub(super) fn add(state: &ClusterState, now: Timestamp, warnings: &mut Warnings) {
-    warnings.add(state.apps.values().filter_map(|record| of_rollout(record, now)).collect(), Some);
+    warnings.add(state.apps.values().filter_map(|record| of_rollout(record, now)).collect_vec(), Some);
     let nodes = state.upgrade.iter().flat_map(|upgrade| &upgrade.nodes);
-    warnings.add(nodes.filter_map(|node| of_upgrade(state, node, now)).collect(), Some);
+    warnings.add(nodes.filter_map(|node| of_upgrade(state, node, now)).collect_vec(), Some);
 }
 
 fn of_rollout(record: &AppRecord, now: Timestamp) -> Option<Warning> {

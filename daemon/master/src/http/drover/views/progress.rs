@@ -28,10 +28,10 @@ pub(super) fn rollout(states: &AppStates<'_>, row: &AppRow<'_>, restart_pause: M
     let deployment = states.state.deployments_of(&app.id).next()?;
     let steps = deployment.steps.iter().enumerate().filter_map(|(index, actions)| {
         // Registering an app takes no time, so users do not see it as a step.
-        let actions: Vec<&Action> = actions.iter().filter(|action| action.kind != ActionKind::StartApplication).collect();
+        let actions: Vec<&Action> = actions.iter().filter(|action| action.kind != ActionKind::StartApplication).collect_vec();
         (!actions.is_empty()).then(|| (index, step(states, deployment, index, actions, &app.id)))
     });
-    let steps: Vec<(usize, RolloutStep)> = steps.collect();
+    let steps: Vec<(usize, RolloutStep)> = steps.collect_vec();
     let done = steps.iter().filter(|(index, _)| *index < deployment.current);
     let replacements = replacements(states.state, row.record, restart_pause, states.now);
     let first_open = replacements.iter().position(|replacement| replacement.waits_for.is_some()).unwrap_or(0);
@@ -50,8 +50,8 @@ pub(super) fn rollout(states: &AppStates<'_>, row: &AppRow<'_>, restart_pause: M
         deployment: deployment.id.to_string(),
         started_at: deployment.started_at.into(),
         step: 1 + count(done),
-        instances: replacements.iter().skip(skipped).take(REPLACEMENTS_MAX).map(to_api).collect(),
-        steps: steps.into_iter().map(|(_, step)| step).collect(),
+        instances: replacements.iter().skip(skipped).take(REPLACEMENTS_MAX).map(to_api).collect_vec(),
+        steps: steps.into_iter().map(|(_, step)| step).collect_vec(),
     })
 }
 
@@ -78,7 +78,7 @@ fn step(
             () if stuck.is_empty() => StepState::Now,
             () => StepState::Stuck,
         },
-        apps: actions.into_iter().take(APPS_MAX).map(|action| step_app(states, deployment, action)).collect(),
+        apps: actions.into_iter().take(APPS_MAX).map(|action| step_app(states, deployment, action)).collect_vec(),
         more,
     }
 }
@@ -110,7 +110,7 @@ fn describe_wait(states: &AppStates<'_>, row: &AppRow<'_>, replacement: &Instanc
     match what {
         WaitsFor::EarlierStep => {
             let others = states.held_back_by(&row.record.app.id);
-            let named: Vec<&str> = others.iter().take(NAMED_MAX).map(|app| app.as_str()).collect();
+            let named: Vec<&str> = others.iter().take(NAMED_MAX).map(|app| app.as_str()).collect_vec();
             let more = others.len().saturating_sub(NAMED_MAX);
             let more = if more > 0 { format!(" and {more} more") } else { String::new() };
             let are_removed = others.iter().all(|app| !states.state.apps.contains_key(*app));

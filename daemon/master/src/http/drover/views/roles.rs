@@ -42,7 +42,7 @@ fn list_roles(state: &ClusterState, offers: &[Arc<Offer>], configured_milli: &BT
             weight_configured: configured_milli.contains_key(&role),
             ..role_to_api(state, &role, totals, &total)
         })
-        .collect();
+        .collect_vec();
     // `eng-ops` comes after the subroles of `eng`.
     roles.order_by(|a, b| a.name.split('/').cmp(b.name.split('/')));
     Roles { api_version: ApiVersion, total: total.into(), roles }
@@ -113,9 +113,9 @@ fn role_to_api(state: &ClusterState, role: &Role, totals: Totals<'_>, total: &Sc
         share_of: share_of.map(|resource| resource.name().to_owned()),
         tasks,
         framework_count: count(frameworks.iter()),
-        frameworks: frameworks.into_iter().take(ApiRole::NAMES_MAX).map(ToString::to_string).collect(),
+        frameworks: frameworks.into_iter().take(ApiRole::NAMES_MAX).map(ToString::to_string).collect_vec(),
         app_count: count(apps.iter()),
-        apps: apps.into_iter().take(ApiRole::NAMES_MAX).map(ToString::to_string).collect(),
+        apps: apps.into_iter().take(ApiRole::NAMES_MAX).map(ToString::to_string).collect_vec(),
     }
 }
 

@@ -25,7 +25,7 @@ pub(in crate::http::drover) fn routing_errors(
         }
     }
     let line = |(error, edges): (RoutingError, Vec<String>)| NotServed { message: error.message(), path: error.path, edges };
-    errors.into_iter().map(line).collect()
+    errors.into_iter().map(line).collect_vec()
 }
 
 /// An error if no edge serves a rule: the cluster has no edge, or none of the rule's groups.
@@ -43,7 +43,7 @@ fn no_edge_for(rule: &Rule, edges: &[(&AgentId, &EdgeReport)], host: &dyn Fn(&Ag
     if edges.iter().any(|(_, report)| serves(&report.haproxy_groups)) {
         return None;
     }
-    let list = |words: &BTreeSet<String>| words.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+    let list = |words: &BTreeSet<String>| words.iter().map(String::as_str).collect_vec().join(", ");
     let served = edges.iter().map(|(edge, report)| {
         format!("{} serves {}", host(edge), report.haproxy_groups.as_ref().map(list).unwrap_or_default())
     });
@@ -51,7 +51,7 @@ fn no_edge_for(rule: &Rule, edges: &[(&AgentId, &EdgeReport)], host: &dyn Fn(&Ag
         true => "it is in no group, and every edge serves only some".to_owned(),
         false => format!("no edge serves the group {}", list(&rule.groups)),
     };
-    let remedy = format!("set HAPROXY_GROUP to a group that an edge serves: {}", served.collect::<Vec<_>>().join("; "));
+    let remedy = format!("set HAPROXY_GROUP to a group that an edge serves: {}", served.collect_vec().join("; "));
     Some(error(message, remedy))
 }
 

@@ -19,7 +19,7 @@ use drover_core::job::Trigger;
 use drover_core::job_policies::RunOn;
 use drover_core::leader::LaunchQueue;
 use drover_core::leader::edges::Edges;
-use drover_core::ordered::{BTreeMap, Collect, Order};
+use drover_core::ordered::{BTreeMap, Collect, Order, PushAll};
 use drover_core::resources::Scalars;
 use drover_core::state::{ClusterState, JobEntry};
 use drover_core::time::Timestamp;
@@ -38,7 +38,7 @@ const UPCOMING_MAX: usize = 8;
 pub(crate) fn status(api: &Api) -> Status {
     let leadership = api.consensus.leadership().borrow().clone();
     let queue = api.launch_queue.borrow().clone();
-    let masters: Vec<Master> = api.consensus.members().into_iter().map(masters::to_api).collect();
+    let masters: Vec<Master> = api.consensus.members().into_iter().map(masters::to_api).collect_vec();
     let edges = api.agents.edges();
     let mut status = api.read(|state| summary(state, &mut api.task_index.lock(), &queue, &masters, &edges, clock::now()));
     status.warnings.extend(key_warnings::of_masters(api));
@@ -69,7 +69,7 @@ pub(super) fn summary(
     let apps = AppStates::new(state, queue, now);
     let rows = apps.all(index);
     let jobs = JobStates::new(state, now);
-    let all_jobs: Vec<(&JobEntry, JobState)> = state.jobs.values().map(|entry| (entry, jobs.of(entry))).collect();
+    let all_jobs: Vec<(&JobEntry, JobState)> = state.jobs.values().map(|entry| (entry, jobs.of(entry))).collect_vec();
 
     let mut warnings = Warnings::default();
     warnings::add_cluster(state, &mut warnings);
@@ -167,7 +167,7 @@ fn app_counts(state: &ClusterState, rows: Vec<AppRow<'_>>) -> AppCounts {
         total: counts.total,
         healthy,
         deploying,
-        unsettled: unsettled.collect(),
+        unsettled: unsettled.collect_vec(),
         instances: Some(instances),
         cells: cells(counts.total, worst.iter().map(|row| (row.name(), row.state()))),
         states: counts.states,
@@ -179,7 +179,7 @@ fn cells<'a>(total: u32, items: impl Iterator<Item = (&'a str, &'a str)>) -> Vec
     if total as usize > CELLS_MAX {
         return Vec::new();
     }
-    items.map(|(name, state)| Cell { name: name.to_owned(), state: state.to_owned() }).collect()
+    items.map(|(name, state)| Cell { name: name.to_owned(), state: state.to_owned() }).collect_vec()
 }
 
 fn job_counts(state: &ClusterState, jobs: &[(&JobEntry, JobState)]) -> JobCounts {
@@ -188,7 +188,8 @@ fn job_counts(state: &ClusterState, jobs: &[(&JobEntry, JobState)]) -> JobCounts
     for (_, state) in jobs {
         *states.entry(state.label().to_owned()).or_default() += 1;
     }
-    let mut listed: Vec<&(&JobEntry, JobState)> = if total as usize <= CELLS_MAX { jobs.iter().collect() } else { Vec::new() };
+    let mut listed: Vec<&(&JobEntry, JobState)> =
+        if total as usize <= CELLS_MAX { jobs.iter().collect_vec() } else { Vec::new() };
     listed.order_by_key(|(_, state)| *state);
     let (upcoming, next_of_each) = (upcoming(state, u32::MAX), upcoming(state, 1));
     JobCounts {
@@ -215,7 +216,7 @@ fn upcoming(state: &ClusterState, per_job: u32) -> Vec<NextRun> {
         let (meaning, zone) = (Some(in_words(job)), Some(schedule.zone_in_words()));
         upcoming.push(NextRun { job: name.to_string(), at: at.into(), meaning, zone, after: Vec::new() });
         if before == 0 {
-            upcoming.extend(dependents(state, name, at));
+            upcoming.push_all(dependents(state, name, at));
         }
         if before + 1 < record.remaining.unwrap_or(u32::MAX).min(per_job)
             && let Some(next) = job.slot_after(at - job.start_delay())
@@ -238,6 +239,6 @@ fn dependents(state: &ClusterState, parent: &JobName, at: Timestamp) -> impl Ite
         at: at.into(),
         meaning: None,
         zone: None,
-        after: record.parent_successes.keys().map(ToString::to_string).collect(),
+        after: record.parent_successes.keys().map(ToString::to_string).collect_vec(),
     })
 }

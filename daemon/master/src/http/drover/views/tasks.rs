@@ -11,7 +11,7 @@ use drover_api::drover::{
 use drover_core::health::Verdict;
 use drover_core::ids::{AgentId, AppId, JobName};
 use drover_core::instance::Instance;
-use drover_core::ordered::BTreeMap;
+use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::settling::Settling;
 use drover_core::state::ClusterState;
 use drover_core::task::{self, Workload};
@@ -31,7 +31,7 @@ pub(crate) fn tasks(api: &Api, parameters: &[(String, String)]) -> Result<Tasks,
         let sorted = || {
             let mut index = api.task_index.lock();
             let (selected, counts) = query.select_sorted::<&task::Task, _>(index.update(state, now).by_state())?;
-            Some((selected.into_iter().map(|id| &state.tasks[id]).collect(), counts))
+            Some((selected.into_iter().map(|id| &state.tasks[id]).collect_vec(), counts))
         };
         let selected = if has_filter { None } else { sorted() };
         let (selected, counts) = selected.unwrap_or_else(|| query.select(requested(state, parameters)));
@@ -69,7 +69,7 @@ fn with_app_ids(parameters: &[(String, String)]) -> Result<Vec<(String, String)>
 /// The tasks that match the parameters `app`, `job`, `framework` and `node`. Each can be repeated, or left out.
 fn requested<'a>(state: &'a ClusterState, parameters: &[(String, String)]) -> Vec<&'a task::Task> {
     let values = |key: &str| -> Vec<&str> {
-        parameters.iter().filter(|(name, _)| name == key).map(|(_, value)| value.as_str()).collect()
+        parameters.iter().filter(|(name, _)| name == key).map(|(_, value)| value.as_str()).collect_vec()
     };
     let (apps, jobs, frameworks, nodes) = (values("app"), values("job"), values("framework"), values("node"));
     let is_requested = |task: &&task::Task| {
@@ -86,8 +86,10 @@ fn requested<'a>(state: &'a ClusterState, parameters: &[(String, String)]) -> Ve
     };
     match apps.as_slice() {
         // The common case, because the page of an app reloads its tasks often.
-        [app] => AppId::parse(app).map_or_else(|_| Vec::new(), |app| state.tasks_of_app(&app).filter(is_requested).collect()),
-        _ => state.tasks.values().filter(is_requested).collect(),
+        [app] => {
+            AppId::parse(app).map_or_else(|_| Vec::new(), |app| state.tasks_of_app(&app).filter(is_requested).collect_vec())
+        }
+        _ => state.tasks.values().filter(is_requested).collect_vec(),
     }
 }
 
@@ -155,8 +157,8 @@ pub(super) fn tasks_with_usage(
     now: Timestamp,
     usage: &UsageOfNodes,
 ) -> Vec<Task> {
-    let used: Vec<Option<Use>> = tasks.iter().map(|task| usage.of_task(task)).collect();
-    to_api(state, tasks, now).into_iter().zip(used).map(|(task, usage)| Task { usage, ..task }).collect()
+    let used: Vec<Option<Use>> = tasks.iter().map(|task| usage.of_task(task)).collect_vec();
+    to_api(state, tasks, now).into_iter().zip(used).map(|(task, usage)| Task { usage, ..task }).collect_vec()
 }
 
 /// Converts tasks to API types. `up` depends on the settling time of the app, which is computed once for each.
@@ -168,7 +170,7 @@ fn to_api(state: &ClusterState, tasks: Vec<&task::Task>, now: Timestamp) -> Vec<
     };
     let tasks =
         tasks.into_iter().map(|task| task_to_api(state, task, task.spec.instance_of().is_some_and(|app| is_up(task, app))));
-    tasks.collect()
+    tasks.collect_vec()
 }
 
 fn task_to_api(state: &ClusterState, task: &task::Task, up: bool) -> Task {
@@ -202,7 +204,7 @@ fn task_to_api(state: &ClusterState, task: &task::Task, up: bool) -> Task {
         one_off: task.spec.options.one_off.map(drover_api::drover::one_off_kind),
         version,
         instance: task.spec.instance_number(),
-        volumes: task.spec.options.volumes.iter().filter_map(volume).collect(),
+        volumes: task.spec.options.volumes.iter().filter_map(volume).collect_vec(),
         job,
         run,
         attempt,

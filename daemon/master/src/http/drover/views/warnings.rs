@@ -14,7 +14,7 @@ use drover_core::ids::{AppId, JobName};
 use drover_core::job::{Run, RunState};
 use drover_core::leader::edges::Edges;
 use drover_core::leader::{LaunchKey, LaunchQueue, QueuedLaunch, drains};
-use drover_core::ordered::{BTreeSet, Collect, Order};
+use drover_core::ordered::{BTreeSet, Collect, Order, PushAll};
 use drover_core::runs::{self, Wait};
 use drover_core::scaling;
 use drover_core::state::{AppRecord, ClusterState, JobEntry};
@@ -49,7 +49,7 @@ impl Warnings {
     pub(super) fn add<T>(&mut self, subjects: Vec<T>, warning: impl Fn(T) -> Option<Warning>) {
         let left_out = subjects.len().saturating_sub(PER_KIND_MAX);
         self.left_out = self.left_out.saturating_add(u32::try_from(left_out).unwrap_or(u32::MAX));
-        self.list.extend(subjects.into_iter().take(PER_KIND_MAX).filter_map(warning));
+        self.list.push_all(subjects.into_iter().take(PER_KIND_MAX).filter_map(warning));
     }
 
     /// Sorts the warnings, the worst first.
@@ -66,7 +66,7 @@ pub(crate) fn warning(kind: SubjectKind, name: &str, severity: Severity, message
 
 /// Masters that do not respond, voters first.
 pub(super) fn add_masters(masters: &[Master], warnings: &mut Warnings) {
-    let mut unresponsive: Vec<&Master> = masters.iter().filter(|master| !master.responds()).collect();
+    let mut unresponsive: Vec<&Master> = masters.iter().filter(|master| !master.responds()).collect_vec();
     unresponsive.order_by_key(|master| !master.is_voter());
     let voters = masters.iter().filter(|master| master.is_voter()).count();
     let responding = masters.iter().filter(|master| master.is_voter() && master.responds()).count();
@@ -118,7 +118,7 @@ pub(super) fn add_cluster(state: &ClusterState, warnings: &mut Warnings) {
 /// Edges that are stuck, or whose HAProxy is not running.
 pub(super) fn add_edges(state: &ClusterState, edges: &Edges, warnings: &mut Warnings) {
     let affected = edges.reports().filter(|(_, report, _)| report.error.is_some() || report.is_down);
-    warnings.add(affected.collect(), |(id, report, _)| {
+    warnings.add(affected.collect_vec(), |(id, report, _)| {
         let host = &state.agents.get(id)?.info.host;
         let (message, next, command) = match report.error {
             Some(_) => (
@@ -143,7 +143,7 @@ pub(super) fn add_edges(state: &ClusterState, edges: &Edges, warnings: &mut Warn
 
 /// Nodes that are not up, the latest first.
 pub(super) fn add_nodes(state: &ClusterState, now: Timestamp, warnings: &mut Warnings) {
-    let mut not_up: Vec<&Agent> = state.agents.values().filter(|agent| !agent.is_up()).collect();
+    let mut not_up: Vec<&Agent> = state.agents.values().filter(|agent| !agent.is_up()).collect_vec();
     if not_up.is_empty() {
         return;
     }
@@ -157,7 +157,7 @@ pub(super) fn add_nodes(state: &ClusterState, now: Timestamp, warnings: &mut War
 pub(super) fn add_loopback_nodes(state: &ClusterState, warnings: &mut Warnings) {
     let is_affected =
         |agent: &&Agent| state.agents.len() > 1 && agent.info.address.is_some_and(|address| address.is_loopback());
-    warnings.add(state.agents.values().filter(is_affected).collect(), |agent| {
+    warnings.add(state.agents.values().filter(is_affected).collect_vec(), |agent| {
         let host = &agent.info.host;
         let message = format!("node {host} publishes the loopback address {}", agent.info.address?);
         Some(Warning {
@@ -172,7 +172,7 @@ pub(super) fn add_loopback_nodes(state: &ClusterState, warnings: &mut Warnings) 
 /// `is_duplicate`: another agent with the same host name is up.
 fn node_warning(state: &ClusterState, agent: &Agent, is_duplicate: bool, now: Timestamp) -> Option<Warning> {
     let host = &agent.info.host;
-    let tasks: Vec<&Task> = state.tasks_of_agent(&agent.info.id).collect();
+    let tasks: Vec<&Task> = state.tasks_of_agent(&agent.info.id).collect_vec();
     let detail = (!tasks.is_empty()).then(|| format!("with {}", words::count(tasks.len() as u64, "task")));
     let build = |severity, message: String, because: String, next: String, remedy: String| Warning {
         since: agent.reachability.since().map(Into::into),
@@ -223,7 +223,7 @@ fn node_warning(state: &ClusterState, agent: &Agent, is_duplicate: bool, now: Ti
 /// Nodes that are cordoned for long, and those that cannot be drained now.
 pub(super) fn add_cordoned_nodes(state: &ClusterState, now: Timestamp, warnings: &mut Warnings) {
     let cordoned = state.agents.values().filter(|agent| agent.cordon.is_some());
-    warnings.add(cordoned.filter_map(|agent| cordon_warning(state, agent, now)).collect(), Some);
+    warnings.add(cordoned.filter_map(|agent| cordon_warning(state, agent, now)).collect_vec(), Some);
 }
 
 fn cordon_warning(state: &ClusterState, agent: &Agent, now: Timestamp) -> Option<Warning> {
@@ -274,7 +274,7 @@ fn next_start(state: &ClusterState, tasks: &[&Task], now: Timestamp) -> String {
 /// Failing and waiting apps. For unreachable instances, there is a warning about the node.
 pub(super) fn add_apps(states: &AppStates<'_>, rows: &[AppRow<'_>], warnings: &mut Warnings) {
     let mut affected: Vec<&AppRow<'_>> =
-        rows.iter().filter(|row| matches!(row.state, AppState::Failing | AppState::Waiting)).collect();
+        rows.iter().filter(|row| matches!(row.state, AppState::Failing | AppState::Waiting)).collect_vec();
     affected.order_by_key(|row| row.state != AppState::Failing);
     warnings.add(affected, |row| app_warning(states, row));
 }
@@ -345,7 +345,7 @@ pub(super) fn app_warning(states: &AppStates<'_>, row: &AppRow<'_>) -> Option<Wa
 
 /// The warning about an app that edges do not serve as its definition asks, if there are such errors.
 pub(super) fn routing_warning(id: &AppId, routing_errors: &[NotServed]) -> Option<Warning> {
-    let errors: Vec<String> = routing_errors.iter().map(|error| format!("{}: {}.", error.path, error.message)).collect();
+    let errors: Vec<String> = routing_errors.iter().map(|error| format!("{}: {}.", error.path, error.message)).collect_vec();
     let what = if routing_errors.iter().any(|error| error.path.starts_with("/routes")) { "routes" } else { "labels" };
     (!errors.is_empty()).then(|| Warning {
         because: Some(errors.join(" ")),
@@ -431,7 +431,7 @@ pub(super) fn add_jobs(
     warnings: &mut Warnings,
 ) {
     let mut failed: Vec<&JobEntry> =
-        jobs.iter().filter(|(_, state)| *state == JobState::Failed).map(|(entry, _)| *entry).collect();
+        jobs.iter().filter(|(_, state)| *state == JobState::Failed).map(|(entry, _)| *entry).collect_vec();
     failed.order_by_key(|entry| Reverse(entry.record.last_error));
     warnings.add(failed, |entry| Some(job_warning(state, entry, waiting_dependents(&entry.job.name), now)));
 }
@@ -472,7 +472,7 @@ pub(super) fn add_runs(state: &ClusterState, queue: &LaunchQueue, now: Timestamp
         }
         _ => None,
     });
-    let mut waiting: Vec<(&JobName, &LaunchKey, &QueuedLaunch)> = waiting.collect();
+    let mut waiting: Vec<(&JobName, &LaunchKey, &QueuedLaunch)> = waiting.collect_vec();
     // One warning for each job.
     waiting.order_by_key(|(job, _, queued)| (*job, queued.since));
     waiting.dedup_by_key(|(job, ..)| *job);

@@ -3,6 +3,7 @@
 use crate::http::problem::ProblemResponse;
 use drover_api::check_volume_name;
 use drover_core::ids::{AppId, JobName};
+use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::volume::{Volume, VolumeOwner};
 use hyper::StatusCode;
@@ -17,7 +18,7 @@ struct Reference<'a> {
 impl<'a> Reference<'a> {
     /// `None`: it is an id.
     fn parse(text: &'a str) -> Result<Option<Self>, ProblemResponse> {
-        let parts: Vec<&str> = text.split(':').collect();
+        let parts: Vec<&str> = text.split(':').collect_vec();
         match parts[..] {
             [_] => Ok(None),
             [owner, name] => Ok(Some(Self { owner, name, instance: None })),
@@ -44,12 +45,12 @@ pub(super) fn find<'a>(state: &'a ClusterState, text: &str) -> Result<&'a Volume
         Some(reference) => reference.matches(volume),
         None => volume.id.stem() == text || volume.id.as_str() == text,
     };
-    let found: Vec<&Volume> = state.volumes.values().filter(is_named).take(5).collect();
+    let found: Vec<&Volume> = state.volumes.values().filter(is_named).take(5).collect_vec();
     match found[..] {
         [] => Err(ProblemResponse::not_found(format!("volume {text}")).remedy("drover volumes list   # OWNER:NAME[:INSTANCE]")),
         [one] if one.instance == 0 || reference.is_none_or(|reference| reference.instance.is_some()) => Ok(one),
         _ => {
-            let found: Vec<String> = found.iter().map(|volume| format!("{volume} (id {})", volume.id.stem())).collect();
+            let found: Vec<String> = found.iter().map(|volume| format!("{volume} (id {})", volume.id.stem())).collect_vec();
             Err(ProblemResponse::bad_request(format!("{text} does not say which volume is meant"))
                 .because(format!("it may be {}", found.join(", ")))
                 .remedy("the same command with the number of the instance, or with the id"))

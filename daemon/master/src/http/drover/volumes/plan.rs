@@ -244,16 +244,16 @@ fn choose_node<'a>(
     for volume in state.volumes.values() {
         *counts.entry(volume.phase.target().unwrap_or(&volume.agent)).or_default() += 1;
     }
-    let mut nodes: Vec<(&Agent, BTreeSet<NoMatchReason>)> = nodes.into_values().collect();
+    let mut nodes: Vec<(&Agent, BTreeSet<NoMatchReason>)> = nodes.into_values().collect_vec();
     // The moves of a drain spread over the nodes.
     nodes
         .sort_by_cached_key(|(agent, reasons)| (reasons.len(), counts.get(&agent.info.id).copied(), Reverse(free_disk(agent))));
     let describe = |(agent, reasons): &(&Agent, BTreeSet<NoMatchReason>)| {
-        format!("{}: {}", agent.info.host, reasons.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))
+        format!("{}: {}", agent.info.host, reasons.iter().map(ToString::to_string).collect_vec().join("; "))
     };
     match nodes.first() {
         None => Err("there is no other node".to_owned()),
         Some((agent, reasons)) if reasons.is_empty() => Ok(agent),
-        Some(_) => Err(nodes.iter().take(NODES_SHOWN).map(describe).collect::<Vec<_>>().join("\n")),
+        Some(_) => Err(nodes.iter().take(NODES_SHOWN).map(describe).collect_vec().join("\n")),
     }
 }

@@ -3,6 +3,7 @@
 use crate::http::api::Api;
 use crate::http::listing::{Listed, contains};
 use drover_api::drover::{self as api, VolumeState, VolumeTransfer};
+use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::volume::{Volume, VolumeOwner};
 use drover_core::volume_transfer::{Phase, Transfer};
@@ -10,7 +11,7 @@ use std::cmp::Ordering;
 
 /// `volume` may also be a discarded directory.
 pub(super) fn view(api: &Api, state: &ClusterState, volume: &Volume) -> api::Volume {
-    let tasks: Vec<String> = state.tasks_of_volume(&volume.id).map(|task| task.id.to_string()).collect();
+    let tasks: Vec<String> = state.tasks_of_volume(&volume.id).map(|task| task.id.to_string()).collect_vec();
     let agent = state.agents.get(&volume.agent);
     let volume_state = match (&volume.phase, agent) {
         _ if state.discarded.contains_key(&volume.id) => VolumeState::Deleting,

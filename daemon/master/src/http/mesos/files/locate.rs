@@ -11,6 +11,7 @@ use drover_api::mesos::operator::task_id;
 use drover_core::access::{Object, Verb, check};
 use drover_core::agent::Agent;
 use drover_core::ids::{AgentId, FrameworkId, TaskId};
+use drover_core::ordered::Collect;
 use drover_core::principal::Grant;
 use drover_core::state::ClusterState;
 use drover_core::task::{Task, Workload};
@@ -71,7 +72,7 @@ pub(super) fn locate(state: &ClusterState, grant: &Grant, path: &str) -> Result<
             }
         },
         ["frameworks", framework, "executors", id, "runs", "latest", rest @ ..] => {
-            let found: Vec<&Task> = executors(state, framework, id).into_iter().filter(is_there).collect();
+            let found: Vec<&Task> = executors(state, framework, id).into_iter().filter(is_there).collect_vec();
             match found[..] {
                 [task] => (task, rest),
                 [] => return Err(Rejected::not_found(format!("framework {framework:?} runs no executor or task {id:?}"))),
@@ -113,7 +114,7 @@ fn executors<'a>(state: &'a ClusterState, framework: &str, id: &str) -> Vec<&'a 
     });
     let commands = state.tasks_of_framework(&framework).filter(|task| task.spec.executor.is_none());
     let of_framework = commands.chain(state.executors_of(&framework, None)).filter(|task| task_id(task) == id);
-    of_app_or_job.into_iter().chain(of_framework).collect()
+    of_app_or_job.into_iter().chain(of_framework).collect_vec()
 }
 
 fn forbidden(grant: &Grant, what: &str, missing: &dyn std::fmt::Display) -> Rejected {

@@ -5,15 +5,16 @@ use drover_api::mesos::messages::{Reason, Source, TaskStatus};
 use drover_core::framework::Framework;
 use drover_core::ids::{AgentId, FrameworkId, FrameworkTaskId};
 use drover_core::leader::frameworks::NamedTask;
+use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_core::time::Timestamp;
 
 /// All tasks of a framework that have not terminated, or whose last update it has not acknowledged.
 pub(super) fn all_tasks(state: &ClusterState, framework: &FrameworkId) -> Vec<NamedTask> {
-    let mut names: Vec<&FrameworkTaskId> = state.status_updates_of(framework).map(|(_, updates)| &updates.task).collect();
+    let mut names: Vec<&FrameworkTaskId> = state.status_updates_of(framework).map(|(_, updates)| &updates.task).collect_vec();
     // They are sorted. An id can belong to a task and to an earlier one.
     names.dedup();
-    names.into_iter().map(|name| NamedTask { name: name.to_string(), agent: None }).collect()
+    names.into_iter().map(|name| NamedTask { name: name.to_string(), agent: None }).collect_vec()
 }
 
 /// The state of a task. If the framework has not acknowledged an update of the task, it is the state in that update, because the framework

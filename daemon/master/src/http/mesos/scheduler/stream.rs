@@ -17,6 +17,7 @@ use drover_consensus::tasks;
 use drover_core::framework::Framework;
 use drover_core::leader::frameworks::{FrameworkEvent, NamedTask};
 use drover_core::leader::offers;
+use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
 use drover_pki::client::Body;
 use hyper::Response;
@@ -167,7 +168,7 @@ fn records(event: FrameworkEvent, encoding: Encoding, state: &ClusterState, fram
     let event = match event {
         FrameworkEvent::Offers(offers) => {
             let to_wire = |offer: &Arc<offers::Offer>| convert::offer(offer, state, framework);
-            return offer_records(offers.iter().filter_map(to_wire).collect(), encoding);
+            return offer_records(offers.iter().filter_map(to_wire).collect_vec(), encoding);
         }
         FrameworkEvent::Rescind(offer) => Event::rescind(&offer),
         FrameworkEvent::Update(task, updates) => match updates.unacknowledged.first() {
@@ -182,7 +183,7 @@ fn records(event: FrameworkEvent, encoding: Encoding, state: &ClusterState, fram
         }
         FrameworkEvent::Reconcile(tasks) => {
             let status = |task: &NamedTask| reconcile::status(state, framework, task, clock::now());
-            return tasks.iter().map(|task| Event::update(status(task)).to_record(encoding)).collect();
+            return tasks.iter().map(|task| Event::update(status(task)).to_record(encoding)).collect_vec();
         }
         // The stream ends before this is reached, because the state does not contain the framework.
         FrameworkEvent::Removed => return Vec::new(),
@@ -194,7 +195,7 @@ fn records(event: FrameworkEvent, encoding: Encoding, state: &ClusterState, fram
 fn offer_records(offers: Vec<Offer>, encoding: Encoding) -> Vec<Vec<u8>> {
     let (mut offers, mut records) = (offers.into_iter(), Vec::new());
     loop {
-        let mut parts: Vec<Vec<Offer>> = vec![offers.by_ref().take(RECORD_OFFERS_MAX).collect()];
+        let mut parts: Vec<Vec<Offer>> = vec![offers.by_ref().take(RECORD_OFFERS_MAX).collect_vec()];
         if parts[0].is_empty() {
             return records;
         }
