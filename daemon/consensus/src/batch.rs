@@ -2,8 +2,7 @@
 //! the text.
 
 use drover_core::state::Command;
-use drover_json::Encoded;
-use serde::de::Error;
+use drover_json::{Encoded, WithText};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A list of commands. Serializes as the JSON array of them.
@@ -44,11 +43,8 @@ impl Serialize for Batch {
 
 impl<'de> Deserialize<'de> for Batch {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let json = Vec::<Encoded>::deserialize(deserializer)?;
-        let mut commands = Vec::with_capacity(json.len());
-        for command in &json {
-            commands.push(drover_json::from_str(command.get()).map_err(D::Error::custom)?);
-        }
+        let both = Vec::<WithText<Command>>::deserialize(deserializer)?;
+        let (commands, json) = both.into_iter().map(|WithText(command, json)| (command, json)).unzip();
         Ok(Self { commands, json })
     }
 }
@@ -70,12 +66,12 @@ mod tests {
             let commands: Vec<Command> = batches[..count].iter().flatten().cloned().collect();
             let mut joined = Batch::default();
             batches[..count].iter().for_each(|commands| joined.extend(Batch::new(commands.clone())));
-            let text = serde_json::to_string(&commands).unwrap();
+            let text = drover_json::to_string(&commands);
             assert_eq!((joined.commands(), joined.bytes()), (&commands[..], text.len()));
-            assert_eq!(serde_json::to_string(&joined).unwrap(), text);
-            let read: Batch = serde_json::from_str(&text).unwrap();
-            assert_eq!((read.commands(), serde_json::to_string(&read).unwrap()), (&commands[..], text));
+            assert_eq!(drover_json::to_string(&joined), text);
+            let read: Batch = drover_json::from_str(&text).unwrap();
+            assert_eq!((read.commands(), drover_json::to_string(&read)), (&commands[..], text));
         }
-        serde_json::from_str::<Batch>(r#"[{"Unheard":{"of":5}}]"#).unwrap_err();
+        drover_json::from_str::<Batch>(r#"[{"Unheard":{"of":5}}]"#).unwrap_err();
     }
 }

@@ -92,7 +92,7 @@ impl<'de> Deserializer<'de> for Json<'de, '_> {
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, Error> {
-        // `RawValue` can only be read by serde_json itself.
+        // A `RawValue` needs the text, which serde_json writes.
         if name.starts_with("$serde_json::") {
             return self.value.deserialize_newtype_struct(name, visitor).map_err(de::Error::custom);
         }

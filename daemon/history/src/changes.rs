@@ -87,6 +87,6 @@ impl Reader {
 
     fn changes_at(&self, position: Position) -> Option<Vec<RecordedChange>> {
         let Record::Changes(changes) = self.record(position)? else { return None };
-        self.read(|_| Ok(drover_json::from_slice(changes.list.get().as_bytes())?))
+        self.read(|_| Ok(drover_json::from_str(changes.list.get())?))
     }
 }

@@ -1,8 +1,11 @@
 //! JSON that is passed on as it is.
 
+use serde::de::{DeserializeOwned, Error, MapAccess, Visitor};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
+use std::fmt;
+use std::marker::PhantomData;
 
 /// The name by which a [`RawValue`] makes itself known. serde_json does not export it; a test fails if it changes.
 pub(crate) const RAW_VALUE: &str = "$serde_json::private::RawValue";
@@ -34,5 +37,38 @@ impl Serialize for Encoded {
 impl<'de> Deserialize<'de> for Encoded {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Ok(Self(Box::<RawValue>::deserialize(deserializer)?.into()))
+    }
+}
+
+/// The name by which a [`WithText`] makes itself known.
+pub(crate) const WITH_TEXT: &str = "$drover_json::WithText";
+
+/// A value with the text from which it was read. Only this crate's reader gets both in one pass.
+#[derive(Debug)]
+pub struct WithText<T>(pub T, pub Encoded);
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for WithText<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_newtype_struct(WITH_TEXT, Both(PhantomData))
+    }
+}
+
+struct Both<T>(PhantomData<T>);
+
+impl<'de, T: DeserializeOwned> Visitor<'de> for Both<T> {
+    type Value = WithText<T>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("JSON")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut both: A) -> Result<WithText<T>, A::Error> {
+        let value = both.next_key()?.ok_or_else(|| A::Error::invalid_length(0, &self))?;
+        Ok(WithText(value, Encoded(both.next_value()?)))
+    }
+
+    fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<WithText<T>, D::Error> {
+        let text = Encoded::deserialize(deserializer)?;
+        Ok(WithText(crate::from_str(text.get()).map_err(D::Error::custom)?, text))
     }
 }

@@ -1,12 +1,13 @@
 //! Connects the scanner with serde. These methods are compiled for each type, so each calls as few methods of its visitor as it can.
 
-use crate::encoded::RAW_VALUE;
+use crate::encoded::{RAW_VALUE, WITH_TEXT};
 use crate::scanner::Scanner;
 use serde::de::value::{BorrowedStrDeserializer, MapDeserializer};
 use serde::de::{DeserializeSeed, EnumAccess, Error as _, MapAccess, SeqAccess, Unexpected, VariantAccess, Visitor};
 use serde::{Deserialize, Deserializer, forward_to_deserialize_any};
 use serde_json::{Error, Result};
 use std::borrow::Cow;
+use std::iter::once;
 
 /// Like `?`, which compiles two more functions for each type.
 macro_rules! or_return {
@@ -68,7 +69,7 @@ macro_rules! numbers {
 impl<'de> Deserializer<'de> for &mut Scanner<'de> {
     type Error = Error;
 
-    forward_to_deserialize_any! { bool bytes byte_buf char unit unit_struct }
+    forward_to_deserialize_any! { bytes byte_buf char unit unit_struct }
     numbers! { deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_f32 }
     numbers! { deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_f64 }
 
@@ -85,12 +86,16 @@ impl<'de> Deserializer<'de> for &mut Scanner<'de> {
         }
     }
 
+    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        if self.is_in_key { visitor.visit_bool(self.scalar()?) } else { self.deserialize_any(visitor) }
+    }
+
     fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        visitor.visit_u128(self.by_serde_json()?)
+        visitor.visit_u128(self.scalar()?)
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        visitor.visit_i128(self.by_serde_json()?)
+        visitor.visit_i128(self.scalar()?)
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -113,10 +118,13 @@ impl<'de> Deserializer<'de> for &mut Scanner<'de> {
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value> {
-        if name != RAW_VALUE {
-            return visitor.visit_newtype_struct(self);
+        match name {
+            RAW_VALUE => {
+                visitor.visit_map(MapDeserializer::new(once((name, BorrowedStrDeserializer::new(or_return!(self.skip()))))))
+            }
+            WITH_TEXT => visitor.visit_map(Text { from: self.start(), scanner: self }),
+            _ => visitor.visit_newtype_struct(self),
         }
-        visitor.visit_map(MapDeserializer::new(std::iter::once((name, BorrowedStrDeserializer::new(or_return!(self.skip()))))))
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -162,11 +170,11 @@ impl<'de> SeqAccess<'de> for Inside<'_, 'de> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
-        Ok(if self.0.has_next() { Some(or_return!(seed.deserialize(&mut *self.0))) } else { None })
+        Ok(if self.0.go_to_item() { Some(or_return!(seed.deserialize(&mut *self.0))) } else { None })
     }
 
     fn next_element<T: Deserialize<'de>>(&mut self) -> Result<Option<T>> {
-        Ok(if self.0.has_next() { Some(or_return!(T::deserialize(&mut *self.0))) } else { None })
+        Ok(if self.0.go_to_item() { Some(or_return!(T::deserialize(&mut *self.0))) } else { None })
     }
 }
 
@@ -174,11 +182,11 @@ impl<'de> MapAccess<'de> for Inside<'_, 'de> {
     type Error = Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
-        Ok(if self.0.has_key() { Some(or_return!(seed.deserialize(&mut *self.0))) } else { None })
+        Ok(if self.0.go_to_key() { Some(or_return!(seed.deserialize(&mut *self.0))) } else { None })
     }
 
     fn next_key<K: Deserialize<'de>>(&mut self) -> Result<Option<K>> {
-        Ok(if self.0.has_key() { Some(or_return!(K::deserialize(&mut *self.0))) } else { None })
+        Ok(if self.0.go_to_key() { Some(or_return!(K::deserialize(&mut *self.0))) } else { None })
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
@@ -190,6 +198,24 @@ impl<'de> MapAccess<'de> for Inside<'_, 'de> {
     fn next_value<V: Deserialize<'de>>(&mut self) -> Result<V> {
         or_return!(self.0.colon());
         V::deserialize(&mut *self.0)
+    }
+}
+
+/// For a `WithText`: one entry, from a value to its text.
+struct Text<'a, 'de> {
+    from: usize,
+    scanner: &'a mut Scanner<'de>,
+}
+
+impl<'de> MapAccess<'de> for Text<'_, 'de> {
+    type Error = Error;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
+        seed.deserialize(&mut *self.scanner).map(Some)
+    }
+
+    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
+        seed.deserialize(BorrowedStrDeserializer::new(self.scanner.since(self.from)))
     }
 }
 

@@ -1,7 +1,7 @@
 //! The steps through a text, which are the same for all types.
 
 use crate::plain::plain_length;
-use serde::de::{Error as _, Expected, IgnoredAny, Visitor};
+use serde::de::{DeserializeOwned, Error as _, Expected, IgnoredAny, Visitor};
 use serde::{Deserialize, Deserializer};
 use serde_json::{Error, Number, Result};
 use std::borrow::Cow;
@@ -81,14 +81,14 @@ impl<'de> Scanner<'de> {
     }
 
     /// Goes to the next item, if there is one. Anything else is an error for [`Self::close`].
-    pub(crate) fn has_next(&mut self) -> bool {
+    pub(crate) fn go_to_item(&mut self) -> bool {
         if std::mem::replace(&mut self.has_item, true) { self.take(b',') } else { !matches!(self.peek(), Some(b']' | b'}')) }
     }
 
     /// Likewise for the next member. A comma without a key stays for [`Self::close`].
-    pub(crate) fn has_key(&mut self) -> bool {
+    pub(crate) fn go_to_key(&mut self) -> bool {
         let before = self.at;
-        self.is_in_key = self.has_next() && self.peek() == Some(b'"');
+        self.is_in_key = self.go_to_item() && self.peek() == Some(b'"');
         if !self.is_in_key {
             self.at = before;
         }
@@ -113,7 +113,7 @@ impl<'de> Scanner<'de> {
         Ok(Cow::Borrowed(&self.text[start..end]))
     }
 
-    /// That of a field or a variant. The caller has nothing to drop.
+    /// That of a field or a variant. It is kept here, so that no code to free it is compiled for each type.
     pub(crate) fn name(&mut self) -> Result<&str> {
         self.name = self.string(&"a name")?;
         Ok(&self.name)
@@ -126,7 +126,7 @@ impl<'de> Scanner<'de> {
 
     pub(crate) fn number(&mut self) -> Result<Number> {
         if self.is_in_key {
-            return self.string(&"a number")?.parse().map_err(|_| Error::custom("invalid key, expected a number"));
+            return self.scalar();
         }
         let rest = &self.text.as_bytes()[self.at..];
         let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
@@ -138,16 +138,37 @@ impl<'de> Scanner<'de> {
         Ok(rest[..digits].iter().fold(0, |number, digit| number * 10 + u64::from(digit - b'0')).into())
     }
 
+    /// A rare type, or one in the quotes of a key.
+    pub(crate) fn scalar<T: DeserializeOwned>(&mut self) -> Result<T> {
+        if !self.is_in_key {
+            return self.by_serde_json();
+        }
+        match self.string(&"a key")? {
+            Cow::Borrowed(key) if key.trim_ascii() == key => serde_json::from_str(key).ok(),
+            _ => None,
+        }
+        .ok_or_else(|| Error::custom("a key has the wrong type"))
+    }
+
+    /// Where the next value starts.
+    pub(crate) fn start(&mut self) -> usize {
+        self.peek();
+        self.at
+    }
+
+    pub(crate) fn since(&self, start: usize) -> &'de str {
+        &self.text[start..self.at]
+    }
+
     /// Passes a value, and returns its text.
     pub(crate) fn skip(&mut self) -> Result<&'de str> {
-        self.peek();
-        let start = self.at;
+        let start = self.start();
         let IgnoredAny = self.by_serde_json()?;
-        Ok(&self.text[start..self.at])
+        Ok(self.since(start))
     }
 
     #[inline(never)]
-    pub(crate) fn by_serde_json<T: Deserialize<'de>>(&mut self) -> Result<T> {
+    fn by_serde_json<T: Deserialize<'de>>(&mut self) -> Result<T> {
         let mut values = serde_json::Deserializer::from_str(&self.text[self.at..]).into_iter();
         let Some(Ok(value)) = values.next() else { return Err(invalid()) };
         self.at += values.byte_offset();

@@ -10,7 +10,9 @@ use std::marker::PhantomData;
 /// Implements `Deserialize` for an enum with `#[serde(tag = …)]`.
 ///
 /// The derived code copies the whole object before it looks at the tag, and compiles all types in it again to read that copy. This reads
-/// it directly if the tag is the first member, where serde writes it.
+/// it directly if the tag is the first member, where serde writes it. A second tag is an unknown member.
+///
+/// The enum has two attributes in this order: `#[derive(Serialize, …)]`, and `#[serde(tag = "…", …)]` with at least one more option.
 #[macro_export]
 macro_rules! tagged {
     ($(#[doc = $doc:literal])* #[derive $traits:tt] #[serde(tag = $tag:literal, $($options:tt)*)] $public:vis enum $name:ident $variants:tt) => {
@@ -46,7 +48,7 @@ macro_rules! tagged {
 pub trait Tagged: DeserializeOwned {
     const TAG: &'static str;
 
-    /// Reads it like an enum without a tag.
+    /// Reads it as an externally tagged enum.
     fn variant<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error>;
 }
 

@@ -115,7 +115,12 @@ fn the_limits_are_those_of_serde_json() {
         assert_read_alike::<Value>(number);
         assert_read_alike::<i128>(number);
         assert_read_alike::<u128>(number);
-        assert_read_alike::<BTreeMap<u64, u64>>(&format!(r#"{{"{number}":{number}}}"#));
+    }
+    for key in ["1", "01", "-1", " 1", "1 ", "", "\\u0031", "true", "18446744073709551616"] {
+        let text = format!(r#"{{"{key}":1}}"#);
+        assert_read_alike::<BTreeMap<u64, u8>>(&text);
+        assert_read_alike::<BTreeMap<i128, u8>>(&text);
+        assert_read_alike::<BTreeMap<bool, u8>>(&text);
     }
     for depth in [127, 128, 100_000] {
         assert_read_alike::<Value>(&("[".repeat(depth) + &"]".repeat(depth)));
@@ -145,6 +150,11 @@ fn raw_values_keep_their_text() {
     let text = r#"[{"a" : "\u0062"},[ 1.0 ],"\"",5]"#;
     let values: (&RawValue, Box<RawValue>, Encoded, u8) = from_str(text).unwrap();
     assert_eq!([to_string(&values), serde_json::to_string(&values).unwrap()], [text; 2]);
+    let text = "[ [1, 2] ,[ ] ]";
+    for read in [from_str::<Vec<WithText<Vec<u8>>>>(text).unwrap(), serde_json::from_str(text).unwrap()] {
+        let pairs: Vec<_> = read.iter().map(|WithText(value, text)| (&value[..], text.get())).collect();
+        assert_eq!(pairs, [(&[1, 2][..], "[1, 2]"), (&[], "[ ]")]);
+    }
 }
 
 #[test]
@@ -188,4 +198,27 @@ fn a_tag_is_found_at_any_position() {
     for (text, reason) in [(r#"{"a":1}"#, "missing field `type`"), (r#"{"a":1,"type":"pong"}"#, "unknown variant `pong`")] {
         assert!(from_str::<Message>(text).unwrap_err().to_string().starts_with(reason), "{text}");
     }
+}
+
+#[test]
+fn a_tagged_enum_is_read_like_a_derived_one() {
+    macro_rules! compare {
+        ($option:meta, $variants:tt) => {{
+            tagged!(#[derive(Debug, Serialize)] #[serde(tag = "t", $option)] enum Ours $variants);
+            #[derive(Debug, Deserialize, Serialize)]
+            #[serde(tag = "t", $option)]
+            enum Derived $variants
+
+            for tag in ["Unit", "Fields", "Later"] {
+                for member in [r#""a":1"#, r#""a":"1""#, r#""a":1,"a":2"#, r#""a":1,"b":[{}]"#, r#""b":null"#] {
+                    for text in [format!(r#"{{"t":"{tag}",{member}}}"#), format!(r#"{{{member},"t":"{tag}"}}"#)] {
+                        let (ours, derived) = (from_str::<Ours>(&text).ok(), serde_json::from_str::<Derived>(&text).ok());
+                        assert_eq!(format!("{ours:?}"), format!("{derived:?}"), "{text}");
+                    }
+                }
+            }
+        }};
+    }
+    compare!(deny_unknown_fields, { Unit, Fields { a: u8 } });
+    compare!(rename_all = "PascalCase", { Unit, Fields { #[serde(default)] a: u8 }, #[serde(other)] Unknown });
 }

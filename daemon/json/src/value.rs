@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Result, Value};
 
 /// Like `serde_json::to_value`, which is faster, but compiles the type and all types in it once more.
+///
+/// # Panics
+/// If it is nested more than 127 times.
 pub fn to_value<T: Serialize + ?Sized>(value: &T) -> Value {
     read(&mut Scanner::new(&crate::to_string(value))).expect("it is JSON")
 }
@@ -15,7 +18,7 @@ fn read(scanner: &mut Scanner<'_>) -> Result<Value> {
         Some(b'[') => {
             let mut items = Vec::new();
             scanner.open(b'[', &"a list")?;
-            while scanner.has_next() {
+            while scanner.go_to_item() {
                 items.push(read(scanner)?);
             }
             scanner.close(b']').map(|()| Value::Array(items))
@@ -23,7 +26,7 @@ fn read(scanner: &mut Scanner<'_>) -> Result<Value> {
         Some(b'{') => {
             let mut members = Map::new();
             scanner.open(b'{', &"an object")?;
-            while scanner.has_key() {
+            while scanner.go_to_key() {
                 let name = scanner.name()?.to_owned();
                 scanner.colon()?;
                 members.insert(name, read(scanner)?);

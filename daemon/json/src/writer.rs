@@ -1,4 +1,4 @@
-//! Writes or measures plain data. It panics where serde_json returns an error: at a path that is not UTF-8, or a key that is no scalar.
+//! Writes or measures plain data.
 
 use crate::encoded::RAW_VALUE;
 use crate::plain::plain_length;

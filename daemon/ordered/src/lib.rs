@@ -1,4 +1,4 @@
-//! Sorts, maps and sets that are cheap to compile.
+//! Sorts, maps, sets and ways to fill a list that are cheap to compile.
 //!
 //! The standard library compiles a whole sort for each call of `sort_by`, and about 90 functions for each type of `BTreeMap`. Hundreds of these
 //! copies would take a large part of a release build. Use those of the standard library only where a benchmark shows a difference.
@@ -19,7 +19,7 @@ pub use sort::Order;
 
 /// Like `collect`, without a type to name, and with one function to compile instead of several.
 pub trait Collect: Iterator + Sized {
-    /// It reserves nothing. For a list of known length that is kept, `collect` takes less memory.
+    /// The items in a list that grows as they come. For a list of known length that is kept, `collect` takes less memory.
     fn collect_vec(self) -> Vec<Self::Item> {
         let mut list = Vec::new();
         for item in self {
@@ -55,9 +55,9 @@ pub trait Collect: Iterator + Sized {
 
 impl<I: Iterator> Collect for I {}
 
-/// To `extend` what [`Collect`] is to `collect`.
+/// Like `extend`, with one function to compile instead of several.
 pub trait PushAll<T> {
-    /// It reserves nothing.
+    /// Adds the items one by one.
     fn push_all(&mut self, items: impl IntoIterator<Item = T>);
 }
 

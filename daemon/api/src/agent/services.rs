@@ -61,12 +61,12 @@ impl EncodedChanges {
 #[serde(tag = "type", rename = "services")]
 pub struct EncodedServices {
     revision: u64,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     full: bool,
     changes: EncodedChanges,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     more: bool,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     confirm: bool,
 }
 
