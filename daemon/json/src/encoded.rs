@@ -1,14 +1,14 @@
 //! JSON that is passed on as it is.
 
+use crate::names::{RAW_VALUE, WITH_TEXT};
+use crate::reader::from_str;
+use crate::writer::to_string;
 use serde::de::{DeserializeOwned, Error, MapAccess, Visitor};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
 use std::fmt;
 use std::marker::PhantomData;
-
-/// The name by which a [`RawValue`] makes itself known. serde_json does not export it; a test fails if it changes.
-pub(crate) const RAW_VALUE: &str = "$serde_json::private::RawValue";
 
 /// Like a [`RawValue`], which can only be made of a text by parsing it again.
 #[derive(Debug, Clone)]
@@ -17,7 +17,7 @@ pub struct Encoded(Box<str>);
 impl Encoded {
     /// The JSON of a value.
     pub fn new<T: Serialize + ?Sized>(value: &T) -> Self {
-        Self(crate::to_string(value).into())
+        Self(to_string(value).into())
     }
 
     /// Its text.
@@ -39,9 +39,6 @@ impl<'de> Deserialize<'de> for Encoded {
         Ok(Self(Box::<RawValue>::deserialize(deserializer)?.into()))
     }
 }
-
-/// The name by which a [`WithText`] makes itself known.
-pub(crate) const WITH_TEXT: &str = "$drover_json::WithText";
 
 /// A value with the text from which it was read. Only this crate's reader gets both in one pass.
 #[derive(Debug)]
@@ -69,6 +66,6 @@ impl<'de, T: DeserializeOwned> Visitor<'de> for Both<T> {
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<WithText<T>, D::Error> {
         let text = Encoded::deserialize(deserializer)?;
-        Ok(WithText(crate::from_str(text.get()).map_err(D::Error::custom)?, text))
+        Ok(WithText(from_str(text.get()).map_err(D::Error::custom)?, text))
     }
 }

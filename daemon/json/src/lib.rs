@@ -11,6 +11,7 @@
 //! The writer panics where serde_json returns an error: at a path that is not UTF-8, or a key that is a list or an object.
 
 mod encoded;
+mod names;
 mod plain;
 mod reader;
 mod scanner;

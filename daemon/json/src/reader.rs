@@ -1,6 +1,6 @@
 //! Connects the scanner with serde. These methods are compiled for each type, so each calls as few methods of its visitor as it can.
 
-use crate::encoded::{RAW_VALUE, WITH_TEXT};
+use crate::names::{RAW_VALUE, WITH_TEXT};
 use crate::scanner::Scanner;
 use serde::de::value::{BorrowedStrDeserializer, MapDeserializer};
 use serde::de::{DeserializeSeed, EnumAccess, Error as _, MapAccess, SeqAccess, Unexpected, VariantAccess, Visitor};

@@ -1,5 +1,7 @@
 //! Enums whose variant is named by a member of their object.
 
+use crate::reader::from_str;
+use crate::writer::to_string;
 use serde::Deserializer;
 use serde::de::value::{EnumAccessDeserializer, MapAccessDeserializer};
 use serde::de::{DeserializeOwned, DeserializeSeed, EnumAccess, Error, IgnoredAny, MapAccess, VariantAccess, Visitor};
@@ -64,7 +66,7 @@ impl<'de, T: Tagged> Visitor<'de> for Object<T> {
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<T, A::Error> {
         match reordered(T::TAG, &mut members)? {
             None => T::variant(EnumAccessDeserializer::new(AfterTag(members))),
-            Some(object) => crate::from_str(&object).map_err(Error::custom),
+            Some(object) => from_str(&object).map_err(Error::custom),
         }
     }
 }
@@ -76,11 +78,11 @@ fn reordered<'de, A: MapAccess<'de>>(tag: &'static str, members: &mut A) -> Resu
         if key == tag && others.is_empty() {
             return Ok(None);
         }
-        let value = crate::to_string(&members.next_value::<Value>()?);
+        let value = to_string(&members.next_value::<Value>()?);
         if key == tag && name.is_none() {
             name = Some(value);
         } else {
-            others += &format!(",{}:{value}", crate::to_string(&key));
+            others += &format!(",{}:{value}", to_string(&key));
         }
     }
     let name = name.ok_or_else(|| A::Error::missing_field(tag))?;

@@ -1,6 +1,6 @@
 //! Compares with serde_json. The golden files do the same for drover's own types.
 
-use crate::encoded::RAW_VALUE;
+use crate::names::RAW_VALUE;
 use crate::plain::plain_length;
 use crate::*;
 use proptest::collection::{btree_map, vec};

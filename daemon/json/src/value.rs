@@ -1,6 +1,8 @@
 //! Turns plain data into a [`Value`] by way of its text.
 
+use crate::reader::from_str;
 use crate::scanner::Scanner;
+use crate::writer::to_string;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Result, Value};
 
@@ -9,7 +11,7 @@ use serde_json::{Map, Result, Value};
 /// # Panics
 /// If it is nested more than 127 times.
 pub fn to_value<T: Serialize + ?Sized>(value: &T) -> Value {
-    read(&mut Scanner::new(&crate::to_string(value))).expect("it is JSON")
+    read(&mut Scanner::new(&to_string(value))).expect("it is JSON")
 }
 
 /// `Value::deserialize` would round long fractions, and take a user's key for the mark of a `RawValue`.
@@ -35,7 +37,7 @@ fn read(scanner: &mut Scanner<'_>) -> Result<Value> {
         }
         Some(b'-' | b'0'..=b'9') => match scanner.skip()? {
             fraction if fraction.contains(['.', 'e']) => Ok(fraction.parse::<f64>().ok().into()),
-            whole => crate::from_str(whole),
+            whole => from_str(whole),
         },
         _ => Value::deserialize(scanner),
     }

@@ -1,6 +1,6 @@
 //! Writes or measures plain data.
 
-use crate::encoded::RAW_VALUE;
+use crate::names::RAW_VALUE;
 use crate::plain::plain_length;
 use serde::Serialize;
 use serde::ser::{self, Serializer};
