@@ -32,8 +32,7 @@ impl Batch {
         Self::with_json(Encoded::concat(&batches.iter().map(|batch| &batch.json).collect_vec()), commands)
     }
 
-    /// Leaves only the JSON, from which a further call decodes them again. So the log's cache keeps no applied commands, and their memory
-    /// is reused while the processor still has it in its cache.
+    /// Moves the commands out, so that the log's cache keeps only the JSON of an applied entry. A further call decodes that JSON.
     pub(crate) fn take_commands(&self) -> Vec<Command> {
         let commands = self.commands.lock().expect("nothing panics while it is locked").take();
         commands.unwrap_or_else(|| drover_json::from_str(self.json.get()).expect("it is the JSON of commands"))
@@ -70,6 +69,14 @@ mod tests {
 
     fn command(weight_milli: u64) -> Command {
         Command::SetRoleWeight { role: Role::any(), weight_milli, at: Timestamp(5) }
+    }
+
+    #[test]
+    fn the_commands_are_taken_without_a_copy() {
+        let commands = vec![command(1)];
+        let (address, batch) = (commands.as_ptr(), Batch::new(commands));
+        assert_eq!(batch.take_commands().as_ptr(), address);
+        assert_eq!(*batch.commands.lock().unwrap(), None);
     }
 
     #[test]

@@ -24,8 +24,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use drover_core::ordered::Collect;
-use drover_core::ordered::Order;
+use drover_core::ordered::{Collect, Order};
 use serde::{Deserialize, Serialize};
 
 use crate::files::{self, FORMAT, LogIdentity, StoreError};
@@ -392,7 +391,7 @@ fn frame_head(kind: u8, payload: &[&[u8]]) -> Vec<u8> {
     bytes
 }
 
-/// As [`Write::write_all`], without copying the parts together.
+/// As `Write::write_all_vectored`, which is not stable.
 fn write_parts(file: &mut dyn Write, mut parts: &mut [IoSlice<'_>]) -> io::Result<()> {
     while !parts.is_empty() {
         match file.write_vectored(parts) {

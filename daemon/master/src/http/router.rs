@@ -41,13 +41,14 @@ const NAMED_METRICS_BYTES: usize = 400;
 #[derive(Clone, Copy)]
 pub(crate) struct KeepConnection;
 
-/// The fields that all log lines of a request have. The span starts when the caller is known, because adding a field later is slow.
+/// The fields of a request's log lines. The span starts after authentication, because adding the principal later is slow.
 struct RequestSpan {
     id: RequestId,
     span: Option<Span>,
 }
 
 impl RequestSpan {
+    /// Only the first call sets the principal.
     fn get_or_start(&mut self, principal: Option<&str>) -> Span {
         self.span.get_or_insert_with(|| info_span!("request", request_id = %self.id, principal)).clone()
     }
@@ -68,7 +69,7 @@ impl Api {
         // The leader uses the same id if the request is forwarded.
         request.headers_mut().insert(HeaderName::from_static(REQUEST_ID_HEADER), id_value.clone());
         let mut span = RequestSpan { id, span: None };
-        let logged =
+        let request_line =
             tracing::enabled!(tracing::Level::DEBUG).then(|| (request.method().clone(), request.uri().path().to_owned()));
         let has_chunks = request.version() < Version::HTTP_2;
         let in_flight = metrics::REQUESTS_IN_FLIGHT.inc_until_dropped([]);
@@ -82,7 +83,7 @@ impl Api {
         }
         let took = started.elapsed();
         metrics::count_request(labels, response.status(), took);
-        if let Some((method, path)) = logged {
+        if let Some((method, path)) = request_line {
             let _entered = span.get_or_start(None).entered();
             debug!(%method, path, status = response.status().as_u16(), ?took, "{method} {path} is answered");
         }
