@@ -45,6 +45,12 @@ impl ClusterState {
                 if entry.record.next.is_none() || entry.record.next != expected_next {
                     return Err(stale());
                 }
+                // It was decided together with the skip of a slot that has run, or with the run of one that was skipped.
+                let is_miscounted =
+                    entry.record.remaining.zip(remaining).is_some_and(|(left, after)| left.saturating_sub(1) != after);
+                if is_miscounted && self.version.has(Feature::RunRecords) {
+                    return Err(stale());
+                }
                 entry.record.next = next;
                 entry.record.remaining = remaining;
                 entry.record.last_slot = entry.record.last_slot.max(Some(run.slot));
