@@ -75,7 +75,8 @@ mod tests {
     fn the_commands_are_taken_without_a_copy() {
         let commands = vec![command(1)];
         let (address, batch) = (commands.as_ptr(), Batch::new(commands));
-        assert_eq!(batch.take_commands().as_ptr(), address);
+        let taken = batch.take_commands();
+        assert_eq!(taken.as_ptr(), address);
         assert_eq!(*batch.commands.lock().unwrap(), None);
     }
 
