@@ -1,37 +1,51 @@
 //! Commands together with their JSON. They are encoded once, when they are proposed. The log and the messages to other masters reuse
 //! the text.
 
+use drover_core::ordered::Collect;
 use drover_core::state::Command;
 use drover_json::{Encoded, WithText};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::sync::Mutex;
 
 /// A list of commands. Serializes as the JSON array of them.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug)]
 pub(crate) struct Batch {
-    commands: Vec<Command>,
-    /// That of each command. The text of a whole list could only be joined to another by parsing both.
-    json: Vec<Encoded>,
+    json: Encoded,
+    len: usize,
+    /// Until they are [taken](Batch::take_commands).
+    commands: Mutex<Option<Vec<Command>>>,
 }
 
 impl Batch {
     pub(crate) fn new(commands: Vec<Command>) -> Self {
-        let json = commands.iter().map(Encoded::new).collect();
-        Self { commands, json }
+        Self::with_json(Encoded::new(&commands), commands)
     }
 
-    /// Adds the commands of another batch.
-    pub(crate) fn extend(&mut self, other: Self) {
-        self.commands.extend(other.commands);
-        self.json.extend(other.json);
+    fn with_json(json: Encoded, commands: Vec<Command>) -> Self {
+        Self { json, len: commands.len(), commands: Mutex::new(Some(commands)) }
     }
 
-    pub(crate) fn commands(&self) -> &[Command] {
-        &self.commands
+    /// The commands of all, in order.
+    pub(crate) fn concat(batches: Vec<Self>) -> Self {
+        let mut commands = Vec::with_capacity(batches.iter().map(Self::len).sum());
+        batches.iter().for_each(|batch| commands.append(&mut batch.take_commands()));
+        Self::with_json(Encoded::concat(&batches.iter().map(|batch| &batch.json).collect_vec()), commands)
+    }
+
+    /// Moves the commands out, so that the log's cache keeps only the JSON of an applied entry. A further call decodes that JSON.
+    pub(crate) fn take_commands(&self) -> Vec<Command> {
+        let commands = self.commands.lock().expect("nothing panics while it is locked").take();
+        commands.unwrap_or_else(|| drover_json::from_str(self.json.get()).expect("it is the JSON of commands"))
+    }
+
+    /// Number of commands.
+    pub(crate) fn len(&self) -> usize {
+        self.len
     }
 
     /// Length of the JSON.
     pub(crate) fn bytes(&self) -> usize {
-        self.json.iter().map(|json| json.get().len()).sum::<usize>() + "[]".len() + self.json.len().saturating_sub(1)
+        self.json.get().len()
     }
 }
 
@@ -43,9 +57,7 @@ impl Serialize for Batch {
 
 impl<'de> Deserialize<'de> for Batch {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let both = Vec::<WithText<Command>>::deserialize(deserializer)?;
-        let (commands, json) = both.into_iter().map(|WithText(command, json)| (command, json)).unzip();
-        Ok(Self { commands, json })
+        WithText::deserialize(deserializer).map(|WithText(commands, json)| Self::with_json(json, commands))
     }
 }
 
@@ -60,17 +72,26 @@ mod tests {
     }
 
     #[test]
+    fn the_commands_are_taken_without_a_copy() {
+        let commands = vec![command(1)];
+        let (address, batch) = (commands.as_ptr(), Batch::new(commands));
+        let taken = batch.take_commands();
+        assert_eq!(taken.as_ptr(), address);
+        assert_eq!(*batch.commands.lock().unwrap(), None);
+    }
+
+    #[test]
     fn its_json_is_the_list_of_its_commands() {
         let batches = [vec![], vec![command(1)], vec![], vec![command(2), command(3)]];
         for count in 1..=batches.len() {
             let commands: Vec<Command> = batches[..count].iter().flatten().cloned().collect();
-            let mut joined = Batch::default();
-            batches[..count].iter().for_each(|commands| joined.extend(Batch::new(commands.clone())));
+            let joined = Batch::concat(batches[..count].iter().cloned().map(Batch::new).collect());
             let text = drover_json::to_string(&commands);
-            assert_eq!((joined.commands(), joined.bytes()), (&commands[..], text.len()));
-            assert_eq!(drover_json::to_string(&joined), text);
-            let read: Batch = drover_json::from_str(&text).unwrap();
-            assert_eq!((read.commands(), drover_json::to_string(&read)), (&commands[..], text));
+            for batch in [joined, drover_json::from_str(&text).unwrap()] {
+                assert_eq!([batch.take_commands(), batch.take_commands()], [commands.clone(), commands.clone()]);
+                assert_eq!((batch.len(), batch.bytes()), (commands.len(), text.len()));
+                assert_eq!(drover_json::to_string(&batch), text);
+            }
         }
         drover_json::from_str::<Batch>(r#"[{"Unheard":{"of":5}}]"#).unwrap_err();
     }

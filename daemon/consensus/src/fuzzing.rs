@@ -91,9 +91,10 @@ pub fn read_directory(dir: &Path, cluster: Uuid, node: u64) -> Result<DirectoryC
 pub fn apply_entry(entry: &[u8], state: &mut ClusterState) -> Result<Option<Vec<Command>>, String> {
     let entry = log::decode(Path::new("the log"), entry).map_err(|error| error.to_string())?;
     let openraft::EntryPayload::Normal(payload) = entry.payload else { return Ok(None) };
-    for command in payload.batch.commands() {
+    let commands = payload.batch.take_commands();
+    for command in &commands {
         // Applied or rejected: both are fine here.
         let _applied = state.apply(command);
     }
-    Ok(Some(payload.batch.commands().to_vec()))
+    Ok(Some(commands))
 }

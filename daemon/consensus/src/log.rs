@@ -29,8 +29,7 @@ use crate::types::{self, Entry, LogId, Types, Vote};
 
 use crate::wal::{self, EntryLocation, Opened, Wal};
 
-/// Size limit of the cache, in bytes of JSON. Replication and `apply` find nearly all entries in it. The decoded commands take several
-/// times as much memory, and writes are faster if they reuse it soon.
+/// Size limit of the cache, in bytes of JSON. Replication and `apply` find nearly all entries in it.
 const CACHE_BYTES: usize = 2 << 20;
 
 /// Number of entries that are cached whatever their size: those in flight.

@@ -28,7 +28,7 @@ fn a_log_of_format_1_is_read() {
     let expected: Membership<u64, crate::types::MasterNode> = membership.clone();
     assert_eq!(expected.get_node(&7).unwrap().address, "n1:7071");
     let EntryPayload::Normal(payload) = &entries[2].payload else { panic!("{:?}", entries[2]) };
-    assert_eq!(payload.batch.commands().len(), 1);
+    assert_eq!(payload.batch.len(), 1);
     for (entry, text) in entries.iter().zip(ENTRIES) {
         assert_eq!(drover_json::to_string(entry), text);
     }

@@ -267,13 +267,14 @@ impl ProposalBatcher {
                 continue;
             }
             last_groups = groups.len();
-            let mut batch = Batch::default();
+            let mut batches = Vec::with_capacity(groups.len());
             let mut callers = Vec::with_capacity(groups.len());
             for group in groups {
-                callers.push((group.batch.commands().len(), group.reply));
-                batch.extend(group.batch);
+                callers.push((group.batch.len(), group.reply));
+                batches.push(group.batch);
             }
-            metrics::BATCH.observe([], batch.commands().len() as f64);
+            let batch = Batch::concat(batches);
+            metrics::BATCH.observe([], batch.len() as f64);
             // The cluster version only rises, so it still supports every command that was checked earlier.
             let payload = EntryCommands::new(self.shared.read().version, batch);
             let (responder, result) = ProgressResponder::complete_only();
@@ -325,7 +326,7 @@ impl ProposalBatcher {
                 // The caller timed out and got `Unavailable`, which leaves the outcome open. Dropping the proposal is safe.
                 continue;
             }
-            commands += group.batch.commands().len();
+            commands += group.batch.len();
             bytes += group.batch.bytes();
             if !groups.is_empty() && (commands > COMMANDS_MAX || bytes > ENTRY_BYTES) {
                 self.deferred = Some(group);

@@ -126,7 +126,7 @@ pub(crate) fn become_only_member(dir: &Path, identity: LogIdentity, local: &Mast
                 EntryPayload::Blank => {}
                 EntryPayload::Membership(membership) => nodes = nodes_of(&StoredMembership::new(last, membership)),
                 EntryPayload::Normal(payload) => {
-                    for command in payload.batch.commands() {
+                    for command in &payload.batch.take_commands() {
                         // A command that was rejected is rejected again.
                         let _applied = state.apply(command);
                     }

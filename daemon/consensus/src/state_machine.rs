@@ -100,17 +100,18 @@ impl StateMachine {
     }
 
     fn apply_commands(&mut self, log_id: LogId, payload: &EntryCommands) -> io::Result<EntryResults> {
+        let mut commands = payload.batch.take_commands();
         // A master that does not support the version which this entry sets must not apply it: it could not read the next entries.
-        let version = self.shared.read().version_after(payload.batch.commands());
+        let version = self.shared.read().version_after(&commands);
         check_supported(version.0.max(payload.version)).map_err(|too_new| {
             io::Error::other(format!("the log cannot be followed beyond entry {}: {too_new}", log_id.index - 1))
         })?;
         let mut events = Vec::new();
-        let mut results = Vec::with_capacity(payload.batch.commands().len());
+        let mut results = Vec::with_capacity(payload.batch.len());
         let mut apply = |state: &mut ClusterState| {
-            for command in payload.batch.commands() {
-                let before = matches!(command, Command::By { .. }).then(|| Replaced::by(command, state));
-                let applied = state.apply(command);
+            for command in commands.drain(..) {
+                let before = matches!(command, Command::By { .. }).then(|| Replaced::by(&command, state));
+                let applied = state.apply(&command);
                 let (index, before) = (log_id.index, before.as_ref());
                 (self.observer)(Progress::Command { index, before, after: state, events: &applied.events });
                 events.extend(applied.events);

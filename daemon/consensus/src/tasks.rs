@@ -54,3 +54,20 @@ fn spawn_boxed(task: BoxFuture<'static, ()>) -> JoinHandle<()> {
 fn spawn_blocking_boxed(work: Box<dyn FnOnce() -> Output + Send>) -> JoinHandle<Output> {
     tokio::task::spawn_blocking(work)
 }
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use tokio::sync::watch;
+
+    #[test]
+    fn joined_futures_run_together_and_keep_their_order() {
+        // Each waits for the one after it.
+        let turn = &watch::Sender::new(3);
+        let mut all = super::join_all([1, 2, 3].map(|number| async move {
+            turn.subscribe().wait_for(|turn| *turn == number).await.unwrap();
+            turn.send_replace(number - 1)
+        }));
+        assert_eq!((0..3).find_map(|_| (&mut all).now_or_never()), Some(vec![1, 2, 3]));
+    }
+}

@@ -51,7 +51,7 @@ impl EntryCommands {
 
 impl fmt::Display for EntryCommands {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} commands", self.batch.commands().len())
+        write!(f, "{} commands", self.batch.len())
     }
 }
 

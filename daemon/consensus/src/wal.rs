@@ -18,13 +18,13 @@
 
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io::Write;
+use std::io::{self, IoSlice, Write};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use drover_core::ordered::Order;
+use drover_core::ordered::{Collect, Order};
 use serde::{Deserialize, Serialize};
 
 use crate::files::{self, FORMAT, LogIdentity, StoreError};
@@ -180,12 +180,16 @@ impl Wal {
     }
 
     fn write_frame(&mut self, kind: u8, payload: &[&[u8]]) -> Result<u64, StoreError> {
-        let bytes = frame(kind, payload);
+        let head = frame_head(kind, payload);
+        let mut parts = [&head[..]].iter().chain(payload).map(|part| IoSlice::new(part)).collect_vec();
+        let length: usize = parts.iter().map(|part| part.len()).sum();
         let active = self.active();
         let mut file = &active.file.file;
-        file.write_all(&bytes).and_then(|()| file.sync_data()).map_err(StoreError::io("write to", &active.file.path))?;
+        write_parts(&mut file, &mut parts)
+            .and_then(|()| file.sync_data())
+            .map_err(StoreError::io("write to", &active.file.path))?;
         let at = active.length;
-        active.length += bytes.len() as u64;
+        active.length += length as u64;
         Ok(at)
     }
 
@@ -374,14 +378,30 @@ impl Replay {
 
 /// The frame whose payload consists of these parts.
 pub(crate) fn frame(kind: u8, payload: &[&[u8]]) -> Vec<u8> {
+    [frame_head(kind, payload), payload.concat()].concat()
+}
+
+fn frame_head(kind: u8, payload: &[&[u8]]) -> Vec<u8> {
     let length: usize = payload.iter().map(|part| part.len()).sum();
-    let mut bytes = Vec::with_capacity(FRAME_HEAD_BYTES + length);
+    let mut bytes = Vec::with_capacity(FRAME_HEAD_BYTES);
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&[kind, 0, 0, 0]);
     bytes.extend_from_slice(&u32::try_from(length).expect("proposals are limited to far less than 4 GiB").to_le_bytes());
     bytes.extend_from_slice(&checksum(&bytes[4..12], payload).to_le_bytes());
-    payload.iter().for_each(|part| bytes.extend_from_slice(part));
     bytes
+}
+
+/// As `Write::write_all_vectored`, which is not stable.
+fn write_parts(file: &mut dyn Write, mut parts: &mut [IoSlice<'_>]) -> io::Result<()> {
+    while !parts.is_empty() {
+        match file.write_vectored(parts) {
+            Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+            Ok(written) => IoSlice::advance_slices(&mut parts, written),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
 }
 
 /// Decodes the frame at the start of `bytes`. `None` if it is incomplete or its checksum is wrong.

@@ -246,3 +246,14 @@ fn two_processes_cannot_have_one_log() {
     drop(held);
     lock(dir.path()).unwrap();
 }
+
+#[test]
+fn a_frame_with_more_parts_than_one_system_call_takes_is_written_whole() {
+    let mut log = Log::new(SEGMENT_BYTES);
+    log.append(&batch(0, 2000));
+    log.append(&batch(2000, 1));
+    let expected: Vec<_> = (0..).zip(batch(0, 2001)).collect();
+    assert_eq!(log.content(), expected);
+    log.reopen();
+    assert_eq!(log.content(), expected);
+}

@@ -1,10 +1,11 @@
 //! Log output: to the journal, with fields, if systemd started the process; otherwise to the terminal. `DROVER_LOG` has
-//! directives of `tracing`'s `EnvFilter`, which are added to the default ones.
+//! directives such as `warn` or `drover_master=debug`, which are added to the default ones.
 
 use std::io::{IsTerminal, stderr};
+use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
-use tracing_subscriber::{EnvFilter, Layer, fmt};
+use tracing_subscriber::{Layer, fmt};
 
 /// Without openraft, because `consensus` logs lost connections itself.
 const DEFAULT_FILTER: &str = "info,openraft=off";
@@ -28,8 +29,11 @@ fn is_coloured() -> bool {
 
 /// The default filter with `more` directives. One for the same target replaces the default. Invalid directives are ignored
 /// together.
-fn filter(more: &str) -> EnvFilter {
-    EnvFilter::try_new(format!("{DEFAULT_FILTER},{more}")).unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER))
+fn filter(more: &str) -> Targets {
+    // `Targets` would read an empty one as `error`.
+    let more = more.split(',').map(str::trim).filter(|directive| !directive.is_empty());
+    let all = more.fold(DEFAULT_FILTER.to_owned(), |all, directive| all + "," + directive);
+    all.parse().or_else(|_| DEFAULT_FILTER.parse()).expect("the default is valid")
 }
 
 #[cfg(test)]
@@ -42,6 +46,7 @@ mod tests {
             ("", "openraft=off,info"),
             ("info,drover_master=debug", "drover_master=debug,openraft=off,info"),
             ("warn,openraft=debug", "openraft=debug,warn"),
+            ("WARN, drover_agent=debug,", "drover_agent=debug,openraft=off,warn"),
             ("drover_master=loud", "openraft=off,info"),
         ] {
             assert_eq!(filter(more).to_string(), expect, "{more}");

@@ -20,6 +20,24 @@ impl Encoded {
         Self(to_string(value).into())
     }
 
+    /// One list with the items of all these.
+    ///
+    /// # Panics
+    /// If one of them is not a list.
+    pub fn concat(lists: &[&Self]) -> Self {
+        let mut text = String::with_capacity(lists.iter().map(|list| list.0.len()).sum());
+        text.push('[');
+        for list in lists {
+            let items = list.0.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).expect("it is a list").trim_ascii();
+            if text.len() > 1 && !items.is_empty() {
+                text.push(',');
+            }
+            text.push_str(items);
+        }
+        text.push(']');
+        Self(text.into())
+    }
+
     /// Its text.
     pub fn get(&self) -> &str {
         &self.0

@@ -158,6 +158,14 @@ fn raw_values_keep_their_text() {
 }
 
 #[test]
+fn lists_are_joined_with_one_comma_between_their_items() {
+    for (lists, joined) in [("[]", "[]"), ("[[],[ ]]", "[]"), (r#"[[ ], [1, []] ,[],[ "]" ],[]]"#, r#"[1, [],"]"]"#)] {
+        let lists: Vec<Encoded> = from_str(lists).unwrap();
+        assert_eq!(Encoded::concat(&lists.iter().collect::<Vec<_>>()).get(), joined);
+    }
+}
+
+#[test]
 fn pieces_are_small_and_lines_are_members() {
     let mut longest = 0;
     in_pieces(&vec![1; 1000], &mut |piece| longest = longest.max(piece.len()));

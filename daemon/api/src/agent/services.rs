@@ -1,8 +1,9 @@
 //! Service changes in the form in which they are sent. Thousands of agents get the same ones, so they are encoded once.
 
+use drover_core::ordered::Collect;
 use drover_core::services::ServiceChange;
+use drover_json::Encoded;
 use serde::Serialize;
-use serde_json::value::RawValue;
 use std::sync::Arc;
 
 /// The size of a message beyond which the next one begins. An agent accepts larger ones, but they delay the messages behind them.
@@ -11,43 +12,32 @@ const MESSAGE_BYTES: usize = 64 << 10;
 /// Some service changes as a JSON array.
 #[derive(Debug, Clone, Serialize)]
 #[serde(transparent)]
-pub struct EncodedChanges(Arc<RawValue>);
+pub struct EncodedChanges(Arc<Encoded>);
 
 impl EncodedChanges {
     /// Encodes changes in arrays of about 64 KiB. Without changes there is one empty array.
     pub fn encode(changes: &[ServiceChange]) -> Vec<Self> {
-        Self::pack(&mut changes.iter().map(drover_json::to_string))
+        Self::pack(&mut changes.chunks(1).map(|change| Self(Arc::new(Encoded::new(change)))))
     }
 
     /// Returns the same changes in as few arrays as possible.
     pub fn join(arrays: Vec<Self>) -> Vec<Self> {
-        if arrays.len() < 2 {
-            return arrays;
-        }
-        let elements = |array: &Self| array.json()[1..array.json().len() - 1].to_owned();
-        Self::pack(&mut arrays.iter().map(elements).filter(|elements| !elements.is_empty()))
+        if arrays.len() < 2 { arrays } else { Self::pack(&mut arrays.into_iter().filter(|array| array.json() != "[]")) }
     }
 
-    fn pack(changes: &mut dyn Iterator<Item = String>) -> Vec<Self> {
-        let mut arrays = Vec::new();
-        let mut array = String::from("[");
-        for change in changes {
-            if array.len() > 1 {
-                if array.len() + change.len() > MESSAGE_BYTES {
-                    arrays.push(Self::close(std::mem::replace(&mut array, String::from("["))));
-                } else {
-                    array.push(',');
-                }
+    fn pack(arrays: &mut dyn Iterator<Item = Self>) -> Vec<Self> {
+        let concat = |parts: &[Self]| Self(Arc::new(Encoded::concat(&parts.iter().map(|part| &*part.0).collect_vec())));
+        let (mut packed, mut parts, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for array in arrays {
+            if bytes > 0 && bytes + array.json().len() > MESSAGE_BYTES {
+                packed.push(concat(&parts));
+                (parts, bytes) = (Vec::new(), 0);
             }
-            array.push_str(&change);
+            bytes += array.json().len();
+            parts.push(array);
         }
-        arrays.push(Self::close(array));
-        arrays
-    }
-
-    fn close(mut array: String) -> Self {
-        array.push(']');
-        Self(RawValue::from_string(array).expect("it is an array of JSON values").into())
+        packed.push(concat(&parts));
+        packed
     }
 
     /// The JSON text.

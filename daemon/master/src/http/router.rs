@@ -14,7 +14,7 @@ use crate::clock;
 use crate::metrics;
 use crate::scrape;
 use bytes::Bytes;
-use drover_api::request_id::REQUEST_ID_HEADER;
+use drover_api::request_id::{REQUEST_ID_HEADER, RequestId};
 use drover_api::routes::{Direct, Id, Kind, Mesos, Open};
 use drover_consensus::computing;
 use drover_core::ids::TaskId;
@@ -41,6 +41,19 @@ const NAMED_METRICS_BYTES: usize = 400;
 #[derive(Clone, Copy)]
 pub(crate) struct KeepConnection;
 
+/// The fields of a request's log lines. The span starts after authentication, because adding the principal later is slow.
+struct RequestSpan {
+    id: RequestId,
+    span: Option<Span>,
+}
+
+impl RequestSpan {
+    /// Only the first call sets the principal.
+    fn get_or_start(&mut self, principal: Option<&str>) -> Span {
+        self.span.get_or_insert_with(|| info_span!("request", request_id = %self.id, principal)).clone()
+    }
+}
+
 impl Api {
     /// Handles one request, with its id, its log line and its metrics.
     pub(crate) async fn serve(self: Arc<Self>, mut request: Request<Incoming>, origin: Origin) -> Response<Body> {
@@ -55,11 +68,12 @@ impl Api {
         let id_value = HeaderValue::from_str(id.as_str()).expect("an id is printable ASCII");
         // The leader uses the same id if the request is forwarded.
         request.headers_mut().insert(HeaderName::from_static(REQUEST_ID_HEADER), id_value.clone());
-        let span = info_span!("request", request_id = %id, principal = tracing::field::Empty);
-        let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+        let mut span = RequestSpan { id, span: None };
+        let request_line =
+            tracing::enabled!(tracing::Level::DEBUG).then(|| (request.method().clone(), request.uri().path().to_owned()));
         let has_chunks = request.version() < Version::HTTP_2;
         let in_flight = metrics::REQUESTS_IN_FLIGHT.inc_until_dropped([]);
-        let mut response = self.authenticate_and_handle(request, lookup, origin).instrument(span.clone()).await;
+        let mut response = self.authenticate_and_handle(request, lookup, origin, &mut span).await;
         drop(in_flight);
         if is_call_of_mesos && response.status().is_success() {
             response.extensions_mut().insert(KeepConnection);
@@ -69,9 +83,9 @@ impl Api {
         }
         let took = started.elapsed();
         metrics::count_request(labels, response.status(), took);
-        // Entering the span takes time, even if nothing is logged.
-        if tracing::enabled!(tracing::Level::DEBUG) {
-            span.in_scope(|| debug!(%method, path, status = response.status().as_u16(), ?took, "{method} {path} is answered"));
+        if let Some((method, path)) = request_line {
+            let _entered = span.get_or_start(None).entered();
+            debug!(%method, path, status = response.status().as_u16(), ?took, "{method} {path} is answered");
         }
         response.headers_mut().insert(HeaderName::from_static(REQUEST_ID_HEADER), id_value);
         // Keep pages of other sites from reading the response by loading it as a script or an image.
@@ -85,6 +99,7 @@ impl Api {
         request: Request<Incoming>,
         lookup: Lookup,
         origin: Origin,
+        span: &mut RequestSpan,
     ) -> Response<Body> {
         let Lookup { dialect, id, result } = lookup;
         if let Some(Id::Open(route)) = id {
@@ -92,7 +107,7 @@ impl Api {
                 Open::Ping => v2::ping(request.headers()),
                 Open::Version => mesos::version(),
                 Open::SignIn | Open::SignOut | Open::NotOnSession => {
-                    Box::pin(session::serve(&self, route, request, &origin)).await
+                    Box::pin(session::serve(&self, route, request, &origin)).instrument(span.get_or_start(None)).await
                 }
             };
         }
@@ -111,9 +126,9 @@ impl Api {
                 return response;
             }
         };
-        Span::current().record("principal", caller.name.as_str());
+        let span = span.get_or_start(Some(caller.name.as_str()));
         // The future is large, and each caller would copy it.
-        let response = Box::pin(Arc::clone(&self).handle(&caller, found, request, dialect, &origin)).await;
+        let response = Box::pin(Arc::clone(&self).handle(&caller, found, request, dialect, &origin)).instrument(span).await;
         // A forwarded stream is closed by the master that the client is connected to.
         if origin == Origin::Master { response } else { access::close_with_token(&self, &caller, response) }
     }
