@@ -105,6 +105,9 @@ impl Consensus {
         if credentials.identity.bootstrap {
             bootstrap(&raft, &local).await?;
         }
+        // openraft replies only after its first metrics. Until then they list no members, and a voter would ask to be added. `fatal`
+        // reports an error.
+        raft.is_initialized().await.ok();
 
         let stop = CancellationToken::new();
         let tracker = TaskTracker::new();

@@ -142,7 +142,8 @@ pub enum Command {
         owner: Option<OwnerName>,
         at: Timestamp,
     },
-    /// Starts a run. A run for a slot is rejected unless the job's next slot is `expected_next`, and it leaves `remaining` runs.
+    /// Starts a run. A run for a slot is rejected unless the job's next slot is `expected_next`. From cluster version 12, it must
+    /// also leave `remaining` runs of a job with a count.
     StartRun { run: Box<Run>, expected_next: Option<Timestamp>, next: Option<Timestamp>, remaining: Option<u32>, at: Timestamp },
     /// Queues the next attempt of a run.
     RetryRun { run: RunId, attempt: u32, not_before: Timestamp, at: Timestamp },

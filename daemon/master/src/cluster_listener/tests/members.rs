@@ -157,6 +157,7 @@ async fn a_removed_master_starts_no_elections() {
     machines[leading].consensus().remove_master(&name, "root").await.unwrap();
     let term = machines[leading].consensus().metrics().term;
     machines[gone].start().await.unwrap();
+    assert!(machines[gone].consensus().members().len() > 1, "it knows no members, and would ask to be added again");
     let mut removed = machines[gone].consensus().removed();
     soon("it notices its removal", removed.wait_for(|removed| *removed)).await.unwrap();
     // A request for votes may be in progress. Then time has to pass, to see that there is no other one: it would fail now.
