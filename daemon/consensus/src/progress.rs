@@ -20,8 +20,6 @@ pub enum Progress<'a> {
     },
     /// A command was applied or rejected.
     Command {
-        /// Its entry.
-        index: u64,
         /// The definitions before it, if a principal has requested it.
         before: Option<&'a Replaced>,
         /// The state after it.

@@ -112,8 +112,7 @@ impl StateMachine {
             for command in commands.drain(..) {
                 let before = matches!(command, Command::By { .. }).then(|| Replaced::by(&command, state));
                 let applied = state.apply(&command);
-                let (index, before) = (log_id.index, before.as_ref());
-                (self.observer)(Progress::Command { index, before, after: state, events: &applied.events });
+                (self.observer)(Progress::Command { before: before.as_ref(), after: state, events: &applied.events });
                 events.extend(applied.events);
                 results.push(applied.result);
             }

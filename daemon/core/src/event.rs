@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// Approximate size of the short fields of an app, and of the names of all.
 const APP_BYTES: u64 = 640;
 
-/// Approximate size of an action or an id in a deployment.
+/// Approximate size of an action or an id in a deployment, and of an event without its texts.
 const ITEM_BYTES: u64 = 96;
 
 /// One event.
@@ -40,6 +40,7 @@ impl Event {
         let by = self.by.as_ref().map_or(0, |by| by.len() as u64);
         match &self.kind {
             EventKind::AppChanged(app) => by + app_bytes(app),
+            EventKind::JobChanged(name) => by + ITEM_BYTES + name.as_str().len() as u64,
             // It shares the rest with the state, and later with the last event of its deployment.
             EventKind::DeploymentStepSucceeded(deployment) => {
                 by + (1 + deployment.kill_first.len() + deployment.current_actions().len()) as u64 * ITEM_BYTES

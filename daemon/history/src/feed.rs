@@ -18,9 +18,9 @@ use std::sync::Arc;
 const FIELDS_MAX: usize = 50;
 const FIELD_CHARS_MAX: usize = 200;
 
-/// Something to write.
+/// Something to write. Thousands wait for the writer, so it is small.
 pub(crate) enum Fact {
-    Record(Record),
+    Record(Box<Record>),
     Change(Box<Change>),
     /// Contains the subject of its records.
     JobRemoved(Vec<u8>),
@@ -28,7 +28,7 @@ pub(crate) enum Fact {
 
 /// An event that a principal has caused.
 pub(crate) struct Change {
-    event: api::Event,
+    event: Event,
     definitions: Definitions,
 }
 
@@ -42,17 +42,16 @@ enum Definitions {
     Notifier([Option<Arc<Notifier>>; 2]),
 }
 
-/// The facts of one command in the entry `index`. `before` has the definitions before it, if a principal has requested it.
-pub(crate) fn facts(index: u64, before: Option<&Replaced>, after: &ClusterState, events: &[Event]) -> Vec<Fact> {
+/// The facts of one command. `before` has the definitions before it, if a principal has requested it.
+pub(crate) fn facts(before: Option<&Replaced>, after: &ClusterState, events: &[Event]) -> Vec<Fact> {
     let created_at = |state: &ClusterState, job: &JobName| state.jobs.get(job).map(|entry| entry.record.created_at);
     let mut facts = Vec::new();
     for event in events {
         facts.extend(match &event.kind {
-            EventKind::RunChanged(run) if !run.is_live() && !run.is_skipped() => {
-                created_at(after, &run.job).map(|created_at| Fact::Record(Record::Run { created_at, run: run.clone() }))
-            }
+            EventKind::RunChanged(run) if !run.is_live() && !run.is_skipped() => created_at(after, &run.job)
+                .map(|created_at| Fact::Record(Box::new(Record::Run { created_at, run: run.clone() }))),
             EventKind::SlotsSkipped(slots) => created_at(after, &slots.job).map(|created_at| {
-                Fact::Record(Record::Skipped { created_at, at: event.at, by: event.by.clone(), slots: slots.clone() })
+                Fact::Record(Box::new(Record::Skipped { created_at, at: event.at, by: event.by.clone(), slots: slots.clone() }))
             }),
             EventKind::JobRemoved(job) => {
                 before.and_then(|before| before.job(job)).map(|entry| Fact::JobRemoved(subject(job, entry.record.created_at)))
@@ -82,18 +81,19 @@ pub(crate) fn facts(index: u64, before: Option<&Replaced>, after: &ClusterState,
             | EventKind::FrameworkDisconnected(_) => continue,
             _ => Definitions::None,
         };
-        facts.push(Fact::Change(Box::new(Change { event: api::Event::new(index, event), definitions })));
+        facts.push(Fact::Change(Box::new(Change { event: event.clone(), definitions })));
     }
     facts
 }
 
 impl Change {
     pub(crate) fn at(&self) -> Timestamp {
-        Timestamp(self.event.at.millis())
+        self.event.at
     }
 
-    pub(crate) fn into_recorded(self) -> RecordedChange {
-        let Self { event, definitions } = self;
+    /// `index`: that of its entry.
+    pub(crate) fn into_recorded(self, index: u64) -> RecordedChange {
+        let (event, definitions) = (api::Event::new(index, &self.event), self.definitions);
         let mut recorded = RecordedChange { event, change: None, fields: Vec::new(), instances_from: None, instances_to: None };
         // Hidden values are compared too. Only the paths are kept, which every viewer sees.
         secret::reveal(true, || match definitions {

@@ -47,9 +47,9 @@ impl History {
         self.seed(index, state.clone());
     }
 
-    /// A command of the entry `index` was applied. `before` has the definitions before it, if a principal has requested it. Does not block.
-    pub fn command_applied(&self, index: u64, before: Option<&Replaced>, after: &ClusterState, events: &[Event]) {
-        let facts = feed::facts(index, before, after, events);
+    /// A command of the current entry was applied. `before` has the definitions before it, if a principal has requested it. Does not block.
+    pub fn command_applied(&self, before: Option<&Replaced>, after: &ClusterState, events: &[Event]) {
+        let facts = feed::facts(before, after, events);
         if !facts.is_empty() {
             self.shared.lock().current.extend(facts);
         }

@@ -87,7 +87,7 @@ impl Master {
     fn emit(&mut self, kinds: impl IntoIterator<Item = EventKind>) {
         self.index += 1;
         let events: Vec<Event> = kinds.into_iter().map(|kind| Event { at: NOW, by: None, kind }).collect();
-        self.history.command_applied(self.index, None, &self.state, &events);
+        self.history.command_applied(None, &self.state, &events);
         self.history.entry_applied(self.index);
     }
 
@@ -102,7 +102,7 @@ impl Master {
         let applied =
             self.state.apply(&Command::By { principal: principal.into(), planned_on: None, command: Box::new(command) });
         applied.result.unwrap();
-        self.history.command_applied(self.index, Some(&before), &self.state, &applied.events);
+        self.history.command_applied(Some(&before), &self.state, &applied.events);
         self.history.entry_applied(self.index);
     }
 
@@ -292,7 +292,7 @@ fn a_range_of_time_may_begin_and_end_within_a_record_of_changes() {
     let events: Vec<Event> =
         times.iter().map(|at| Event { at: NOW + Millis(*at), by: Some("bob".into()), kind: kind() }).collect();
     master.index += 1;
-    master.history.command_applied(master.index, Some(&Replaced::default()), &master.state, &events);
+    master.history.command_applied(Some(&Replaced::default()), &master.state, &events);
     master.history.entry_applied(master.index);
 
     for (from, to) in times.iter().flat_map(|from| times.map(|to| (*from, to))).filter(|(from, to)| from <= to) {
@@ -323,7 +323,7 @@ fn pages_of_changes_may_end_within_a_record() {
     };
     master.index += 1;
     let events: Vec<Event> = (0..150).map(changed).collect();
-    master.history.command_applied(master.index, Some(&Replaced::default()), &master.state, &events);
+    master.history.command_applied(Some(&Replaced::default()), &master.state, &events);
     master.history.entry_applied(master.index);
 
     let mut filter = ChangeFilter { times: ALL_TIMES, app: None, job: None, by: Some("bob".into()), limit: 7, before: None };

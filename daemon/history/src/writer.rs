@@ -212,18 +212,19 @@ fn add(tables: &mut Tables<'_>, item: Item) -> Result<(), Error> {
 }
 
 fn add_facts(tables: &mut Tables<'_>, index: u64, facts: Vec<Fact>) -> Result<(), Error> {
-    let mut facts = facts.into_iter().zip(0..).peekable();
+    let mut facts = facts.into_iter().zip(0..u32::MAX).peekable();
     while let Some((fact, number)) = facts.next() {
         match fact {
             Fact::Record(record) => tables.insert(Position(index, number), &record)?,
             Fact::Change(first) => {
                 let times = first.at()..first.at() + Changes::SPAN;
-                let mut list = vec![first.into_recorded()];
+                let mut list = Vec::with_capacity(Changes::MAX.min(1 + facts.len()));
+                list.push(first.into_recorded(index));
                 while list.len() < Changes::MAX
                     && let Some((Fact::Change(next), _)) =
                         facts.next_if(|(next, _)| matches!(next, Fact::Change(next) if times.contains(&next.at())))
                 {
-                    list.push(next.into_recorded());
+                    list.push(next.into_recorded(index));
                 }
                 tables.insert(Position(index, number), &Record::Changes(Changes::new(&list)))?;
             }

@@ -38,7 +38,7 @@ pub(crate) fn start(data_dir: &Path, credentials: &Credentials, retention: Reten
         let Some(history) = weak.upgrade() else { return };
         match progress {
             Progress::Restored { index, state } => history.restored(index, state),
-            Progress::Command { index, before, after, events } => history.command_applied(index, before, after, events),
+            Progress::Command { before, after, events } => history.command_applied(before, after, events),
             Progress::Entry(index) => history.entry_applied(index),
             Progress::BeforeSnapshot => history.sync(),
         }
