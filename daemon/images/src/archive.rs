@@ -59,7 +59,7 @@ pub(crate) fn add(
     let root = directory.join("root");
     fs::create_dir(&directory).at(&directory)?;
     let mut outer = Unpacker::new(settings, &directory, go_on)?;
-    let result = outer.read_archive(BufReader::new(Counted { file, read: &|bytes| progress(bytes, size) }));
+    let result = outer.read_archive(&mut BufReader::new(Counted { file, read: &|bytes| progress(bytes, size) }));
     go_on()?;
     result.map_err(|error| match error {
         Error::Invalid(fault) => Error::Invalid(format!("the file cannot be unpacked ({fault}); {EXPECTED}")),

@@ -133,7 +133,7 @@ impl<'a> Unpacker<'a> {
     pub(crate) fn add(&mut self, layer: impl Read) -> Result<(), Error> {
         self.layer += 1;
         let layer = Stoppable { input: layer, go_on: self.budget.go_on };
-        let result = self.read_archive(BufReader::with_capacity(BUFFER_BYTES, layer));
+        let result = self.read_archive(&mut BufReader::with_capacity(BUFFER_BYTES, layer));
         (self.budget.go_on)()?;
         result.map_err(|error| match error {
             Error::Invalid(fault) => Error::Invalid(format!("layer {} cannot be unpacked: {fault}", self.layer)),
@@ -156,7 +156,7 @@ impl<'a> Unpacker<'a> {
     }
 
     /// Adds the entries of a tar archive, which may be compressed with gzip or zstd.
-    pub(crate) fn read_archive(&mut self, mut input: impl BufRead) -> Result<(), Error> {
+    pub(crate) fn read_archive(&mut self, input: &mut dyn BufRead) -> Result<(), Error> {
         let input: Box<dyn Read> = match input.fill_buf().at(&self.staged)? {
             [0x1f, 0x8b, ..] => Box::new(MultiGzDecoder::new(input)),
             [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
