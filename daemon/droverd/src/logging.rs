@@ -2,10 +2,12 @@
 //! directives such as `warn` or `drover_master=debug`, which are added to the default ones.
 
 use std::io::{IsTerminal, stderr};
+use tracing::Event;
+use tracing::span::{Attributes, Id, Record};
 use tracing_subscriber::filter::Targets;
-use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
-use tracing_subscriber::{Layer, fmt};
+use tracing_subscriber::{Layer, Registry, fmt};
 
 /// Without openraft, because `consensus` logs lost connections itself.
 const DEFAULT_FILTER: &str = "info,openraft=off";
@@ -19,10 +21,27 @@ pub(crate) fn start() {
         Some(journal) => journal.with_field_prefix(Some("DROVER".to_owned())).boxed(),
         None => fmt::layer().with_writer(stderr).with_ansi(is_coloured()).with_target(false).boxed(),
     };
-    tracing_subscriber::registry().with(layer).with(filter).init();
+    tracing_subscriber::registry().with(WithRequests(layer)).with(filter).init();
 }
 
-/// Whether to use colours: only on a terminal. Formatting them takes time for each request, not only for each line.
+/// An output whose lines have the fields of the request that is being handled.
+struct WithRequests(Box<dyn Layer<Registry> + Send + Sync>);
+
+impl Layer<Registry> for WithRequests {
+    fn on_new_span(&self, attributes: &Attributes<'_>, span: &Id, context: Context<'_, Registry>) {
+        self.0.on_new_span(attributes, span, context);
+    }
+
+    fn on_record(&self, span: &Id, values: &Record<'_>, context: Context<'_, Registry>) {
+        self.0.on_record(span, values, context);
+    }
+
+    fn on_event(&self, event: &Event<'_>, context: Context<'_, Registry>) {
+        drover_master::request_span().in_scope(|| self.0.on_event(event, context));
+    }
+}
+
+/// Whether to use colours: only on a terminal.
 fn is_coloured() -> bool {
     stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }

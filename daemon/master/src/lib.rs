@@ -15,6 +15,7 @@
 
 mod config;
 mod new_cluster;
+mod request_span;
 mod run;
 mod rush;
 
@@ -46,4 +47,5 @@ mod volume_transfers;
 pub use config::{Anonymous, ApiAccess, Limits, MasterConfig, Protection};
 pub use drover_history::Retention;
 pub use metrics::MASTER as METRICS;
+pub use request_span::request_span;
 pub use run::run;

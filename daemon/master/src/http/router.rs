@@ -12,9 +12,10 @@ use super::token_shares::TokenShare;
 use super::{body, chronos, drover, events, exec, mesos, named_metrics, v2};
 use crate::clock;
 use crate::metrics;
+use crate::request_span::{in_request, request_span, set_principal};
 use crate::scrape;
 use bytes::Bytes;
-use drover_api::request_id::{REQUEST_ID_HEADER, RequestId};
+use drover_api::request_id::REQUEST_ID_HEADER;
 use drover_api::routes::{Direct, Id, Kind, Mesos, Open};
 use drover_consensus::computing;
 use drover_core::ids::TaskId;
@@ -31,7 +32,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::OwnedSemaphorePermit;
-use tracing::{Instrument, Span, debug, info_span};
+use tracing::{Instrument, debug};
 
 /// Approximate size of the metrics of one job or app.
 const NAMED_METRICS_BYTES: usize = 400;
@@ -40,19 +41,6 @@ const NAMED_METRICS_BYTES: usize = 400;
 /// some exit if it was closed meanwhile. A client that may send none gets an error, and its connection has timeouts as any other.
 #[derive(Clone, Copy)]
 pub(crate) struct KeepConnection;
-
-/// The fields of a request's log lines. The span starts after authentication, because adding the principal later is slow.
-struct RequestSpan {
-    id: RequestId,
-    span: Option<Span>,
-}
-
-impl RequestSpan {
-    /// Only the first call sets the principal.
-    fn get_or_start(&mut self, principal: Option<&str>) -> Span {
-        self.span.get_or_insert_with(|| info_span!("request", request_id = %self.id, principal)).clone()
-    }
-}
 
 impl Api {
     /// Handles one request, with its id, its log line and its metrics.
@@ -68,24 +56,26 @@ impl Api {
         let id_value = HeaderValue::from_str(id.as_str()).expect("an id is printable ASCII");
         // The leader uses the same id if the request is forwarded.
         request.headers_mut().insert(HeaderName::from_static(REQUEST_ID_HEADER), id_value.clone());
-        let mut span = RequestSpan { id, span: None };
         let request_line =
             tracing::enabled!(tracing::Level::DEBUG).then(|| (request.method().clone(), request.uri().path().to_owned()));
         let has_chunks = request.version() < Version::HTTP_2;
         let in_flight = metrics::REQUESTS_IN_FLIGHT.inc_until_dropped([]);
-        let mut response = self.authenticate_and_handle(request, lookup, origin, &mut span).await;
+        let mut response = in_request(id, async {
+            let response = self.authenticate_and_handle(request, lookup, origin).await;
+            let took = started.elapsed();
+            metrics::count_request(labels, response.status(), took);
+            if let Some((method, path)) = request_line {
+                debug!(%method, path, status = response.status().as_u16(), ?took, "{method} {path} is answered");
+            }
+            response
+        })
+        .await;
         drop(in_flight);
         if is_call_of_mesos && response.status().is_success() {
             response.extensions_mut().insert(KeepConnection);
             if has_chunks && response.headers().contains_key(STREAM_ID) {
                 response = response.map(one_per_chunk);
             }
-        }
-        let took = started.elapsed();
-        metrics::count_request(labels, response.status(), took);
-        if let Some((method, path)) = request_line {
-            let _entered = span.get_or_start(None).entered();
-            debug!(%method, path, status = response.status().as_u16(), ?took, "{method} {path} is answered");
         }
         response.headers_mut().insert(HeaderName::from_static(REQUEST_ID_HEADER), id_value);
         // Keep pages of other sites from reading the response by loading it as a script or an image.
@@ -99,7 +89,6 @@ impl Api {
         request: Request<Incoming>,
         lookup: Lookup,
         origin: Origin,
-        span: &mut RequestSpan,
     ) -> Response<Body> {
         let Lookup { dialect, id, result } = lookup;
         if let Some(Id::Open(route)) = id {
@@ -107,7 +96,7 @@ impl Api {
                 Open::Ping => v2::ping(request.headers()),
                 Open::Version => mesos::version(),
                 Open::SignIn | Open::SignOut | Open::NotOnSession => {
-                    Box::pin(session::serve(&self, route, request, &origin)).instrument(span.get_or_start(None)).await
+                    Box::pin(session::serve(&self, route, request, &origin)).await
                 }
             };
         }
@@ -126,9 +115,9 @@ impl Api {
                 return response;
             }
         };
-        let span = span.get_or_start(Some(caller.name.as_str()));
+        set_principal(caller.name.as_str());
         // The future is large, and each caller would copy it.
-        let response = Box::pin(Arc::clone(&self).handle(&caller, found, request, dialect, &origin)).instrument(span).await;
+        let response = Box::pin(Arc::clone(&self).handle(&caller, found, request, dialect, &origin)).await;
         // A forwarded stream is closed by the master that the client is connected to.
         if origin == Origin::Master { response } else { access::close_with_token(&self, &caller, response) }
     }
@@ -221,7 +210,7 @@ impl Api {
             Response::from_parts(head, body.collect().await.expect("the body is in memory").to_bytes())
         });
         let version = || self.state_version();
-        self.shared_responses.get(key, can_wait, version, compute.in_current_span()).await.map(client::full)
+        self.shared_responses.get(key, can_wait, version, compute.instrument(request_span())).await.map(client::full)
     }
 
     async fn respond(self: &Arc<Self>, caller: &Caller, found: &Match, head: &Parts, body: Bytes) -> Response<Body> {
