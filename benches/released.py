@@ -1,6 +1,6 @@
-"""The release build of HEAD beside that of the last release: CPU time of the build, writes of jobs and of apps, decisions and memory.
+"""The release build of HEAD beside that of the last release: writes of jobs and of apps, decisions and memory.
 
-Both are built from the git history with nothing compiled yet, once for each HEAD. That takes half an hour on two processors, so `./bench`
+Both are built from the git history, once for each commit. That takes up to half an hour on two processors, so `./bench`
 runs this benchmark only by name. Each round of writes has new clusters. The decisions count CPU time, so both programs make them at
 the same time, and share the caches.
 """
@@ -13,7 +13,7 @@ import shutil
 import statistics
 import subprocess
 import tempfile
-from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from lab import host, releases
@@ -68,18 +68,9 @@ def built(commit: str) -> Path:
     return directory_of(commit)
 
 
-def build_times() -> list[float]:
-    """Those of the release and of HEAD. They are built at the same time, because the speed of a shared machine varies by a third."""
-    file = directory_of("HEAD") / f"beside-{RELEASE}.json"
-    if not file.exists():
-        # At the target, both finish together.
-        with ProcessPoolExecutor(2) as pool:
-            file.write_text(json.dumps(list(pool.map(build, (RELEASE, "HEAD"), (PROCESSORS, max(1, PROCESSORS // 2))))))
-    return json.loads(file.read_text())
-
-
 def prepare() -> list:
-    build_times()
+    built(RELEASE)
+    built("HEAD")
     return []
 
 
@@ -116,10 +107,6 @@ def measure(enclosure: Enclosure) -> Report:
     host.run("ip", "link", "set", "lo", "up")
     old, new = built(RELEASE), built("HEAD")
     report = Report("released")
-    seconds = build_times()
-    meaning = f"CPU time of the build, divided by that of {RELEASE}: {seconds[1]:.0f} s and {seconds[0]:.0f} s"
-    report.ratios.append(Ratio("released-build", seconds[1] / seconds[0], 0.5, meaning, True))
-
     rates = [writes((old, new), each % 2, enclosure.directory) for each in range(ROUNDS)]
     table = Table("Writes per second: median of the rounds (minimum–maximum)", ["of, and clients", RELEASE, "HEAD", "ratio"])
     for name in rates[0][0]:
