@@ -57,11 +57,13 @@ def directories(cluster: Cluster) -> list[str]:
 
 def unsettled(cluster: Cluster, since: float) -> list[str]:
     """What is missing for the end: the app writes, and only its node has a directory."""
+    # Nothing else is named then: each task that fails changes the answer below, which would count as progress.
+    if not any(write.at > since for write in writes(cluster)):
+        return [f"{APP} does not write"]
     _, answer = cluster.ask("GET", "/drover/v1/volumes")
     expected = [f"{volume['node']}:{volume['directory']}" for volume in answer["volumes"] if volume["state"] == "in-use"]
     found = directories(cluster)
-    missing = [] if len(expected) == 1 and found == expected else [f"the directories are {found}, the volumes {answer}"]
-    return missing + ([] if any(write.at > since for write in writes(cluster)) else [f"{APP} does not write"])
+    return [] if len(expected) == 1 and found == expected else [f"the directories are {found}, the volumes {answer}"]
 
 
 def check(written: list[Write], events: list[dict[str, Any]]) -> list[str]:
