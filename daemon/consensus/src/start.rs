@@ -105,8 +105,8 @@ impl Consensus {
         if credentials.identity.bootstrap {
             bootstrap(&raft, &local).await?;
         }
-        // openraft replies only after its first metrics. Until then they list no members, and a voter would ask to be added. `fatal`
-        // reports an error.
+        // openraft replies only after its first metrics. Until then they list no members, and a voter would ask to be added. If
+        // this fails, `fatal::watch` reports it.
         raft.is_initialized().await.ok();
 
         let stop = CancellationToken::new();

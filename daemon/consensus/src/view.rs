@@ -22,7 +22,7 @@ pub(crate) struct View {
     pub(crate) leader: Option<u64>,
     /// On a leader: the last other leader that it has heard from, and when.
     pub(crate) predecessor: Option<(u64, InstantOf<Types>)>,
-    /// The newest membership in the log. It is empty until openraft has read the log.
+    /// The newest membership in the log. It is empty until the task of [`watch()`] has run.
     pub(crate) membership: Arc<StoredMembership>,
     /// The newest one that is known to be committed.
     pub(crate) committed_membership: Arc<StoredMembership>,

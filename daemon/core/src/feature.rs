@@ -120,7 +120,7 @@ pub enum Feature {
     Exec,
     /// Files in definitions.
     Files,
-    /// Runs have their attempts and the slot of their chain, and skipped slots are events.
+    /// Runs have their attempts and the slot of their chain, skipped slots are events, and a start with a wrong count is rejected.
     RunRecords,
     /// The policies of jobs, and reports about attempts.
     JobPolicies,

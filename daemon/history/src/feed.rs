@@ -18,7 +18,7 @@ use std::sync::Arc;
 const FIELDS_MAX: usize = 50;
 const FIELD_CHARS_MAX: usize = 200;
 
-/// Something to write. Thousands wait for the writer, so it is small.
+/// Something to write. Thousands may wait for the writer, so large variants are boxed.
 pub(crate) enum Fact {
     Record(Box<Record>),
     Change(Box<Change>),

@@ -1,6 +1,6 @@
 //! Tests for commands about jobs.
 
-use super::{Bounds, ClusterState, Command, JobChange, Rejection, RunOutcome};
+use super::{Bounds, ClusterState, ClusterVersion, Command, JobChange, Rejection, RunOutcome};
 use crate::ids::{JobName, RunId};
 use crate::job::{Cause, EPSILON_DEFAULT, JOB_RESOURCES_DEFAULT, Job, Run, RunState, Trigger};
 use crate::job_change::{Children, DefinitionRules, JobChangeError, plan_put, plan_removals, plan_remove, plan_set};
@@ -92,6 +92,18 @@ fn one_slot_starts_one_run() {
     let record = &state.jobs[&name("a")].record;
     assert_eq!((record.last_slot, record.next), (Some(NOW), Some(later)));
     assert_eq!(record.history[0].state, RunState::Done { state: TaskState::Dropped, at: later });
+}
+
+#[test]
+fn from_version_12_a_start_must_take_one_from_the_count() {
+    // The cluster version, what the start leaves of three runs, and the count after it.
+    for (version, left, count) in [(12, 2, 2), (12, 1, 3), (12, 4, 3), (11, 1, 1)] {
+        let mut state = state(&["a=R3//PT1S"]);
+        state.version = ClusterVersion(version);
+        let (run, next) = (Box::new(slot_run("a", NOW)), Some(NOW + Millis(1000)));
+        let applied = state.apply(&Command::StartRun { run, expected_next: Some(NOW), next, remaining: Some(left), at: NOW });
+        assert_eq!((applied.result.is_ok(), state.jobs[&name("a")].record.remaining), (left == count, Some(count)));
+    }
 }
 
 #[test]

@@ -147,6 +147,18 @@ async fn an_unfinished_removal_is_completed_by_the_leader() {
     soon("the second step", machines[leading].members_are(is_gone)).await;
 }
 
+/// With one thread, openraft's task only runs while the start waits for something.
+#[tokio::test]
+async fn a_master_knows_the_members_when_it_has_started() {
+    let first = Machine::bootstrap("n1", SETTINGS).await;
+    let token = first.token(NodeRole::Master, Timestamp(i64::MAX), 1).await;
+    let mut second = Machine::join(&first, &token, "n2").await;
+    second.votes().await;
+    second.stop().await;
+    second.start().await.unwrap();
+    assert_eq!(second.consensus().members().len(), 2, "it would ask to be added again");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removed_master_starts_no_elections() {
     let mut machines = three(SETTINGS).await;
@@ -157,7 +169,6 @@ async fn a_removed_master_starts_no_elections() {
     machines[leading].consensus().remove_master(&name, "root").await.unwrap();
     let term = machines[leading].consensus().metrics().term;
     machines[gone].start().await.unwrap();
-    assert!(machines[gone].consensus().members().len() > 1, "it knows no members, and would ask to be added again");
     let mut removed = machines[gone].consensus().removed();
     soon("it notices its removal", removed.wait_for(|removed| *removed)).await.unwrap();
     // A request for votes may be in progress. Then time has to pass, to see that there is no other one: it would fail now.
