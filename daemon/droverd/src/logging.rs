@@ -24,7 +24,8 @@ pub(crate) fn start() {
     tracing_subscriber::registry().with(WithRequests(layer)).with(filter).init();
 }
 
-/// An output whose lines have the fields of the request that is being handled.
+/// An output whose lines have the fields of the request that is being handled. Only the global subscriber can make a span while it
+/// handles an event.
 struct WithRequests(Box<dyn Layer<Registry> + Send + Sync>);
 
 impl Layer<Registry> for WithRequests {

@@ -1,9 +1,9 @@
-//! The fields of a request's log lines. Most requests log nothing, and a span would take a fortieth of the time of a write. So the span is
-//! made only for a log line, or for another task. Use [`request_span`] for that: `in_current_span` finds none.
+//! The fields of a request's log lines. Most requests log nothing, and a span would take a fortieth of the time of a write. So droverd's
+//! `WithRequests` makes one for each line. Give [`request_span`] to a spawned task, and as the parent to any other span.
 
 use drover_api::request_id::RequestId;
 use std::cell::OnceCell;
-use tracing::{Span, info_span};
+use tracing::{Span, error_span};
 
 struct Fields {
     id: RequestId,
@@ -19,7 +19,7 @@ pub(crate) fn in_request<F: Future>(id: RequestId, work: F) -> impl Future<Outpu
     FIELDS.scope(Fields { id, principal: OnceCell::new() }, work)
 }
 
-/// Names the authenticated caller of the current request.
+/// Names the authenticated caller of the current request. Only the first call counts.
 pub(crate) fn set_principal(name: &str) {
     _ = FIELDS.try_with(|fields| fields.principal.set(name.to_owned()));
 }
@@ -27,6 +27,7 @@ pub(crate) fn set_principal(name: &str) {
 /// The current span, or else a new one for the request that this task handles, if any.
 pub fn request_span() -> Span {
     let current = Span::current();
-    let new = |fields: &Fields| info_span!("request", request_id = %fields.id, principal = fields.principal.get());
+    // At this level it passes every filter that its line passes, unless the default is `off`.
+    let new = |fields: &Fields| error_span!("request", request_id = %fields.id, principal = fields.principal.get());
     if current.is_none() { FIELDS.try_with(new).unwrap_or(current) } else { current }
 }
