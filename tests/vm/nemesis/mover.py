@@ -57,7 +57,7 @@ def directories(cluster: Cluster) -> list[str]:
 
 def unsettled(cluster: Cluster, since: float) -> list[str]:
     """What is missing for the end: the app writes, and only its node has a directory."""
-    # Nothing else is named then: each task that fails changes the answer below, which would count as progress.
+    # Report only this: each failed task changes `answer`, which the caller counts as progress.
     if not any(write.at > since for write in writes(cluster)):
         return [f"{APP} does not write"]
     _, answer = cluster.ask("GET", "/drover/v1/volumes")
