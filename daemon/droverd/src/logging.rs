@@ -2,9 +2,9 @@
 //! directives such as `warn` or `drover_master=debug`, which are added to the default ones.
 
 use std::io::{IsTerminal, stderr};
-use tracing::Event;
 use tracing::span::{Attributes, Id, Record};
-use tracing_subscriber::filter::Targets;
+use tracing::{Event, warn};
+use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::layer::{Context, SubscriberExt};
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt};
@@ -14,7 +14,8 @@ const DEFAULT_FILTER: &str = "info,openraft=off";
 
 /// Starts logging for the process.
 pub(crate) fn start() {
-    let filter = filter(&std::env::var("DROVER_LOG").unwrap_or_default());
+    let given = filter(&std::env::var("DROVER_LOG").unwrap_or_default());
+    let filter = given.as_ref().cloned().or_else(|_| filter("")).expect("the default is valid");
     // systemd sets JOURNAL_STREAM for services whose output is connected to the journal.
     let journal = std::env::var_os("JOURNAL_STREAM").and_then(|_| tracing_journald::layer().ok());
     let layer = match journal {
@@ -22,6 +23,9 @@ pub(crate) fn start() {
         None => fmt::layer().with_writer(stderr).with_ansi(is_coloured()).with_target(false).boxed(),
     };
     tracing_subscriber::registry().with(WithRequests(layer)).with(filter).init();
+    if let Err(error) = given {
+        warn!("DROVER_LOG is ignored: {error}; write it like `warn,drover_master=debug`");
+    }
 }
 
 /// An output whose lines have the fields of the request that is being handled. Only the global subscriber can make a span while it
@@ -47,13 +51,11 @@ fn is_coloured() -> bool {
     stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
-/// The default filter with `more` directives. One for the same target replaces the default. Invalid directives are ignored
-/// together.
-fn filter(more: &str) -> Targets {
+/// The default filter with `more` directives. One for the same target replaces the default.
+fn filter(more: &str) -> Result<Targets, ParseError> {
     // `Targets` would read an empty one as `error`.
     let more = more.split(',').map(str::trim).filter(|directive| !directive.is_empty());
-    let all = more.fold(DEFAULT_FILTER.to_owned(), |all, directive| all + "," + directive);
-    all.parse().or_else(|_| DEFAULT_FILTER.parse()).expect("the default is valid")
+    more.fold(DEFAULT_FILTER.to_owned(), |all, directive| all + "," + directive).parse()
 }
 
 #[cfg(test)]
@@ -67,9 +69,9 @@ mod tests {
             ("info,drover_master=debug", "drover_master=debug,openraft=off,info"),
             ("warn,openraft=debug", "openraft=debug,warn"),
             ("WARN, drover_agent=debug,", "drover_agent=debug,openraft=off,warn"),
-            ("drover_master=loud", "openraft=off,info"),
         ] {
-            assert_eq!(filter(more).to_string(), expect, "{more}");
+            assert_eq!(filter(more).unwrap().to_string(), expect, "{more}");
         }
+        assert!(filter("drover_master=loud").is_err());
     }
 }
