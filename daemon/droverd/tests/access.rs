@@ -4,6 +4,8 @@
 
 #[path = "access/exec.rs"]
 mod exec;
+#[path = "access/log.rs"]
+mod log;
 #[path = "access/pods.rs"]
 mod pods;
 #[path = "access/secrets.rs"]

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixStream};
 
@@ -106,7 +106,7 @@ impl Master {
             data_dir.path().join(SOCKET)
         );
         std::fs::write(&config, text).unwrap();
-        Self { api, cluster, process: spawn(&config), data_dir }
+        Self { api, cluster, process: command(&config).spawn().unwrap(), data_dir }
     }
 
     pub(crate) fn kill(&mut self) {
@@ -118,8 +118,17 @@ impl Master {
     pub(crate) async fn restart_after(&mut self, change: impl FnOnce(&Path)) {
         self.kill();
         change(self.data_dir.path());
-        self.process = spawn(&self.data_dir.path().join("drover.toml"));
+        self.process = command(&self.data_dir.path().join("drover.toml")).spawn().unwrap();
         self.leads().await;
+    }
+
+    /// Restarts it with this `DROVER_LOG`. Returns the file that it logs to.
+    pub(crate) async fn restart_with_log(&mut self, filter: &str) -> NamedTempFile {
+        self.kill();
+        let (log, mut command) = (NamedTempFile::new().unwrap(), command(&self.data_dir.path().join("drover.toml")));
+        self.process = command.env("DROVER_LOG", filter).stderr(log.reopen().unwrap()).spawn().unwrap();
+        self.leads().await;
+        log
     }
 
     async fn leads(&self) {
@@ -183,11 +192,12 @@ impl Master {
     }
 }
 
-fn spawn(config: &Path) -> Child {
+fn command(config: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_droverd"));
     command.arg("master").arg("--config").arg(config).env_remove("NOTIFY_SOCKET").env_remove("JOURNAL_STREAM");
     // The receivers of notifications are on this machine.
-    command.env("NO_PROXY", "127.0.0.1").stdin(Stdio::null()).spawn().unwrap()
+    command.env("NO_PROXY", "127.0.0.1").stdin(Stdio::null());
+    command
 }
 
 /// The bytes of a request that closes its connection.
