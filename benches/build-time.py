@@ -1,6 +1,6 @@
 """The CPU time of a release build of HEAD beside that of the last release.
 
-Both are built from the git history with nothing compiled yet, once for each HEAD. That takes half an hour on two processors, so `./bench`
+Both are built from the git history with nothing compiled yet, once for each HEAD. That takes 30 to 50 minutes on two processors, so `./bench`
 runs this benchmark only by name. `released` then uses the same programs.
 """
 
@@ -32,6 +32,6 @@ def prepare() -> list:
 def measure(_enclosure: Enclosure) -> Report:
     before, after = build_times()
     report = Report("build-time")
-    meaning = f"CPU time of the build, divided by that of {RELEASE}: {after:.0f} s and {before:.0f} s"
-    report.ratios.append(Ratio("build-time", after / before, 0.5, meaning, True))
+    report.notes.append(f"CPU time for droverd and drover: {after:.0f} s, and {before:.0f} s for those of {RELEASE}.")
+    report.ratios.append(Ratio("build-time", after / before, 0.5, f"CPU time of the build, divided by that of {RELEASE}", True))
     return report

@@ -1,6 +1,6 @@
 """The release build of HEAD beside that of the last release: writes of jobs and of apps, decisions and memory.
 
-Both are built from the git history, once for each commit. That takes up to half an hour on two processors, so `./bench`
+Both are built from the git history, once for each commit. That takes up to 50 minutes on two processors, so `./bench`
 runs this benchmark only by name. Each round of writes has new clusters. The decisions count CPU time, so both programs make them at
 the same time, and share the caches.
 """

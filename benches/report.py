@@ -73,7 +73,8 @@ class Report:
 
     def section(self) -> str:
         """The section for docs/benchmarks.md."""
-        lines = [f"### {self.name}", "", f"`./bench {self.name}`, {self.when}, {self.seconds:.0f} s."]
+        took = f", {self.seconds:.0f} s" if self.seconds >= 1 else ""
+        lines = [f"### {self.name}", "", f"`./bench {self.name}`, {self.when}{took}."]
         for table in self.tables:
             lines += ["", f"{table.title}:", "", f"| {' | '.join(table.columns)} |", "|" + "---|" * len(table.columns)]
             lines += [f"| {' | '.join(row)} |" for row in table.rows]
