@@ -1,4 +1,4 @@
-"""The release build of HEAD beside that of the last release: writes of jobs and of apps, decisions and memory.
+"""The release build of HEAD beside that of `RELEASE`: writes of jobs and of apps, decisions and memory.
 
 Both are built from the git history, once for each commit. That takes up to 50 minutes on two processors, so `./bench`
 runs this benchmark only by name. Each round of writes has new clusters. The decisions count CPU time, so both programs make them at
@@ -22,7 +22,8 @@ from report import Ratio, Report, Table, spread
 from writes import Drover, ask
 
 NEEDS_CLUSTER = False
-RELEASE = releases.COMMITS[-1]
+# The targets here, and those of `build-time` and `fleet`, are ratios to this release.
+RELEASE = "b8d9ad82"
 # Single rounds differ by a factor of two on a shared machine.
 ROUNDS = 21
 DECIDE_ROUNDS = 7

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from .container import Container
 
 # The commits of all releases, oldest first.
-COMMITS = ("14f7732", "b8d9ad82")
+COMMITS = ("14f7732", "b8d9ad82", "ec439aa9")
 PROGRAMS = ("droverd", "drover")
 
 
@@ -52,6 +52,9 @@ def install(machine: "Container", commit: str | None) -> None:
     """Installs a release on a running node, or with `None` the current programs again. As with a package, its units replace the others, and
     the daemons that run are restarted. After a reboot the node has the current programs."""
     units = directory(commit) / "units" if commit else REPO / "units"
+    for source in node.unit_files():
+        if not (units / source.relative_to(REPO / "units")).exists():
+            (machine.root / str(node.home_of(source))).unlink(missing_ok=True)
     for source in units.rglob("*"):
         home = node.home_of(REPO / "units" / source.relative_to(units))
         if home and source.is_file():

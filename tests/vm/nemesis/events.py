@@ -88,8 +88,8 @@ class Follower:
             self.segments.append(Segment(self.name, index))
         else:
             for event in events:
-                # The last release does not send this field.
-                if self._cluster.release and event["type"] == "deployment-failed":
+                # This release does not send this field.
+                if self._cluster.release == "b8d9ad82" and event["type"] == "deployment-failed":
                     event.pop("state", None)
             self.segments[-1].entries.append((index, events))
 

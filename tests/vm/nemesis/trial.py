@@ -30,7 +30,7 @@ class Trial:
         self.arguments = arguments
         self.place = place
         # They need cluster version 12.
-        self.has_volumes = arguments.release is None
+        self.has_volumes = arguments.release != "b8d9ad82"
         self._log = open(place / "driver.log", "w")
         self.cluster = Cluster(enclosure, arguments.systemd, arguments.masters, arguments.agents, self.log, place)
         self.history = History(place / "history.jsonl")

@@ -1,0 +1,90 @@
+"""The disks of a frozen release: `freeze.py` packs them, and a scenario starts the current programs on them.
+
+They are archives, because git keeps no owners, modes, hard links, attributes or empty directories.
+"""
+
+import json
+import platform
+import shutil
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+from . import host
+from .container import Container
+
+DIRECTORY = host.REPO / "daemon/droverd/tests/released"
+STORE = "var/lib/drover/images"
+PATHS = ("etc/drover", "var/lib/droverd", "var/lib/drover", "var/lib/private", "srv/shop")
+TAR = ("tar", "--gzip", "--numeric-owner", "--sparse", "--acls", "--xattrs", "--xattrs-include=*")
+FAKETIME = Path(f"/usr/lib/{platform.machine()}-linux-gnu/faketime/libfaketimeMT.so.1")
+
+
+def require_tools() -> None:
+    if not FAKETIME.exists():
+        host.install_packages(["libfaketime"])
+
+
+def commits() -> list[str]:
+    """The releases whose disks are frozen."""
+    return sorted(path.parent.name for path in DIRECTORY.glob("*/n1.tar.gz"))
+
+
+def read(commit: str, name: str) -> Any:
+    return json.loads((DIRECTORY / commit / name).read_text())
+
+
+def furnish(machine: Container) -> None:
+    """Adds what tasks need of their node. Images take busybox from there, which keeps two megabytes out of each store."""
+    commands = "id rower || useradd --uid 4711 rower; mkdir -p /srv/shop; install -D /usr/bin/busybox /srv/tools/busybox"
+    host.run("chroot", str(machine.root), "sh", "-ec", commands)
+
+
+def pack(machine: Container, commit: str) -> None:
+    """The daemons of the machine must not run."""
+    with _store_mounted(machine):
+        paths = [path for path in PATHS if (machine.root / path).exists()]
+        host.run(*TAR, "--create", "--sort=name", f"--file={_archive(machine, commit)}", f"--directory={machine.root}", *paths)
+
+
+def unpack(machine: Container, commit: str) -> None:
+    """Replaces drover's files on a machine that is off."""
+    with _store_mounted(machine):
+        for path in PATHS:
+            # The mount point of the store stays.
+            shutil.rmtree(machine.root / path, ignore_errors=True)
+        host.run(*TAR, "--extract", f"--file={_archive(machine, commit)}", f"--directory={machine.root}")
+    furnish(machine)
+
+
+def set_clocks(machines: list[Container], commit: str) -> str:
+    """Lets the clocks of the daemons continue from the time of the freeze, so that no certificate or record expires. Returns the variables
+    that do the same for a command."""
+    frozen_at = datetime.fromisoformat(read(commit, "names.json")["time"] + "+00:00").timestamp()
+    variables = f"LD_PRELOAD=/opt/{FAKETIME.name} FAKETIME={frozen_at - time.time():+.0f} FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1"
+    for machine in machines:
+        shutil.copy(FAKETIME, machine.root / "opt")
+        for role in ("master", "agent"):
+            drop_in = machine.root / f"etc/systemd/system/droverd-{role}.service.d/clock.conf"
+            drop_in.parent.mkdir(exist_ok=True)
+            drop_in.write_text(f"[Service]\nEnvironment={variables}\n")
+    return variables
+
+
+def _archive(machine: Container, commit: str) -> Path:
+    return DIRECTORY / commit / f"{machine.name}.tar.gz"
+
+
+@contextmanager
+def _store_mounted(machine: Container) -> Iterator[None]:
+    """The image store is a disk of its own, which otherwise only the running machine has in its place."""
+    target = machine.root / STORE
+    target.mkdir(parents=True, exist_ok=True)
+    host.run("mount", "--bind", str(machine.disk_at(f"/{STORE}")), str(target))
+    try:
+        yield
+    finally:
+        host.run("umount", str(target))
