@@ -1,7 +1,7 @@
 """Prepares the machine that runs the lab: checks for root, installs Debian packages, builds drover. Also prints progress.
 
-The lab must not change the services or the network configuration of the machine. It refuses to install packages that would,
-and compares /etc/resolv.conf before and after an installation.
+The lab must not change the services or the network configuration of the machine. `tests/packages` installs packages accordingly,
+and this module compares /etc/resolv.conf before and after an installation.
 """
 
 import os
@@ -23,13 +23,11 @@ CONTAINER_TOOLS = {
     "mmdebstrap": "mmdebstrap",
     "systemd-nspawn": "systemd-container",
     "ip": "iproute2",
+    "mount": "mount",
     "nsenter": "util-linux",
     "journalctl": "systemd",
 }
-BUILD_TOOLS = {"pkg-config": "pkg-config", "cc": "gcc"}
-
-# Packages that would change the name resolution or the network of this machine.
-UNWANTED = {"systemd-resolved", "resolvconf", "openresolv", "network-manager", "dnsmasq", "libnss-resolve"}
+BUILD_PACKAGES = ["ca-certificates", "gcc", "libc6-dev", "libsystemd-dev", "pkgconf"]
 
 
 class LabError(Exception):
@@ -90,27 +88,9 @@ def require_tools(tools: dict[str, str]) -> None:
 def install_packages(packages: list[str]) -> None:
     if not packages:
         return
-    if not shutil.which("apt-get"):
-        raise LabError(f"missing: {', '.join(packages)} (Debian names). On NixOS use the VM tests of the flake instead.")
-    apt = ["apt-get", "-y", "--no-install-recommends", "-o", "Dpkg::Options::=--force-confold"]
-    environment = dict(os.environ, DEBIAN_FRONTEND="noninteractive")
     resolv = _read("/etc/resolv.conf")
     with step(f"installing {' '.join(packages)}"):
-        try:
-            plan = run(*apt, "-s", "install", *packages, env=environment)
-        except LabError:
-            run("apt-get", "update", env=environment)
-            plan = run(*apt, "-s", "install", *packages, env=environment)
-        planned = {line.split()[1] for line in plan.splitlines() if line.startswith("Inst ")}
-        if planned & UNWANTED:
-            unwanted = ", ".join(sorted(planned & UNWANTED))
-            raise LabError(f"not installing {' '.join(packages)}: this would also install {unwanted}")
-        try:
-            run(*apt, "install", *packages, env=environment)
-        except LabError:
-            # The package lists may be outdated.
-            run("apt-get", "update", env=environment)
-            run(*apt, "install", *packages, env=environment)
+        run(str(REPO / "tests/packages"), *packages)
     if _read("/etc/resolv.conf") != resolv:
         Path("/etc/resolv.conf").write_bytes(resolv or b"")
         raise LabError(f"installing {' '.join(packages)} changed /etc/resolv.conf; the old file was restored")
@@ -144,9 +124,9 @@ def build_drover(*more: str) -> None:
     """Builds droverd and drover with cargo, unless $DROVER_LAB_BUILD is `no`. `more`: other arguments for cargo instead of `LIKE_TESTS`."""
     if os.environ.get("DROVER_LAB_BUILD") == "no":
         return
-    require_tools(BUILD_TOOLS)
-    if subprocess.run(["pkg-config", "--exists", "libsystemd"]).returncode != 0:
-        install_packages(["libsystemd-dev"])
+    can_link = "echo 'int main() {}' | cc -x c -o /dev/null - && pkg-config --exists libsystemd"
+    if subprocess.run(can_link, shell=True, stderr=subprocess.DEVNULL).returncode != 0:
+        install_packages(BUILD_PACKAGES)
     if not shutil.which("cargo"):
         raise LabError("cargo is missing: install Rust 1.95 or newer (https://rustup.rs), or put cargo on the PATH")
     started = time.monotonic()
