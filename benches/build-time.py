@@ -1,4 +1,4 @@
-"""The CPU time of a release build of HEAD beside that of the last release.
+"""The CPU time of a release build of HEAD beside that of b8d9ad82.
 
 Both are built from the git history with nothing compiled yet, once for each HEAD. That takes 30 to 50 minutes on two processors, so `./bench`
 runs this benchmark only by name. `released` then uses the same programs.

@@ -1,4 +1,4 @@
-"""The costs of 10,000 agents for a leader of HEAD, beside those for one of the last release.
+"""The costs of 10,000 agents for a leader of HEAD, beside those for one of b8d9ad82.
 
 The phases are those of `agents`, and the programs those of `released`, so `./bench` runs this benchmark only by name. Each master has the
 simulated agents of its own build.
