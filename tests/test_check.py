@@ -1,6 +1,7 @@
 """Tests how `./check` evaluates the results of its parts. Fake programs replace the parts."""
 
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -25,7 +26,9 @@ class Check(unittest.TestCase):
         self.environment = {**os.environ, "PATH": f"{self.root}/bin:{os.environ['PATH']}", "CI": "true"}
         for name in ("cargo", "python3"):
             program(self.root / "bin" / name, "[ $1 != test ] || echo 'test result: ok. 7 passed; 0 failed; 0 ignored'")
-        program(self.root / "bin/dpkg-query", "echo install ok installed")
+        program(self.root / "tests/packages", "exit 0")
+        shutil.copy(CHECK.parent / "tests/environment.sh", self.root / "tests")
+        self.environment.pop("DROVER_TEST_PRIVILEGED", None)
         program(self.root / "tests/vm/run", "echo '5 passed, 0 failed'")
         program(self.root / "tests/vm/nemesis/run", "exit 0")
         program(self.root / "tests/clients/run", "echo '3 passed, 0 failed'")
@@ -47,7 +50,7 @@ class Check(unittest.TestCase):
         self.assertEqual(status, 0, lines)
         self.assertRegex(lines[-1], r"^\d+ passed, 0 failed$")
         table = lines[lines.index("== what it took") + 1 : -1]
-        for part in ("lints of Rust", "unit, property and simulation tests", "lab scenarios", "nemesis", "in all"):
+        for part in ("lints of Rust", "documentation of the code", "unit, property and simulation tests", "lab scenarios", "nemesis", "in all"):
             self.assertTrue(any(line.endswith(f" s  {part}") for line in table), (part, table))
 
     def test_a_flaky_scenario_is_named_at_the_end_and_is_no_failure(self):
@@ -55,21 +58,37 @@ class Check(unittest.TestCase):
         status, lines = self.run_check("lab")
         self.assertEqual((status, lines[-2:]), (0, ["flaky: shaky", "5 passed, 0 failed"]))
 
-    def test_a_flaky_unit_test_is_run_again_alone(self):
-        listed = "echo 'failures:'; echo '    a::shaky'; echo; echo 'test result: FAILED. 6 passed; 1 failed; 0 ignored'"
-        error = "echo 'error: test failed, to rerun pass `-p a --lib`'"
-        alone = "test*--exact*a::shaky) echo 'test result: ok. 1 passed; 0 failed; 0 ignored'"
-        cases = (
-            (f'case "$*" in {alone};; test*) {listed}; {error}; exit 101;; esac', 0, "flaky: a::shaky"),
-            (f'case "$*" in test*) {listed}; {error}; exit 101;; esac', 1, "failed: unit, property and simulation tests"),
-            # Another program crashed, and lists nothing.
-            (f'case "$*" in {alone};; test*) {listed}; {error}; {error}; exit 101;; esac', 1, "failed: unit, property and simulation tests"),
-        )
-        for text, expected, last in cases:
-            program(self.root / "bin/cargo", f'case "$*" in *--no-run) exit;; esac; {text}')
-            status, lines = self.run_check("quick")
-            self.assertEqual((status, lines[-2]), (expected, last), text)
-            self.assertRegex(lines[-1], r" 0 failed$" if status == 0 else r" 1 failed$")
+    def test_a_flaky_scenario_or_client_fails_the_full_check(self):
+        for part, path in (("long", "tests/vm/run"), ("clients", "tests/clients/run")):
+            program(self.root / path, "echo 'flaky: shaky'; echo '5 passed, 0 failed'")
+            status, lines = self.run_check("full", part)
+            self.assertEqual((status, lines[-2:]), (1, ["flaky: shaky", "4 passed, 1 failed"]))
+            self.assertTrue(lines[-4].endswith(f"./check full {part}: FAILED"), lines)
+
+    def test_a_unit_test_is_never_repeated(self):
+        fails = "echo >> runs; printf 'failures:\\n    a::shaky\\ntest result: FAILED. 6 passed; 1 failed\\nerror: test failed\\n'; exit 101"
+        program(self.root / "bin/cargo", f'case "$*" in *--no-run) ;; test*) {fails};; esac')
+        status, lines = self.run_check("quick")
+        self.assertEqual((status, lines[-2], (self.root / "runs").read_text()), (1, "failed: unit, property and simulation tests", "\n"))
+
+    def test_the_quick_check_needs_no_linter_and_nothing_from_conda_forge(self):
+        for path in ("tests/lint", "tests/tools", "tests/compose/run"):
+            program(self.root / path, "exit 1")
+        program(self.root / "bin/cargo", "[ $1 = test -o $1 = build ] && echo 'test result: ok. 7 passed; 0 failed'")
+        status, lines = self.run_check("quick")
+        self.assertEqual(status, 0, lines)
+
+    def test_only_the_quick_check_lets_tests_lack_a_capability(self):
+        program(self.root / "bin/cargo", "echo 'test result: ok. 7 passed; 0 failed'; [ -z $DROVER_TEST_PRIVILEGED ]")
+        self.assertEqual([self.run_check(*arguments)[0] for arguments in (["quick"], [], ["full", "quick"])], [0, 1, 1])
+
+    def test_an_unknown_part_runs_nothing_and_the_known_ones_are_documented(self):
+        program(self.root / "tests/vm/run", "touch ran")
+        status, lines = self.run_check("full", "long", "lnog")
+        self.assertEqual((status, (self.root / "ran").exists()), (2, False))
+        parts = lines[-1].split()[1:]
+        self.assertCountEqual(parts, re.findall(r"^part_(\S+)\(\)", CHECK.read_text(), re.MULTILINE))
+        self.assertEqual(parts, re.findall(r"^\| `([\w-]+)` \|", (CHECK.parent / "CONTRIBUTING.md").read_text(), re.MULTILINE))
 
     def test_a_failure_is_counted_and_named(self):
         program(self.root / "tests/vm/run", "echo '4 passed, 1 failed'; exit 1")
@@ -80,7 +99,7 @@ class Check(unittest.TestCase):
         for name in ("lint", "tools"):
             shutil.copy(CHECK.parent / "tests" / name, self.root / "tests")
         program(self.root / "bin/micromamba", "exit 1")
-        status, lines = self.run_check("quick")
+        status, lines = self.run_check("lint")
         self.assertEqual(status, 1)
         for part in ("lints of Python", "types of the page", "logic of the page", "licences"):
             self.assertTrue(any(line.startswith(f"failed: {part}") for line in lines), (part, lines))
@@ -96,7 +115,7 @@ class Check(unittest.TestCase):
     def test_the_clients_are_installed_early_and_run_after_the_nemesis(self):
         program(self.root / "tests/clients/install", "touch installed")
         # The nemesis exits only when the scenarios have run beside it.
-        program(self.root / "tests/vm/run", "[ $1 = --prepare ] || touch scenarios; echo '5 passed, 0 failed'")
+        program(self.root / "tests/vm/run", "[ x$1 = x--prepare ] || touch scenarios; echo '5 passed, 0 failed'")
         program(self.root / "tests/vm/nemesis/run", "[ -e installed ] || exit 1; until [ -e scenarios ]; do sleep 0.01; done; touch nemesis")
         program(self.root / "tests/clients/run", "[ -e nemesis ] && echo '3 passed, 0 failed'")
         status, lines = self.run_check()
@@ -116,7 +135,7 @@ class Check(unittest.TestCase):
         program(self.root / "tests/vm/nemesis/run", endless.format("nemesis"))
         program(self.root / "bin/cargo", f"case \"$*\" in clippy*) {endless.format('lints')};; test*) echo 'test result: ok. 7 passed';; esac")
         begun = "while ! [ -e nemesis -a -e lints ]; do sleep 0.01; done"
-        program(self.root / "tests/vm/run", f"[ $1 = --prepare ] || {{ {begun}; kill -TERM $(cat pid); }}")
+        program(self.root / "tests/vm/run", f"[ x$1 = x--prepare ] || {{ {begun}; kill -TERM $(cat pid); }}")
         done = subprocess.run(
             ["sh", "-c", "echo $$ > pid; exec ./check"], cwd=self.root, env=self.environment, stdin=subprocess.DEVNULL, capture_output=True
         )

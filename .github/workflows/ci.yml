@@ -1,4 +1,4 @@
-# The quick tests, the Nix package, and each VM test in a job of its own. `.ci/run` runs the lab, which needs a Debian machine.
+# The quick tests, the lints, the Nix package, and each VM test in a job of its own. `.ci/run` runs the lab, which needs a Debian machine.
 #
 # To share the package between the jobs and with users, create a cache at cachix.org, and set the variable CACHIX_CACHE and the secret
 # CACHIX_AUTH_TOKEN of the repository.
@@ -23,12 +23,20 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      - run: ./check quick
+
+  lint:
+    runs-on: ubuntu-24.04
+    container: rust:1.95-bookworm
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - run: rustup component add clippy rustfmt
-      - run: ./check quick
+      - run: ./check lint
       # Not in ./check, whose result must not change while the code stays the same.
       - run: tests/tools cargo-deny check advisories
 

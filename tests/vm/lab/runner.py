@@ -32,16 +32,16 @@ class Runner:
             for lab in self._labs:
                 os.kill(lab.pid, signal.SIGTERM)
 
-    def play(self, queue: Queue, versions: list[str], again: bool = False) -> list[Result]:
+    def play(self, queue: Queue, versions: list[str], again: bool = False, limit: int | None = None) -> list[Result]:
         """Runs the scenarios of the queue in at most one lab for each item of `versions`; a version may occur more than once. The labs start
-        in this order, as the load allows. Scenarios that remain in the queue could not run."""
+        in this order, as the load and `limit` allow. Scenarios that remain in the queue could not run."""
         results = []
         # The labs that may start: the version, and the prefix of the output.
-        spare = [(version, f"{version}{'abcdefgh'[number]} " if len(versions) > 1 else "") for number, version in enumerate(versions)]
+        spare = [(version, f"{version}{chr(ord('a') + number)} " if len(versions) > 1 else "") for number, version in enumerate(versions)]
         with selectors.DefaultSelector() as selector:
             while True:
                 spare = [(version, prefix) for version, prefix in spare if queue.count_for(version) and not self.interrupted]
-                while self._room.change(len(self._labs)) > 0 and spare:
+                while self._room.change(len(self._labs)) > 0 and spare and len(self._labs) != limit:
                     version, prefix = spare.pop(0)
                     lab = self._open_lab(version, replace(self._options, prefix=prefix, again=again))
                     self._labs.append(lab)

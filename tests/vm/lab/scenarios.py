@@ -8,6 +8,7 @@ parsed without running Python:
 masters, agents   numbers of machines: n1, n2, … are first the masters, then the agents. `masters=1 agents=0` is one machine that
                   is both
 vm                `true`: the kernel must enforce limits, so the machines have their own
+emulated          (optional) `true`, with `vm`: that is Debian's kernel, on an emulated processor
 alone             (optional) `true`: other scenarios cannot use the machines before or afterwards
 timeout           (optional) maximum duration in seconds, by default 300. Scenarios with a longer one start first
 bare              (optional) `true`: the machines have nothing of drover except its Debian package in /root
@@ -18,12 +19,12 @@ cron              (optional) `true`: the machines have Debian's cron
 mail              (optional) `true`: the machines have aiosmtpd, a mail server, and openssl, from Debian's packages
 exporter          (optional) `true`: the machines have Prometheus' node exporter, from Debian's package
 systemd           (optional) `252` or `257`: the scenario runs only on this version. `each`: it tests the behaviour of systemd
-                  itself, and runs on each version. By default it runs once, on any version. `nixos`: it runs only on NixOS-shaped
+                  itself, and runs on each version. By default it runs once, on one of them. `nixos`: it runs only on NixOS-shaped
                   nodes, which have no drover until their `switch_to()`
 nixos             (optional) `true`: where it would run once, that is on NixOS-shaped nodes. Without it they run no scenario with `images`
-long              (optional) `true`: it takes minutes of processor time, and runs only with `--each` (`./check full`) or `--only`
+long              (optional) `true`: it takes minutes of processor time, and runs only in `./check full` or with `--only`
 
-Only the lab supports `bare`, `nix`, `images`, `cron`, `mail`, `exporter` and `systemd=nixos`. Such scenarios are not NixOS VM tests.
+Only the lab supports `emulated`, `bare`, `nix`, `images`, `cron`, `mail`, `exporter` and `systemd=nixos`. Such scenarios are not NixOS VM tests.
 """
 
 import ast
@@ -41,7 +42,7 @@ from .roots import CRON_PACKAGES, EXPORTER_PACKAGES, MAIL_PACKAGES, NIXOS, RELEA
 
 DIRECTORY = Path(__file__).resolve().parents[1] / "scenarios"
 STORY = Path(__file__).resolve().parents[1] / "story.py"
-KEYS = {"masters": int, "agents": int, "timeout": int, "systemd": str} | dict.fromkeys(["vm", "alone", "bare", "nix", "images", "postgres", "cron", "mail", "exporter", "nixos", "long"], bool)
+KEYS = {"masters": int, "agents": int, "timeout": int, "systemd": str} | dict.fromkeys(["vm", "emulated", "alone", "bare", "nix", "images", "postgres", "cron", "mail", "exporter", "nixos", "long"], bool)
 EACH = "each"
 
 
@@ -52,6 +53,7 @@ class Scenario:
     agents: int
     vm: bool
     alone: bool = False
+    emulated: bool = False
     bare: bool = False
     nix: bool = False
     images: bool = False
@@ -74,7 +76,7 @@ class Scenario:
         """Whether the flake exports it. `default.nix` has the same rule."""
         text = self.path.read_text()
         needs_lab = any(f"{function}(" in text for function in ("run_version", "install_release", "install_toil", "make_edges")) or "lab-modules" in text
-        return not (self.bare or self.nix or self.images or self.cron or self.mail or self.exporter or self.systemd == NIXOS or needs_lab)
+        return not (self.emulated or self.bare or self.nix or self.images or self.cron or self.mail or self.exporter or self.systemd == NIXOS or needs_lab)
 
     @property
     def roles(self) -> tuple[list[str], list[str]]:
@@ -93,7 +95,7 @@ class Scenario:
     @property
     def shape(self) -> tuple:
         """Scenarios with the same shape can run one after the other on the same machines."""
-        return self.vm, self.masters, self.agents, self.bare, self.nix, self.images, self.postgres, self.cron, self.mail, self.exporter
+        return self.vm, self.emulated, self.masters, self.agents, self.bare, self.nix, self.images, self.postgres, self.cron, self.mail, self.exporter
 
     @property
     def extras(self) -> tuple[bool, bool, bool, tuple[str, ...]]:

@@ -68,12 +68,12 @@ class Running(unittest.TestCase):
         self.chosen = [each for each in scenarios.read_all() if not each.systemd][:8]
         self.names = [each.name for each in self.chosen]
 
-    def run_with(self, ends: dict[str, list[str]], load=lambda: 0):
+    def run_with(self, ends: dict[str, list[str]], load=lambda: 0, limit=None):
         self.played = []
         runner = Runner(Options(), lambda systemd, options: FakeLab(systemd, options, ends, self.played), FakeRoom(load))
-        queue = Queue(self.chosen, ["252", "257"])
+        queue = Queue(self.chosen, ["252", "257"], lambda scenario, version: (scenario in self.chosen[::2]) == (version == "252"))
         with redirect_stdout(StringIO()):
-            first = runner.play(queue, ["252", "257"])
+            first = runner.play(queue, ["252", "257"], limit=limit)
             verdict = evaluate(first, runner.play_again(first))
         self.assertEqual(len(queue), 0)
         self.assertEqual(sorted(result.name for result in first), self.names)
@@ -84,14 +84,15 @@ class Running(unittest.TestCase):
         self.assertEqual((verdict.passed, verdict.failed, verdict.flaky), (8, [], []))
         self.assertEqual(set(Counter(systemd for _, systemd, _ in self.played).values()), {4})
 
-    def test_an_overloaded_machine_runs_everything_in_one_lab(self):
-        self.run_with({}, load=lambda: 50)
-        self.assertEqual({systemd for _, systemd, _ in self.played}, {"252"})
+    def test_one_lab_runs_at_a_time_during_an_overload_or_with_that_limit(self):
+        for options in ({"load": lambda: 50}, {"limit": 1}):
+            self.run_with({}, **options)
+            self.assertEqual([systemd for _, systemd, _ in self.played], ["252"] * 4 + ["257"] * 4)
 
     def test_a_lab_pauses_during_an_overload_and_continues_afterwards(self):
-        self.run_with({}, load=lambda: 50 if 2 <= len(self.played) < 5 else 0)
+        self.run_with({}, load=lambda: 50 if 2 <= len(self.played) < 4 else 0)
         versions = [systemd for _, systemd, _ in self.played]
-        self.assertEqual((len(set(versions[2:5])), len(set(versions[5:]))), (1, 2), versions)
+        self.assertEqual((len(set(versions[2:4])), len(set(versions[4:]))), (1, 2), versions)
 
     def test_a_failed_scenario_is_repeated_on_the_same_version(self):
         verdict = self.run_with({self.names[2]: ["fails"]})

@@ -5,6 +5,7 @@ from pathlib import Path
 from unittest.mock import patch
 
 from lab.scenarios import Scenario
+from lab.suites import is_default
 from lab.turns import Queue, Result, is_worth_trying, evaluate
 
 VERSIONS = ["252", "257"]
@@ -25,13 +26,12 @@ def played(queue: Queue, version: str) -> list[str]:
 
 class TakingTurns(unittest.TestCase):
     def test_a_scenario_runs_once_unless_it_tests_systemd(self):
-        queue = Queue([scenario("any"), scenario("about", systemd="each"), scenario("old", systemd="252")], VERSIONS)
-        self.assertEqual(played(queue, "252"), ["about", "old", "any"])
-        self.assertEqual(played(queue, "257"), ["about"])
+        queue = Queue([scenario("any"), scenario("about", systemd="each"), scenario("old", systemd="252")], VERSIONS, is_default)
+        self.assertCountEqual(played(queue, "252") + played(queue, "257"), ["about", "about", "old", "any"])
         self.assertEqual(len(queue), 0)
 
-    def test_on_each_runs_every_scenario_on_all_its_versions(self):
-        queue = Queue([scenario("any"), scenario("old", systemd="252")], VERSIONS, on_each=True)
+    def test_without_a_suite_every_scenario_runs_on_all_its_versions(self):
+        queue = Queue([scenario("any"), scenario("old", systemd="252")], VERSIONS)
         self.assertEqual((played(queue, "252"), played(queue, "257")), (["any", "old"], ["any"]))
 
     def test_a_scenario_for_another_version_is_omitted(self):
@@ -40,16 +40,14 @@ class TakingTurns(unittest.TestCase):
     def test_nixos_shaped_nodes_get_what_asks_for_them_or_all_that_the_flake_exports(self):
         chosen = [scenario("any"), scenario("asks", nixos=True), scenario("only", systemd="nixos"), scenario("package", bare=True)]
         with patch.object(Path, "read_text", return_value=""):
-            queue = Queue(chosen, ["252", "nixos"])
-            self.assertEqual((played(queue, "nixos"), played(queue, "252")), (["asks", "only"], ["any", "package"]))
-            for queue in (Queue(chosen, ["nixos"]), Queue(chosen, ["252", "nixos"], on_each=True)):
+            queue = Queue(chosen, [*VERSIONS, "nixos"], is_default)
+            self.assertEqual((played(queue, "nixos"), [turn.scenario.name for turn in queue]), (["asks", "only"], ["any", "package"]))
+            for queue in (Queue(chosen, ["nixos"]), Queue(chosen, ["252", "nixos"])):
                 self.assertEqual(played(queue, "nixos"), ["any", "asks", "only"])
 
-    def test_labs_share_scenarios_for_any_version(self):
-        queue = Queue([scenario(name) for name in "abcd"], VERSIONS)
-        turns = [queue.take(version, None).name for version in ("252", "257", "257", "252")]
-        self.assertEqual(turns, ["a", "b", "c", "d"])
-        self.assertIsNone(queue.take("252", None))
+    def test_both_versions_get_scenarios_for_any_version(self):
+        queue = Queue([scenario(name) for name in "abcdefgh"], VERSIONS, is_default)
+        self.assertEqual([queue.count_for(version) for version in VERSIONS], [4, 4])
 
     def test_machines_are_used_again_if_possible(self):
         small = [scenario("a", 1, 0), scenario("b", 1, 0, vm=True), scenario("c", 1, 0), scenario("d", 1, 0, vm=True)]

@@ -1,13 +1,13 @@
 """Decides which lab runs which scenario next, and evaluates the results of a run. Functions without I/O, called by `run`.
 
-All labs take their scenarios from one queue. The first free lab takes a scenario that runs on any version of systemd, so all
-labs finish at about the same time.
+All labs take their scenarios from one queue.
 """
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 
-from .roots import NIXOS
 from .scenarios import Scenario
+from .suites import Suite, anywhere
 
 # When this many scenarios have failed twice, the other failed ones are not repeated: the cause is probably not a flaky test.
 SECOND_FAILURES_MAX = 3
@@ -15,10 +15,10 @@ SECOND_FAILURES_MAX = 3
 
 @dataclass(frozen=True)
 class Turn:
-    """A scenario that must run once, on one of these versions of systemd."""
+    """A scenario that must run once, on this version of systemd."""
 
     scenario: Scenario
-    versions: frozenset[str]
+    version: str
 
 
 @dataclass(frozen=True)
@@ -32,31 +32,22 @@ class Result:
 class Queue:
     """The turns that no lab has taken yet."""
 
-    def __init__(self, chosen: list[Scenario], versions: list[str], on_each: bool = False):
-        """`on_each`: every scenario runs on each version that it supports, not only those with `systemd=each`."""
-        self._turns: list[Turn] = []
-        for scenario in chosen:
-            candidates = versions
-            if not on_each and NIXOS in versions and len(versions) > 1:
-                # Beside other versions, NixOS-shaped nodes get only the scenarios that ask for them.
-                asks = scenario.nixos or scenario.systemd == NIXOS
-                candidates = [version for version in versions if (version == NIXOS) == asks]
-            supported = [version for version in candidates if scenario.runs_on(version)]
-            if on_each or scenario.is_played_on_each:
-                self._turns += [Turn(scenario, frozenset([version])) for version in supported]
-            elif supported:
-                self._turns.append(Turn(scenario, frozenset(supported)))
+    def __init__(self, chosen: list[Scenario], versions: list[str], suite: Suite = anywhere):
+        self._turns = [Turn(each, version) for each in chosen for version in versions if each.runs_on(version) and suite(each, version)]
+
+    def __iter__(self) -> Iterator[Turn]:
+        return iter(self._turns)
 
     def __len__(self) -> int:
         return len(self._turns)
 
     def count_for(self, version: str) -> int:
-        return sum(version in turn.versions for turn in self._turns)
+        return sum(version == turn.version for turn in self._turns)
 
     def take(self, version: str, shape: list | tuple | None) -> Scenario | None:
         """Takes the next scenario for a lab with this version, whose machines have this shape. None if there is none left."""
         shape = shape and tuple(shape)
-        candidates = [turn for turn in self._turns if version in turn.versions]
+        candidates = [turn for turn in self._turns if version == turn.version]
         if not candidates:
             return None
         turn = min(candidates, key=lambda turn: _rank(turn, shape))
@@ -66,8 +57,7 @@ class Queue:
 
 def _rank(turn: Turn, shape: tuple | None) -> tuple:
     """The order of the turns; the lowest rank is first. Scenarios with a long timeout come first, because one that started last would
-    run alone at the end. Of the others, those that can use the existing machines come first, and large ones before small ones. Scenarios
-    for only this version come before those that another lab can take."""
+    run alone at the end. Of the others, those that can use the existing machines come first, and large ones before small ones."""
     scenario = turn.scenario
     machines = scenario.masters + scenario.agents
     return (
@@ -75,7 +65,6 @@ def _rank(turn: Turn, shape: tuple | None) -> tuple:
         scenario.shape != shape or scenario.alone,
         -machines,
         scenario.alone,
-        len(turn.versions),
         scenario.name,
     )
 

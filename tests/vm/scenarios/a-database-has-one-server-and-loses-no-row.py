@@ -1,4 +1,4 @@
-# nodes: masters=3 agents=2 vm=false images=true postgres=true alone=true systemd=257 timeout=600 long=true
+# nodes: masters=3 agents=2 vm=false images=true postgres=true alone=true systemd=257 timeout=600
 """Debian's PostgreSQL runs in an image with a volume and default settings, and a client writes all the time. Whatever replaces the server,
 the next one starts on the same node after it has stopped, and has every committed row."""
 

@@ -1,4 +1,4 @@
-# nodes: masters=3 agents=3 vm=false alone=true long=true
+# nodes: masters=3 agents=3 vm=false alone=true
 """With the default timeouts, a node that was connected is unreachable long before `agent_timeout`. A pause of 3 s, a crash of an agent
 and a new leader replace nothing."""
 

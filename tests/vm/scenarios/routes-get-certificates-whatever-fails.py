@@ -1,4 +1,4 @@
-# nodes: masters=3 agents=3 vm=false alone=true long=true timeout=600
+# nodes: masters=3 agents=3 vm=false alone=true timeout=600
 """A route leads to an app on the cluster network, and its host name gets a certificate from Pebble, which both edges serve. No request is
 lost when it is issued or renewed, or when the authority is down. A new leader continues an order, a wrong DNS record is explained, the
 operator's certificate comes first, and an edge boots with its certificates while no master runs."""

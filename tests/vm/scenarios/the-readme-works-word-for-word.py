@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from lab import host
 
 # Sections with commands for the source tree, not for a node.
-NOT_FOR_NODES = {"Test"}
+NOT_FOR_NODES = {"Try and test"}
 
 everywhere = machines
 machine_by_name = {machine.name: machine for machine in everywhere}

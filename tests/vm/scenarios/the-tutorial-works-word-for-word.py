@@ -1,4 +1,4 @@
-# nodes: masters=3 agents=1 vm=false bare=true images=true postgres=true exporter=true alone=true long=true timeout=1200
+# nodes: masters=3 agents=1 vm=false bare=true images=true postgres=true exporter=true alone=true timeout=1200
 """Every command of docs/tutorial.md, used unchanged on three machines with only the Debian package, has the exit code and the output that
 the tutorial shows. Through a migration that fails, a bad canary and a reboot of every machine, visitors lose no request, except orders
 while the database is down. Every confirmed order is in the database and in the backup, and each version is migrated once."""
