@@ -133,12 +133,8 @@ async fn a_port_that_is_taken_is_waited_for() {
     assert_eq!(client.join().unwrap().answers.len(), 1);
 }
 
-#[tokio::test]
-#[ignore = "the process that the next test starts"]
-async fn answers_on_given_sockets() {
-    if std::env::var_os("LISTEN_FDS").is_none() {
-        return;
-    }
+#[tokio::main(flavor = "current_thread")]
+async fn answer_on_given_sockets() {
     let (_tell, told) = watch::channel(current(7, 1));
     let config = DnsConfig { listen: free_address(), ..DnsConfig::default() };
     dns::run(config, InheritedSockets::take(), told, CancellationToken::new()).await;
@@ -146,10 +142,14 @@ async fn answers_on_given_sockets() {
 
 #[test]
 fn sockets_that_systemd_has_opened_are_taken() {
+    // The test starts itself again, as the server.
+    if std::env::var("LISTEN_PID") == Ok(std::process::id().to_string()) {
+        return answer_on_given_sockets();
+    }
     let address = free_address();
     let (packets, streams) = (UdpSocket::bind(address).unwrap(), TcpListener::bind(address).unwrap());
     // As systemd does it: from descriptor 3 on, for the process of this number.
-    let script = r#"exec 3<&0 4<&1 0</dev/null 1>&2; export LISTEN_PID=$$ LISTEN_FDS=2; exec "$0" --ignored --exact answers_on_given_sockets"#;
+    let script = r#"exec 3<&0 4<&1 0</dev/null 1>&2; export LISTEN_PID=$$ LISTEN_FDS=2; exec "$0" --exact sockets_that_systemd_has_opened_are_taken"#;
     let mut command = Command::new("sh");
     command.args(["-c", script]).arg(std::env::current_exe().unwrap());
     let mut child = command.stdin(OwnedFd::from(packets)).stdout(OwnedFd::from(streams)).spawn().unwrap();

@@ -219,7 +219,9 @@ proptest! {
     /// Slots increase, are found from both sides, and equal those found by testing each minute.
     #[test]
     fn slots_increase_and_are_found_from_both_sides(line in any_line(), zone in prop::sample::select(ZONES.to_vec()), minute in 28_000_000i64..31_000_000) {
-        let Ok(schedule) = parse(&line, zone, Timestamp(0)) else { return Ok(()) };
+        let parsed = parse(&line, zone, Timestamp(0));
+        prop_assume!(parsed.is_ok());
+        let schedule = parsed.unwrap();
         let from = Timestamp(minute * 60_000 + 1);
         let first = schedule.slot_at_or_after(from);
         let slots: Vec<Timestamp> = std::iter::successors(first, |slot| schedule.slot_after(*slot)).take(30).collect();
@@ -234,7 +236,9 @@ proptest! {
     /// In a zone without changes of the clock, the slots are exactly the matching minutes.
     #[test]
     fn no_minute_is_missed(line in any_line(), minute in 28_000_000i64..31_000_000) {
-        let Ok(schedule) = parse(&line, "", Timestamp(0)) else { return Ok(()) };
+        let parsed = parse(&line, "", Timestamp(0));
+        prop_assume!(parsed.is_ok());
+        let schedule = parsed.unwrap();
         let Rule::Calendar(calendar) = &schedule.rule else { panic!("it is one") };
         let fits = |minute: &i64| {
             let time = Timestamp(minute * 60_000).to_jiff().to_zoned(TimeZone::UTC).datetime();

@@ -191,11 +191,8 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn a_volume_is_usable_for_its_next_task() {
-        // Only root can change owners. The lab tests the same with tasks.
-        if !nix::unistd::geteuid().is_root() {
-            return;
-        }
         check("0", [62_000, 7], &plain(62_000), [62_000, 7]);
         check("0", [62_000, 7], &plain(63_000), [63_000; 2]);
         check("0 changing", [62_000, 63_000], &plain(62_000), [62_000; 2]);

@@ -60,7 +60,11 @@ pub(crate) fn make_varied(root: &Path) {
             root,
             "mknod null c 1 3; : >tool; chown 3000000:61234 tool a; chmod 4755 tool; chown -h 999:999 out .; chmod 555 a/b",
         );
-        lsetxattr(root.join("out"), "trusted.of-link", b"1", XattrFlags::empty()).unwrap();
+    }
+    // This needs CAP_SYS_ADMIN, which even root lacks in a container.
+    match lsetxattr(root.join("out"), "trusted.of-link", b"1", XattrFlags::empty()) {
+        Err(rustix::io::Errno::PERM) if std::env::var_os("DROVER_TEST_PRIVILEGED").is_none() => {}
+        result => result.expect("the tests have CAP_SYS_ADMIN"),
     }
 }
 
