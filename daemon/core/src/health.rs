@@ -33,7 +33,7 @@ use crate::time::{Millis, Timestamp};
 use serde::{Deserialize, Serialize};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Minimum time between two probes, whatever the definition specifies.
+/// Minimum time between two probes whose failures count, whatever the definition specifies.
 pub const INTERVAL_MIN: Millis = Millis::from_secs(1);
 
 /// Maximum length of the reason of a failure. Longer ones are cut.

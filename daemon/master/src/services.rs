@@ -2,7 +2,8 @@
 //!
 //! There are few edges, and each gets every change immediately, from a [`ServiceWatcher`] of its own. The others may be all
 //! agents of the cluster: they share one watcher ([`ServicePublisher`]), and each gets its changes once in [`PUBLISH_INTERVAL`]. The cluster
-//! network makes two exceptions: an agent gets them before a task that needs them, and all agents get a new peer soon.
+//! network makes three exceptions: an agent gets them before a task that needs them, all agents get a new peer soon, and few agents get
+//! every change soon.
 //! Large updates are sent to few of them at a time, so that assignments and heartbeats do not wait behind gigabytes of changes. They also wait
 //! while many agents connect ([`Rush`]): a new leader has little time to admit thousands, and until then each has its previous copy.
 
@@ -32,6 +33,10 @@ const PUBLISH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Shortest time between two updates of an agent if a peer has changed. Packets of an unknown peer are dropped.
 const PEER_INTERVAL: Duration = Duration::from_millis(100);
+
+/// On the cluster network, the time between two updates of an agent is this for each agent, from [`PEER_INTERVAL`] to
+/// [`PUBLISH_INTERVAL`]. The clients of an app that was restarted wait for its name.
+const INTERVAL_PER_AGENT: Duration = Duration::from_millis(5);
 
 /// Shortest time between two revisions while the cluster network is in use. Starts of tasks wait for them.
 const REVISION_INTERVAL: Duration = Duration::from_millis(5);
@@ -398,7 +403,9 @@ impl ServiceSubscription {
     /// safe.
     pub(crate) async fn next(&mut self) -> EncodedUpdate {
         while let Some(sent_at) = self.sent_at {
-            let interval = if self.has_new_peers { PEER_INTERVAL } else { PUBLISH_INTERVAL };
+            let agents = u32::try_from(self.publisher.latest.receiver_count()).unwrap_or(u32::MAX);
+            let longest = if self.has_new_peers { PEER_INTERVAL } else { PUBLISH_INTERVAL };
+            let interval = (INTERVAL_PER_AGENT * agents).clamp(PEER_INTERVAL, longest);
             tokio::select! {
                 () = tokio::time::sleep_until(sent_at + interval) => self.sent_at = None,
                 Ok(()) = self.peers.changed(), if !self.has_new_peers => self.has_new_peers = true,
@@ -473,6 +480,7 @@ mod tests {
         };
         let define = |app: &str| json!({"type": "define", "app": app, "definition": {"ports": []}});
         publish(json!({"type": "set-network", "settings": NetworkSettings::default()}), 1);
+        let others: Vec<_> = (0..200).map(|_| subscription(&publisher)).collect();
         let mut subscription = subscription(&publisher);
         assert!(subscription.next().await.is_full);
 
@@ -491,6 +499,16 @@ mod tests {
         publish(json!({"type": "set-node", "agent": "n2", "node": node}), 5);
         subscription.sent_at = Some(tokio::time::Instant::now() - PEER_INTERVAL);
         assert_eq!(tokio::time::timeout(PUBLISH_INTERVAL / 2, subscription.next()).await.unwrap().index, 5);
+
+        publish(define("/c"), 6);
+        subscription.sent_at = Some(tokio::time::Instant::now() - 2 * PEER_INTERVAL);
+        assert!(subscription.next().now_or_never().is_none());
+        drop(others);
+        assert_eq!(
+            tokio::time::timeout(PUBLISH_INTERVAL / 2, subscription.next()).await.unwrap().index,
+            6,
+            "few agents wait less"
+        );
     }
 
     #[tokio::test]

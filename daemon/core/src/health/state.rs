@@ -8,20 +8,26 @@ use std::time::Duration;
 /// connections at first.
 const STARTING: Duration = Duration::from_secs(10);
 
+/// Shortest pause between the probes of a starting instance.
+const QUICK_PAUSE_MIN: Duration = Duration::from_millis(100);
+
+/// That pause is the time since the first probe, divided by this. So a start is detected after a tenth of its duration.
+const QUICK_PAUSE_DIVISOR: u32 = 10;
+
 /// See the diagram in [`super`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckState {
     result: CheckResult,
     interval: Duration,
     failures_allowed: Option<u32>,
-    /// Until when failures before the first success are ignored; `None`: always.
+    /// Before the first success, the failure of a probe that is due before this time is ignored; `None`: always.
     grace_until: Option<Duration>,
     /// Until when such failures are not even recorded.
     started_until: Duration,
     /// Whether the check ends with the first success.
     ends_with_success: bool,
-    /// Number of probes without a success so far.
-    tries: u32,
+    /// When this agent's first probe was due.
+    first_at: Duration,
     next_at: Option<Duration>,
 }
 
@@ -31,8 +37,9 @@ impl CheckState {
     pub fn for_health_check(check: &HealthCheck, running_for: Millis, last: Option<&CheckResult>, seed: u64, now: Now) -> Self {
         let mut state = Self::new(check.interval, running_for, last, now);
         state.failures_allowed = check.failures_allowed();
-        state.grace_until = Some(now.monotonic + remaining(check.grace, running_for));
-        state.next_at = Some(now.monotonic + remaining(check.first_after(), running_for) + state.offset(last, seed));
+        state.grace_until = Some(now.monotonic + remaining(uncounted_time(check), running_for));
+        state.first_at += remaining(check.first_after(), running_for);
+        state.next_at = Some(state.first_at + state.offset(last, seed));
         state
     }
 
@@ -58,15 +65,19 @@ impl CheckState {
             grace_until: None,
             started_until: now.monotonic + STARTING.saturating_sub(running_for.to_duration()),
             ends_with_success: false,
-            tries: 0,
+            first_at: now.monotonic,
             next_at: None,
         }
     }
 
-    /// Delay of the first probe. A new instance is probed soon. After a restart of the agent the known instances are
-    /// spread over the interval.
+    /// Delay of the first probe. A starting instance is probed immediately, unless a failure would count. After a restart of the agent
+    /// the known instances are spread over the interval.
     fn offset(&self, last: Option<&CheckResult>, seed: u64) -> Duration {
-        let period = if last.is_some() { self.interval } else { self.interval.min(INTERVAL_MIN.to_duration()) };
+        let period = match last {
+            Some(_) => self.interval,
+            None if self.is_in_grace(self.first_at) => QUICK_PAUSE_MIN,
+            None => INTERVAL_MIN.to_duration(),
+        };
         Duration::from_millis(seed % u64::try_from(period.as_millis()).unwrap_or(u64::MAX).max(1))
     }
 
@@ -100,8 +111,7 @@ impl CheckState {
     }
 
     fn fail(&mut self, why: String, now: Now) {
-        self.tries = self.tries.saturating_add(1);
-        let is_in_grace = self.is_in_grace(now);
+        let is_in_grace = self.is_in_grace(self.next_at.unwrap_or(now.monotonic));
         if is_in_grace && now.monotonic < self.started_until {
             return;
         }
@@ -116,18 +126,28 @@ impl CheckState {
         result.verdict = if is_failed { Verdict::Failed } else { Verdict::Failing };
     }
 
-    /// Whether failures are still ignored.
-    fn is_in_grace(&self, now: Now) -> bool {
-        self.result.verdict == Verdict::Unknown && self.grace_until.is_none_or(|until| now.monotonic < until)
+    /// Whether the failure of a probe that is due at this time is ignored.
+    fn is_in_grace(&self, due_at: Duration) -> bool {
+        self.result.verdict == Verdict::Unknown && self.grace_until.is_none_or(|until| due_at < until)
     }
 
-    /// Time to the next probe. A starting instance is probed more often at first, so that a fast start is detected
-    /// early.
+    /// Time to the next probe. A starting instance is probed more often, because its clients wait for the first success.
     fn interval_to_next(&self, now: Now) -> Duration {
-        if self.is_in_grace(now) {
-            self.interval.min(INTERVAL_MIN.to_duration().saturating_mul(1 << self.tries.saturating_sub(1).min(16)))
+        if self.is_in_grace(self.next_at.unwrap_or(now.monotonic)) {
+            (now.monotonic.saturating_sub(self.first_at) / QUICK_PAUSE_DIVISOR).clamp(QUICK_PAUSE_MIN, self.interval)
         } else {
             self.interval
+        }
+    }
+}
+
+/// How long failures are ignored after the start. Quick probes must not cost a slow starter time. So this includes the pause that
+/// could span the end of the grace period if pauses doubled from [`INTERVAL_MIN`] up to the interval.
+fn uncounted_time(check: &HealthCheck) -> Millis {
+    match check.grace.0.saturating_sub(check.first_after().0) {
+        0 => check.grace,
+        probed => {
+            Millis(check.grace.0.saturating_add(check.interval.0.clamp(INTERVAL_MIN.0, probed.saturating_add(INTERVAL_MIN.0))))
         }
     }
 }

@@ -61,9 +61,9 @@ fn a_verdict_follows_marathons_rules() {
         // A check that Mesos runs: the third failure is.
         (&mesos, "+---+", "HffFH"),
         (&none(&mesos), "+-+", "HFH"),
-        // Five minutes of grace, which end with the first success.
-        (&marathon, "-----+", "????fH"),
-        (&marathon, "--------", "????fffF"),
+        // Five minutes of grace and one interval, which end with the first success.
+        (&marathon, "-------+", "??????fH"),
+        (&marathon, "----------", "??????fffF"),
         (&marathon, "+-", "Hf"),
         (&without_grace, "----", "fffF"),
         // Ignored results change nothing.
@@ -102,20 +102,27 @@ fn probe_results_are_evaluated() {
     assert_eq!(why.len(), CAUSE_BYTES_MAX);
 }
 
-#[test]
-fn a_starting_instance_is_probed_more_often() {
-    let mut state = CheckState::for_health_check(&http(AddressKind::Node), Millis(0), None, 0, at(0));
-    let mut pauses = Vec::new();
-    let mut now = state.next_at().unwrap();
-    for _ in 0..8 {
-        state.record(failed("refused"), Now { monotonic: now, ..at(0) });
-        let next = state.next_at().unwrap();
-        pauses.push((next - now).as_secs());
-        now = next;
+/// Probes an instance that works after `start` until it is healthy or has failed. Each failure takes the time `each`. Returns the end
+/// of each probe.
+fn probe_start(check: &HealthCheck, start: Duration, each: Duration, seed: u64) -> Vec<Duration> {
+    let mut state = CheckState::for_health_check(check, Millis(0), None, seed, at(0));
+    let mut ends = Vec::new();
+    while matches!(state.result().verdict, Verdict::Unknown | Verdict::Failing) {
+        let due = state.next_at().unwrap();
+        let (outcome, end) = if due >= start { (ProbeOutcome::Passed, due) } else { (failed("refused"), due + each) };
+        state.record(outcome, Now { monotonic: end, ..at(0) });
+        ends.push(end);
     }
-    assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60]);
-    state.record(ProbeOutcome::Passed, Now { monotonic: now, ..at(0) });
-    assert_eq!(state.next_at(), Some(now + Duration::from_secs(60)));
+    assert_eq!(state.next_at(), ends.last().map(|end| *end + check.interval.to_duration()));
+    ends
+}
+
+#[test]
+fn a_start_is_detected_quickly_with_few_probes() {
+    for (start, detected, probes_max) in [(0, 100, 1), (450, 550, 6), (3200, 3520, 25), (200_000, 220_000, 70)] {
+        let ends = probe_start(&http(AddressKind::Loopback), Duration::from_millis(start), Duration::ZERO, 999);
+        assert!(ends.len() <= probes_max && ends[ends.len() - 1].as_millis() <= detected, "{start}: {ends:?}");
+    }
 }
 
 #[test]
@@ -137,7 +144,7 @@ fn a_restarted_agent_continues_with_the_last_results() {
     state.record(failed("no"), at(20));
     assert_eq!(state.result().verdict, Verdict::Failed);
     // The grace period starts with the instance, not with the agent.
-    let mut state = CheckState::for_health_check(&check, Millis::from_secs(299), None, 0, at(0));
+    let mut state = CheckState::for_health_check(&check, Millis::from_secs(360), None, 0, at(0));
     state.record(failed("no"), at(2));
     assert_eq!(state.result().verdict, Verdict::Failing);
 }
@@ -189,8 +196,24 @@ fn a_check_of_mesos_names_a_port_of_the_container() {
 }
 
 proptest! {
-    /// Whatever the results, an instance fails only after more failures in a row than allowed, and probes are at least
-    /// a second apart.
+    /// Release 0.1.0 probed after 1, 2, 4, … seconds, and counted each failure after the grace period.
+    #[test]
+    fn quick_probes_replace_no_slow_starter_earlier(
+        (grace, interval, delay) in (0u64..400_000, 1000u64..90_000, 0u64..30_000),
+        each in 0u64..20_000,
+        seed in 0u64..1000,
+    ) {
+        let (mut end, mut pause) = (delay + seed + each, 1000);
+        while end < grace {
+            (end, pause) = (end + pause + each, interval.min(pause * 2));
+        }
+        let check = HealthCheck { grace: Millis(grace), interval: Millis(interval), delay: Millis(delay), ..http(AddressKind::Loopback) };
+        let ends = probe_start(&check, Duration::MAX, Duration::from_millis(each), seed);
+        prop_assert!(ends[ends.len() - 1] >= Duration::from_millis(end + 2 * (interval + each)));
+    }
+
+    /// Whatever the results, an instance fails only after more failures in a row than allowed, and probes that count are
+    /// at least a second apart.
     #[test]
     fn only_consecutive_failures_replace_an_instance(
         max_failures in 0u32..5,
@@ -206,7 +229,7 @@ proptest! {
             seconds += pause;
             match result {
                 0 => (consecutive, has_passed) = (0, true),
-                1 if has_passed || seconds >= grace => consecutive += 1,
+                1 if has_passed || grace == 0 || state.next_at() >= Some(Duration::from_secs(grace + 1)) => consecutive += 1,
                 _ => {}
             }
             state.record([ProbeOutcome::Passed, failed("no"), ProbeOutcome::Ignored][usize::from(result)].clone(), at(seconds));
@@ -214,7 +237,7 @@ proptest! {
             let has_failed = consecutive > allowed && !(is_run_by_marathon && max_failures == 0);
             prop_assert_eq!(state.result().verdict == Verdict::Failed, has_failed);
             prop_assert_eq!(state.result().alive(), if consecutive > 0 { Some(false) } else { has_passed.then_some(true) });
-            prop_assert!(state.next_at().unwrap() >= Duration::from_secs(seconds + 1));
+            prop_assert!(state.result().alive().is_none() || state.next_at().unwrap() >= Duration::from_secs(seconds + 1));
         }
     }
 }
