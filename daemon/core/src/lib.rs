@@ -88,6 +88,7 @@ pub mod data_nodes;
 pub mod declaration;
 pub mod definition_change;
 pub mod draining;
+pub mod dry_run;
 pub mod every_node;
 pub mod framework_spec;
 pub mod group_change;

@@ -42,7 +42,8 @@ pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fit
             (SubjectKind::Notifier, _) => Vec::new(),
             (SubjectKind::Job, ChangeKind::Remove) => effects.removed_job(&change.name),
             (_, ChangeKind::Remove) => effects.removed_app(&change.name),
-            _ if !is_changed => Vec::new(),
+            (SubjectKind::Job, _) if !is_changed => effects.unchanged_job(&change.name),
+            _ if !is_changed => effects.next_canaries(&change.name),
             (SubjectKind::Job, _) => effects.job(&change.name),
             _ => effects.app(&change.name),
         };
@@ -59,7 +60,8 @@ pub(super) fn describe(state: &ClusterState, ApplyPlan { commands, response, fit
     let notifiers = response.notifiers.iter().map(|change| (SubjectKind::Notifier, change));
     let changes = apps.chain(jobs).chain(notifiers).map(|(kind, change)| planned(kind, change)).collect_vec();
     let (secrets, pulls) = (response.secrets.clone(), pulls::of_commands(state, commands));
-    Plan { api_version: ApiVersion, changes, secrets, pulls, warnings: response.warnings.clone() }
+    let warnings = response.warnings.iter().cloned().chain(effects.warning()).collect_vec();
+    Plan { api_version: ApiVersion, changes, secrets, pulls, warnings }
 }
 
 /// The apps and jobs that a command changes. They cannot be confused: the id of an app begins with a slash.

@@ -88,7 +88,8 @@ async fn respond(
             ok::<r::Apply>(&if prefers(&head.headers, "return=minimal") { apply::without_unchanged(applied) } else { applied })
         }
         Drover::ShowFiles => ok::<r::ShowFiles>(&api.read(|state| files::show(state, &caller.grant, &parameters))?),
-        Drover::Plan => ok::<r::Plan>(&computing(body.len(), || plan::plan(api, caller, &body))?),
+        // Its time also grows with the cluster.
+        Drover::Plan => ok::<r::Plan>(&computing(usize::MAX, || plan::plan(api, caller, &body))?),
         Drover::ListJobs => ok::<r::ListJobs>(&run_blocking(api, move |api| views::jobs(api, &parameters)).await?),
         Drover::ShowJob => ok::<r::ShowJob>(&views::job(api, id)?),
         Drover::ShowHistory => {

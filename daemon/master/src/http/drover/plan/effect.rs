@@ -4,10 +4,11 @@ use crate::http::drover::schedule::in_words;
 use drover_core::app::App;
 use drover_core::definition_change::fits::{Fit, Fits, distance};
 use drover_core::deployment::ActionKind;
+use drover_core::dry_run::{DryRun, Shortage, Unplaced};
 use drover_core::ids::{AppId, Role};
 use drover_core::job::Job;
 use drover_core::leader::{placement_preview, resizes, role_of_app, role_of_jobs};
-use drover_core::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
+use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::resources::Scalars;
 use drover_core::scaling::ReplacementLimits;
 use drover_core::state::{AppChange, ClusterState, Command};
@@ -34,15 +35,18 @@ pub(super) struct Effects<'a> {
     jobs: BTreeMap<&'a str, &'a Job>,
     /// Beyond its limit, definitions are described without nodes and quotas.
     fits: Fits,
+    /// `None` if no app changes, and beyond its limit.
+    dry_run: Option<DryRun>,
 }
 
 impl<'a> Effects<'a> {
     pub(super) fn new(state: &'a ClusterState, commands: &'a [Command], fits: Fits) -> Self {
         let (changed_apps, restarts, jobs) = (BTreeMap::new(), BTreeSet::new(), BTreeMap::new());
-        let mut effects = Self { state, changed_apps, restarts, is_forced: false, jobs, fits };
+        let mut effects = Self { state, changed_apps, restarts, is_forced: false, jobs, fits, dry_run: None };
         for command in commands.iter().flat_map(Command::members) {
             match command {
-                Command::ChangeApps { changes, deployment, force, .. } => {
+                Command::ChangeApps { changes, deployment, force, at } => {
+                    effects.dry_run = DryRun::of(state, commands, *at);
                     let apps = changes.iter().filter(|change| change.to.is_some()).map(|change| (change.id.as_str(), change));
                     effects.changed_apps.extend(apps);
                     let actions = deployment.steps.iter().flatten();
@@ -55,6 +59,13 @@ impl<'a> Effects<'a> {
             }
         }
         effects
+    }
+
+    /// That the apps could not be placed together.
+    pub(super) fn warning(&self) -> Option<String> {
+        (self.dry_run.is_none() && !self.changed_apps.is_empty()).then(|| {
+            "the change or the cluster is too large to place all instances together: the plan only says where one of each app fits".to_owned()
+        })
     }
 
     /// What happens to the instances of a new or changed app.
@@ -132,23 +143,91 @@ impl<'a> Effects<'a> {
         if replaced > 0 || has > had {
             // If not all instances have to stay up, some are killed before their replacements start, which frees resources.
             let without_instances = app.every_node || (replaced > 0 && has <= had && limits.min_healthy < instances);
-            effect.push_all(self.fits.of_app(self.state, app, without_instances).into_iter().flat_map(describe_nodes));
+            effect.extend(self.placement(app, without_instances));
             // In the end it has its instances, and a replacement that starts first needs one more.
             let starts_first = replaced > 0 && has <= instances && limits.min_healthy >= has;
             let role = role_of_app(app);
             let current = self.state.tasks_of_app(&app.id).filter(|task| task.role() == role.as_str());
             let first = starts_first.then(|| self.quota(&role, &app.template().room(), 1, std::iter::empty())).flatten();
-            effect.extend(first.or_else(|| self.quota(&role, &app.template().room(), has, current)));
+            let quota = first.or_else(|| self.quota(&role, &app.template().room(), has, current));
+            effect.extend(quota.filter(|_| !self.is_deployed(app)));
+        } else {
+            effect.extend(self.missing_instances(app).unwrap_or_default());
         }
+        effect.extend(self.next_canaries(id));
         effect
+    }
+
+    /// Where the new instances of an app fit, or what keeps them waiting.
+    fn placement(&mut self, app: &App, without_instances: bool) -> Vec<String> {
+        let (is_deployed, missing) = (self.is_deployed(app), self.missing_instances(app));
+        match self.fits.of_app(self.state, app, without_instances) {
+            Some(alone) if fits_nowhere(alone) && is_deployed => vec!["it fits once other instances have stopped".to_owned()],
+            Some(alone) if fits_nowhere(alone) || missing.is_none() => describe_nodes(alone),
+            _ => missing.unwrap_or_default(),
+        }
+    }
+
+    fn is_deployed(&self, app: &App) -> bool {
+        self.dry_run.as_ref().is_some_and(|run| run.is_deployed(&app.id))
+    }
+
+    fn shortage(&self, app: &App) -> Option<&Shortage> {
+        self.dry_run.as_ref()?.shortage(&app.id)
+    }
+
+    fn missing_instances(&self, app: &App) -> Option<Vec<String>> {
+        let Shortage { tasks, nodes } = self.shortage(app)?;
+        let tasks = match tasks {
+            Unplaced::BeforeDeploy => return None,
+            Unplaced::Canaries(1) => "1 canary".to_owned(),
+            Unplaced::Canaries(count) => format!("{count} canaries"),
+            Unplaced::Instances(_) if app.instances == 1 => "its instance".to_owned(),
+            Unplaced::Instances(count) => format!("{count} of its {} instances", app.instances),
+        };
+        Some(will_not_fit(&tasks, nodes))
+    }
+
+    /// That the change leaves no room for the next rollout of an app.
+    pub(super) fn next_canaries(&mut self, id: &str) -> Vec<String> {
+        let nodes = self.dry_run.as_mut().and_then(|run| run.next_canaries(id));
+        nodes.map(|nodes| will_not_fit("the canaries of its next version", &nodes)).unwrap_or_default()
+    }
+
+    /// That the changed apps leave no room for a job.
+    pub(super) fn unchanged_job(&mut self, name: &str) -> Vec<String> {
+        let job = self.state.jobs.get(name).map(|entry| &entry.job).filter(|job| !job.disabled);
+        // A current run has its room, and frees it for the next.
+        let job = job.filter(|job| self.state.tasks_of_job(&job.name).next().is_none());
+        let fit = job.zip(self.dry_run.as_ref()).and_then(|(job, run)| self.fits.of_job(run.state(), job));
+        fit.filter(|nodes| !nodes.is_empty() && fits_nowhere(nodes))
+            .map(|nodes| will_not_fit("its runs", &nodes))
+            .unwrap_or_default()
+    }
+
+    /// Where the runs of a job fit when the apps are deployed.
+    fn placement_of_job(&mut self, job: &Job) -> Vec<String> {
+        let Some(after) = self.fits.of_job(self.dry_run.as_ref().map_or(self.state, DryRun::state), job) else {
+            return Vec::new();
+        };
+        let is_displaced = fits_nowhere(&after) && self.fits.of_job(self.state, job).is_some_and(|now| !fits_nowhere(&now));
+        if is_displaced { will_not_fit("its runs", &after) } else { describe_nodes(&after) }
     }
 
     /// That the `beforeDeploy` of an app runs, and what it will wait for. No old instance stops for it.
     fn before_deploy(&mut self, app: &App, one_off: &App) -> Vec<String> {
         let fit = self.fits.of_one_off(self.state, app, one_off);
-        let nowhere = fit.filter(|nodes| nodes.iter().all(|(_, reasons)| !reasons.is_empty()));
+        let nowhere = match self.shortage(app).filter(|shortage| shortage.tasks == Unplaced::BeforeDeploy) {
+            Some(shortage) => Some(will_not_fit("it", &shortage.nodes)),
+            None => fit.filter(fits_nowhere).as_ref().map(describe_nodes),
+        };
         let quota = self.quota(&role_of_app(app), &one_off.template().room(), 1, std::iter::empty());
-        let waits = nowhere.iter().flat_map(describe_nodes).chain(quota).map(|line| format!("beforeDeploy: {line}"));
+        let waits = nowhere
+            .into_iter()
+            .flatten()
+            .chain(quota)
+            .filter(|_| !self.is_deployed(app))
+            .map(|line| format!("beforeDeploy: {line}"));
         std::iter::once("beforeDeploy runs first".to_owned()).chain(waits).collect_vec()
     }
 
@@ -194,7 +273,7 @@ impl<'a> Effects<'a> {
             effect.push("its current runs continue unchanged".to_owned());
         }
         if !job.disabled {
-            effect.push_all(self.fits.of_job(self.state, job).iter().flat_map(describe_nodes));
+            effect.extend(self.placement_of_job(job));
             effect.extend(self.quota(&role_of_jobs(), &job.resources, 1, self.state.tasks_of_job(&job.name)));
         }
         effect
@@ -231,18 +310,31 @@ fn instances_are(count: usize, more: &str, verb: &str) -> String {
     if count == 1 { format!("1 {more}instance is {verb}") } else { format!("{count} {more}instances are {verb}") }
 }
 
+fn fits_nowhere(nodes: &Fit) -> bool {
+    nodes.iter().all(|(_, reasons)| !reasons.is_empty())
+}
+
+fn will_not_fit(tasks: &str, nodes: &Fit) -> Vec<String> {
+    std::iter::once(format!("{tasks} will not fit when everything is placed together")).chain(reason_lines(nodes)).collect_vec()
+}
+
+/// The reasons of the nodes that come closest.
+fn reason_lines(nodes: &Fit) -> Vec<String> {
+    let mut reasons: BTreeMap<((bool, usize), String), Vec<&str>> = BTreeMap::new();
+    for (host, against) in nodes.iter().filter(|(_, against)| !against.is_empty()) {
+        let text = against.iter().map(ToString::to_string).collect_vec().join("; ");
+        reasons.entry((distance(against), text)).or_default().push(host);
+    }
+    reasons.into_iter().take(REASONS_MAX).map(|((_, text), hosts)| format!("{}: {text}", list(&hosts))).collect_vec()
+}
+
 fn describe_nodes(nodes: &Fit) -> Vec<String> {
     let fitting: Vec<&str> =
         nodes.iter().filter(|(_, against)| against.is_empty()).map(|(host, _)| host.as_str()).collect_vec();
     match (fitting.len(), nodes.len()) {
         (_, 0) => vec!["it waits: the cluster has no nodes".to_owned()],
         (0, all) => {
-            let mut reasons: BTreeMap<((bool, usize), String), Vec<&str>> = BTreeMap::new();
-            for (host, against) in nodes {
-                let text = against.iter().map(ToString::to_string).collect_vec().join("; ");
-                reasons.entry((distance(against), text)).or_default().push(host);
-            }
-            let reasons = reasons.into_iter().take(REASONS_MAX).map(|((_, text), hosts)| format!("{}: {text}", list(&hosts)));
+            let reasons = reason_lines(nodes);
             let nodes = if all == 1 { "the only node".to_owned() } else { format!("any of {all} nodes") };
             std::iter::once(format!("it waits, because it does not fit on {nodes} now")).chain(reasons).collect_vec()
         }

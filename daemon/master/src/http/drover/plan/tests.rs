@@ -342,3 +342,45 @@ fn arguments_that_were_part_of_the_command_line_are_a_difference() {
     let expected = ["update old", r#"  /arguments - ["$HOME"]"#, r#"  /command "echo $HOME" "echo""#];
     assert_eq!(lines(&plan(&state, &request))[..3], expected);
 }
+
+#[test]
+fn a_plan_places_everything_together() {
+    let app = |id: &str, instances: u32, more: Value| {
+        let mut app = json!({"id": id, "cmd": "run", "instances": instances, "cpus": 2});
+        app.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        app
+    };
+    let plain = |id, instances| app(id, instances, json!({}));
+    let canaries =
+        |cmd: &str, count: u32| app("/a", 3, json!({"cmd": cmd, "rollout": {"canary": count}, "healthChecks": [{}]}));
+    let after_a = |instances| app("/b", instances, json!({"dependencies": ["/a"], "beforeDeploy": {"cmd": "migrate"}}));
+    let unique = app("/a", 3, json!({"constraints": [["hostname", "UNIQUE"]]}));
+    // Four instances fill the nodes.
+    for (before, after, expect) in [
+        (vec![], vec![plain("/a", 2), after_a(1)], vec![]),
+        (vec![], vec![plain("/a", 2), after_a(2)], vec!["etl: its runs"]),
+        (vec![], vec![plain("/a", 3), after_a(3)], vec!["/b: 2 of its 3 instances", "etl: its runs"]),
+        (vec![], vec![plain("/a", 5), after_a(1)], vec!["/a: 1 of its 5 instances", "/b: beforeDeploy: it", "etl: its runs"]),
+        (vec![], vec![unique], vec!["/a: 1 of its 3 instances"]),
+        (vec![], vec![canaries("run", 2)], vec!["/a: the canaries of its next version"]),
+        (vec![plain("/a", 3)], vec![canaries("new", 1)], vec![]),
+        (vec![plain("/a", 3)], vec![canaries("new", 2)], vec!["/a: 1 canary", "etl: its runs"]),
+        (vec![plain("/a", 4)], vec![plain("/b", 3)], vec![]),
+    ] {
+        let request = |apps: &[Value]| json!({"owner": "site", "apps": apps, "jobs": [{"name": "etl", "cmd": "run", "schedule": "@daily"}]});
+        let mut state = with_nodes(&[]);
+        if !before.is_empty() {
+            let commands = apply::plan_on(&state, request(&before).to_string().as_bytes(), NOW).unwrap().commands;
+            state = drover_core::dry_run::DryRun::of(&state, &commands, NOW).unwrap().state().clone();
+        }
+        let plan = plan(&state, &request(&after));
+        let effects =
+            plan.changes.iter().flat_map(|change| change.effect.iter().map(|line| format!("{}: {line}", change.name)));
+        let unplaced: Vec<String> = effects
+            .filter(|line| line.contains("not fit"))
+            .map(|line| line.replace(" will not fit when everything is placed together", ""))
+            .collect();
+        assert_eq!(unplaced, expect, "{:#?}", lines(&plan));
+        assert_eq!(plan.warnings, [""; 0]);
+    }
+}
