@@ -249,7 +249,7 @@ let
 
     cpus = mkMember (withUnit types.numbers.nonnegative) {
       example = 0.5;
-      description = "Number of CPUs reserved for each task. It is the task's share of a busy node, not an upper limit.";
+      description = "Number of CPUs reserved for each task. It is the task's share of a busy node, not an upper limit. If `null`, it is 0.1, but an existing app with 1 keeps that.";
     };
 
     mem = mkMember (withUnit types.numbers.positive) {
@@ -353,7 +353,7 @@ let
         description = "A check that takes longer fails. If `null`, it is 20.";
       };
       delaySeconds = mkMember (withUnit types.numbers.nonnegative) {
-        description = "Time before the first check, only for `MESOS_…` and `COMMAND`. If `null`, it is 15.";
+        description = "Time before the first check, only for `MESOS_…` and `COMMAND`. If `null`, it is 0, but an existing app with 15 keeps that.";
       };
       maxConsecutiveFailures = mkMember types.ints.unsigned {
         description = "Number of failures in a row that are tolerated before the instance is replaced. If `null`, it is 3. With 0 it is never replaced.";

@@ -4,7 +4,7 @@
 use crate::container::{Network, PortMapping};
 use crate::health::{AddressKind, Checks, Endpoint, PortRef};
 use crate::ids::{AppId, Role};
-use crate::image::Container;
+use crate::image::{Container, ContainerKind};
 use crate::notifier::Notify;
 use crate::one_off::OneOffCommand;
 use crate::ordered::{BTreeMap, BTreeSet};
@@ -281,6 +281,13 @@ impl App {
     /// The role to which the resources of its tasks are charged; `apps` if it has the role `*`.
     pub fn charged_role(&self) -> Role {
         if self.role.is_any() { Role::apps() } else { self.role.clone() }
+    }
+
+    /// Its user, if it has a container of the type `DOCKER`.
+    pub fn docker_user(&self) -> Option<&str> {
+        self.user
+            .as_deref()
+            .filter(|_| self.container.as_ref().is_some_and(|container| container.kind == ContainerKind::Docker))
     }
 
     /// The network of its container; the default if it has none, or is on the [cluster network](TaskOptions::network).

@@ -3,7 +3,10 @@
 
 use crate::app::App;
 use crate::deployment::{Action, ActionKind, Deployment};
+use crate::every_node::is_deployed;
+use crate::feature::Feature;
 use crate::ids::{AppId, DeploymentId, GroupId, TaskId};
+use crate::instance::Instance;
 use crate::ordered::{BTreeMap, BTreeSet, Collect, PushAll};
 use crate::secret::SecretError;
 use crate::services::{RoutingError, kept_service_ports, labels};
@@ -203,8 +206,8 @@ impl Plan {
 /// Plans a change.
 ///
 /// Scaling down is possible even if another deployment has locked the app: that deployment then uses the new number of
-/// instances. So is scaling up, if the app's instances only wait for their settling time: clients see that all of them run. Any
-/// other change of a locked app is an error.
+/// instances. So is scaling up, if the app's instances only wait for their settling time: clients see that all of them run. A
+/// deployment that waits for nothing else is completed by any other change. Otherwise a change of a locked app is an error.
 ///
 /// # Errors
 /// The first problem found.
@@ -229,6 +232,7 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
                             .then(|| id.clone()),
                     );
                 }
+                limit_user(state, &mut app, current);
                 bad_secrets.push_all(state.fill_in_secrets(&mut app.options).into_iter().map(|error| (id.clone(), error)));
                 if app.every_node {
                     app.instances = u32::try_from(state.nodes_for(&app).count()).unwrap_or(u32::MAX);
@@ -262,14 +266,26 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
     // A request with kill_first instances needs a deployment of its own, because only a deployment can name them.
     let may_join = !request.force && request.kill_first.is_empty();
     let is_scaled = |id: &AppId, to: &Option<App>| match (state.apps.get(id), to) {
-        (Some(AppRecord { app, .. }), Some(to)) => {
-            (to.instances < app.instances || to.instances > app.instances && only_settles(state, app)) && app.same_config(to)
+        (Some(record @ AppRecord { app, .. }), Some(to)) => {
+            let is_awaited = |action: &Action| action.app == *id && action.kind != ActionKind::StartApplication;
+            let may_grow = || {
+                state.deployments_of(id).flat_map(Deployment::current_actions).any(is_awaited) && only_settles(state, record)
+            };
+            (to.instances < app.instances || to.instances > app.instances && may_grow()) && app.same_config(to)
         }
         _ => false,
     };
     let joins = after.iter().filter(|(id, to)| may_join && is_scaled(id, to));
-    let joined_by: BTreeMap<&AppId, &DeploymentId> =
+    let mut joined_by: BTreeMap<&AppId, &DeploymentId> =
         joins.flat_map(|(id, _)| state.deployments_of(id).map(move |other| (id, &other.id))).collect_map();
+    let others =
+        after.keys().filter(|id| !request.force && !joined_by.contains_key(*id)).flat_map(|id| state.deployments_of(id));
+    let conflicts: BTreeMap<_, _> = others.map(|other| (&other.id, other)).collect_map();
+    let locks = conflicts.values().filter(|other| !can_complete(state, other)).map(|other| other.id.clone()).collect_vec();
+    if !locks.is_empty() {
+        return Err(ChangeError::Locked(locks));
+    }
+    joined_by.retain(|_, other| !conflicts.contains_key(*other));
     steps.iter_mut().for_each(|step| step.retain(|action| !joined_by.contains_key(&action.app)));
     steps.retain(|step| !step.is_empty());
     let joined = joined_by.into_values().cloned().collect_set();
@@ -285,17 +301,9 @@ pub fn plan(state: &ClusterState, request: Request) -> Result<Plan, ChangeError>
             .collect_map()
             .into(),
         kill_first: request.kill_first,
+        completes: conflicts.values().map(|other| other.id.clone()).collect_set(),
         failure: None,
     };
-    if !request.force {
-        let changed = deployment.apps();
-        let is_conflict = |other: &&Deployment| other.steps.iter().flatten().any(|action| changed.contains(&action.app));
-        let locks: Vec<DeploymentId> =
-            state.deployments.values().filter(is_conflict).map(|other| other.id.clone()).collect_vec();
-        if !locks.is_empty() {
-            return Err(ChangeError::Locked(locks));
-        }
-    }
     let changes = after.into_iter().map(|(id, to)| {
         let before = state.apps.get(&id).map(|record| &record.app);
         let notifies_rollback =
@@ -334,14 +342,38 @@ pub fn edits_to_revert(state: &ClusterState, deployment: &Deployment) -> BTreeMa
     edits
 }
 
-/// Whether the current step of a deployment waits for nothing of this app but the settling time.
-fn only_settles(state: &ClusterState, app: &App) -> bool {
-    let is_awaited = |action: &Action| action.app == app.id && action.kind != ActionKind::StartApplication;
-    state.deployments_of(&app.id).flat_map(Deployment::current_actions).any(is_awaited)
-        && state.instance_count_of_app(&app.id) == app.instances as usize
-        && state
-            .instances_of_app(&app.id)
-            .all(|instance| instance.is_running() && instance.passes_checks() && is_current(app, instance))
+/// Before [`Feature::OptionalUsers`], an optional user means what it does for the other masters of such a cluster: those of version 12
+/// drop it unless the app has one already, and older ones require it.
+fn limit_user(state: &ClusterState, app: &mut App, current: Option<&App>) {
+    if app.options.is_user_optional && !state.has(Feature::OptionalUsers) {
+        app.options.is_user_optional = false;
+        if state.has(Feature::DroppedUsers) && current.and_then(App::docker_user).is_none() {
+            app.user = None;
+        }
+    }
+}
+
+/// Whether a deployment waits for nothing but the settling time of instances. In Marathon it would be over.
+fn can_complete(state: &ClusterState, deployment: &Deployment) -> bool {
+    let apps = || deployment.remaining_actions().map(|action| &action.app);
+    state.has(Feature::EarlyCompletion)
+        && apps().any(|id| state.instance_count_of_app(id) > 0)
+        && apps().all(|id| state.apps.get(id).is_some_and(|record| only_settles(state, record)))
+}
+
+/// Whether all new instances of an app run and pass their checks. Old ones may still run until the settling time is over.
+fn only_settles(state: &ClusterState, record: &AppRecord) -> bool {
+    let app = &record.app;
+    let works = |instance: Instance<'_>| instance.is_running() && instance.passes_checks();
+    let reachable = || state.instances_of_app(&app.id).filter(|instance| instance.unreachable_since().is_none());
+    let new = || reachable().filter(|&instance| is_current(app, instance));
+    if record.held().is_some() || reachable().any(Instance::is_being_killed) {
+        false
+    } else if app.every_node {
+        is_deployed(state, app, &|_, instance| works(instance))
+    } else {
+        new().count() == app.instances as usize && new().all(works)
+    }
 }
 
 fn is_restart(from: &App, to: &App) -> bool {

@@ -63,6 +63,9 @@ pub struct Deployment {
     /// Instances to kill first when scaling down, selected by a client.
     #[serde(rename = "preselected")]
     pub kill_first: BTreeSet<TaskId>,
+    /// The deployments of its apps that only waited for the settling time. They succeed when it starts.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub completes: BTreeSet<DeploymentId>,
     /// Why it has failed. Only set in the event of its failure, unless it was cancelled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
@@ -166,6 +169,7 @@ mod tests {
             current: 0,
             originals: Arc::default(),
             kill_first: BTreeSet::new(),
+            completes: Default::default(),
             failure: None,
         }
     }

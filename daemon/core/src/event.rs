@@ -226,6 +226,7 @@ mod tests {
                 current: 0,
                 originals: std::sync::Arc::new([(app.id.clone(), Some(app.clone()))].into()),
                 kill_first: [].into(),
+                completes: Default::default(),
                 failure: None,
             };
             for kind in [EventKind::AppChanged(Arc::new(app)), EventKind::DeploymentFailed(Box::new(deployment))] {

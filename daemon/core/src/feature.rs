@@ -160,6 +160,12 @@ pub enum Feature {
     LateStatuses,
     /// A job remembers the id of a run before its creation, also when that run has left its history.
     RunNumbers,
+    /// A new app from Marathon's API loses the `user` of its Docker container, unless the cluster has [`Feature::OptionalUsers`].
+    DroppedUsers,
+    /// A change completes the deployments of its apps that only wait for the settling time.
+    EarlyCompletion,
+    /// A container whose image lacks the `user` of its app runs as the image's user.
+    OptionalUsers,
 }
 
 impl Feature {
@@ -184,11 +190,12 @@ impl Feature {
             WholeStatuses | ExecutorImages | SharedDirectories => 12,
             ResourceLimits | Devices | Downloads | ClusterNetwork | Routes | Certificates => 12,
             Resizes | Restarts | Rollouts | OneOffs => 12,
-            Sidecars | LateStatuses | RunNumbers => 12,
+            Sidecars | LateStatuses | RunNumbers | DroppedUsers => 12,
             EveryNode | Groups | Rebalancing | Pods => 12,
             Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Bursts | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,
+            EarlyCompletion | OptionalUsers => 13,
         }
     }
 }

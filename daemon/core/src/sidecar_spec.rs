@@ -76,6 +76,11 @@ impl TaskSpec {
         self.options.step_of.as_ref().map(|step| step.kind)
     }
 
+    /// Whether it is a step that runs no program of the definition. Nothing is reserved for it.
+    pub(crate) fn is_step_of_drover(&self) -> bool {
+        matches!(self.step_kind(), Some(StepKind::Volumes | StepKind::Network))
+    }
+
     /// Whether it is one of several tasks of an instance.
     pub fn is_one_of_several(&self) -> bool {
         self.options.has_steps() || self.options.step_of.is_some()
@@ -102,8 +107,7 @@ impl TaskSpec {
     /// The scratch directories that it mounts, with the one that all programs of an instance have.
     pub fn scratch_mounts(&self) -> Vec<Mount> {
         let mut mounts = self.options.scratch.clone();
-        let is_program = !matches!(self.step_kind(), Some(StepKind::Volumes | StepKind::Network));
-        if self.is_one_of_several() && is_program && mounts.iter().all(|mount| mount.name != SCRATCH) {
+        if self.is_one_of_several() && !self.is_step_of_drover() && mounts.iter().all(|mount| mount.name != SCRATCH) {
             mounts.push(Mount { name: SCRATCH.to_owned(), path: SCRATCH.to_owned(), is_read_only: false });
         }
         mounts
@@ -142,6 +146,7 @@ impl TaskSpec {
         }
         spec.env.extend(self.env.get(INSTANCE_VARIABLE).map(|number| (INSTANCE_VARIABLE.to_owned(), number.to_owned())));
         spec.options.volumes = volumes;
+        spec.options.is_user_optional = owner.options.is_user_optional;
         spec.options.pull_secret.clone_from(&owner.options.pull_secret);
         spec
     }
@@ -202,6 +207,7 @@ impl TaskSpec {
             network: self.options.network.clone(),
             has_cluster_names: self.options.has_cluster_names,
             scratch: one.scratch.clone(),
+            is_user_optional: self.options.is_user_optional && is_like_app && one.user.is_none(),
             is_disk_enforced: self.options.is_disk_enforced,
             ..TaskOptions::default()
         };

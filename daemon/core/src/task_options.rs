@@ -57,6 +57,10 @@ pub struct TaskOptions {
     /// Whether the input and the output of its container are a terminal.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub has_terminal: bool,
+    /// Whether its container runs as the image's user if the image lacks its own. It needs no ability: an agent that ignores it only
+    /// fails the start in that case.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub is_user_optional: bool,
     /// Set if it is on the cluster network. The network of its container, if it has one, is then the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<ClusterNetwork>,
@@ -111,6 +115,7 @@ impl TaskOptions {
             downloads,
             status_check,
             has_terminal,
+            is_user_optional: _,
             network,
             has_cluster_names,
             one_off,

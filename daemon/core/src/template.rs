@@ -225,6 +225,7 @@ impl<'a> Template<'a> {
         self.needs().for_each(|(feature, _)| newest.add(feature));
         newest.add_if(self.image.is_some() && self.name.is_none(), Feature::FrameworkImages);
         newest.add_if(!self.resources.custom.is_empty(), Feature::CustomResources);
+        newest.add_if(self.options.is_user_optional, Feature::OptionalUsers);
         newest.0
     }
 

@@ -15,23 +15,47 @@ def task_of(app):
     return task
 
 
+def runs_version(app, version):
+    tasks = ask("GET", f"/v2/apps{app}/tasks")["tasks"]
+    return all(task["state"] == "TASK_RUNNING" for task in tasks) and any(task["version"] == version for task in tasks)
+
+
 def wait_for_result(app, result):
     eventually(f"the check of {app} has the result {result}", lambda: task_of(app).get("checkResult") == result)
 
 
 bring_up_with_images()
 
-with subtest("the user of a Docker container only applies to an app that has one"):
+with subtest("the user of a Docker container applies if the image has it, and otherwise `why` says so"):
     script = "echo user $(id -u); exec sleep infinity"
-    more = {"cmd": script, "user": "web", "taskKillGracePeriodSeconds": 0}
-    deploy(image_app("/new", TOOLS, acceptedResourceRoles=["slave_public"], **more))
-    wait_for_line("/new", "user 0")
-    ask("POST", "/drover/v1/apply", {"apps": [image_app("/stored", TOOLS, **more)]})
+    more = {"cmd": script, "taskKillGracePeriodSeconds": 0}
+    deploy(image_app("/new", TOOLS, acceptedResourceRoles=["slave_public"], user="web", **more))
+    wait_for_line("/new", "user 33")
+    deploy(image_app("/stored", f"{REGISTRY}/web:1", user="core", init=[{"name": "first", "cmd": "true"}], **more))
     wait_for_line("/stored", "user 33")
+    (task,) = wait_running("/stored", 1)
+    for name in "/stored", task["id"]:
+        why = drover_on(masters[0], f"why {name}")[0]
+        assert "it runs as the image's user" in why and "no user `core`" in why, why
+    assert "user" not in drover_on(masters[0], "why /new")[0]
+    ask("POST", "/drover/v1/apply", {"apps": [image_app("/typo", TOOLS, user="wbe", backoffSeconds=300, **more)]})
+    eventually("a file gets no other user", lambda: "no user `wbe`" in ask("GET", "/v2/apps/typo")["app"]["lastTaskFailure"]["message"])
+    ask("DELETE", "/v2/apps/typo?force=true")
     for app in "/new", "/stored":
         before = ask("GET", f"/v2/apps{app}")["app"]
         ask("PUT", f"/v2/apps{app}?partialUpdate=false&force=true", {**before, "settlingSeconds": 0})
         assert ask("GET", f"/v2/apps{app}")["app"]["version"] == before["version"], app
+
+with subtest("an app can be changed as soon as its new instance runs"):
+    version = deploy(sleeper("/young", 1, settlingSeconds=600))["version"]
+    for method, path, body in [
+        ("POST", "/v2/apps/young/restart", None),
+        ("PUT", "/v2/apps/young", {"cmd": "exec sleep 1d"}),
+        ("POST", "/drover/v1/apply", {"apps": [sleeper("/young", 1, cmd="exec sleep 2d", settlingSeconds=600)]}),
+        ("DELETE", "/v2/apps/young", None),
+    ]:
+        eventually("the new instance runs", lambda version=version: runs_version("/young", version))
+        version = ask(method, path, body)["version"]
 
 with subtest("a container with tty has a terminal whose input stays open, and its checks have none"):
     script = "test -t 0 && test -t 1 && test -t 2 && echo terminal $TERM $(stty size); exec cat"

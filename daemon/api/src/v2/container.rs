@@ -110,18 +110,20 @@ pub(super) fn drop_name(
     }
 }
 
-/// Mesos does not pass `user` on to Docker, so in Marathon's API it is dropped. An app that already has one in such a container keeps
-/// that meaning. `at` is the app, and `before` the one that it replaces.
-pub(super) fn drop_user(app: &mut App, before: Option<&App>, at: &JsonField<'_>, errors: &mut ValidationErrors) {
-    let has_user = |app: &App| {
-        app.user.is_some() && app.container.as_ref().is_some_and(|container| container.kind == ContainerKind::Docker)
-    };
-    if !at.is_own() && has_user(app) && !before.is_some_and(has_user) {
-        app.user = None;
-        let why =
-            "has no effect in a container of the type DOCKER, as in Mesos: the parameter `user` replaces the image's user";
+/// Mesos does not pass `user` on to Docker, so in Marathon's API it may name an account of the node, which the image lacks. In drover's own
+/// formats that is a mistake. An unchanged user keeps its meaning in both. `at` is the app, and `before` the one that it replaces.
+pub(super) fn is_user_optional(app: &App, before: Option<&App>, at: &JsonField<'_>, errors: &mut ValidationErrors) -> bool {
+    let Some(user) = app.docker_user() else { return false };
+    if let Some(before) = before.filter(|before| before.docker_user() == Some(user)) {
+        return before.options.is_user_optional;
+    }
+    // A number needs no account.
+    let is_optional = !at.is_own() && user.split(':').next().is_some_and(|name| name.parse::<u32>().is_err());
+    if is_optional {
+        let why = "has no effect if the image lacks this account, or at cluster version 12: the container then runs as the image's user";
         at.tolerate_below("/user", errors, why.to_owned());
     }
+    is_optional
 }
 
 /// Reads the container of an entry of `init` or `sidecars`, whose volumes can only be paths of the node.

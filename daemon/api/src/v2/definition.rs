@@ -5,7 +5,7 @@ use super::error::{Error, ValidationErrors};
 use super::network::NetworkMembers;
 use super::secrets::{self, SecretMembers};
 use super::sidecars::{self, SidecarMembers};
-use super::{checks, container, every_node, external, fields, persistent, rollout, routes, status_check};
+use super::{checks, container, every_node, external, fields, own_defaults, persistent, rollout, routes, status_check};
 use crate::members::Search;
 use crate::notifier::read_notify;
 use crate::read::{Dialect, JsonField, Reading};
@@ -437,7 +437,6 @@ impl AppMembers {
         if user.is_some() {
             app.user = user;
         }
-        container::drop_user(&mut app, before, at, errors);
         if kill_grace.is_some() {
             app.kill_grace = kill_grace;
         }
@@ -456,6 +455,9 @@ impl AppMembers {
             app.upgrade = every_node::UPGRADE_DEFAULT;
         }
         set(&mut app.resources.cpus_milli, cpus_milli);
+        if at.is_own() {
+            own_defaults::set(&mut app, before, at);
+        }
         set(&mut app.resources.mem_bytes, mem_bytes.map(|bytes| if bytes == 0 { MEM_BYTES_WITHOUT_LIMIT } else { bytes }));
         set(&mut app.resources.disk_bytes, disk_bytes);
         set(&mut app.env, env);
@@ -477,6 +479,7 @@ impl AppMembers {
         set(&mut app.notify, self.notify.or_else(|| before.map(|before| before.notify.clone())));
         set(&mut app.properties, properties);
         set(&mut app.options, options);
+        app.options.is_user_optional = container::is_user_optional(&app, before, at, errors);
         set(&mut app.options.host_volumes, host_volumes);
         set(&mut app.options.is_disk_enforced, is_disk_enforced);
         set(&mut app.options.status_check, self.status_check);

@@ -14,6 +14,7 @@ mod every_node;
 mod external;
 pub(crate) mod fields;
 mod network;
+mod own_defaults;
 pub(crate) mod persistent;
 mod rollout;
 mod routes;

@@ -19,6 +19,7 @@ mod containers;
 mod every_node;
 mod leniency;
 mod networks;
+mod own_defaults;
 mod sidecars;
 mod volumes;
 

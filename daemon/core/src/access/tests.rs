@@ -69,6 +69,7 @@ fn deployment(id: &str, apps: &[&str]) -> Deployment {
         current: 0,
         originals: BTreeMap::new().into(),
         kill_first: BTreeSet::new(),
+        completes: Default::default(),
         failure: None,
     }
 }

@@ -446,3 +446,17 @@ fn apps_of_a_blue_green_deployment_share_their_host_names() {
         assert_eq!(plan(&state, request([edit.clone()], "d")).is_ok(), may_join, "{edit:?}");
     }
 }
+
+#[test]
+fn an_optional_user_has_the_meaning_of_the_clusters_version() {
+    let mut web = App { user: Some("www".into()), ..app("/web") };
+    web.options.is_user_optional = true;
+    for (version, expect) in [(11, (Some("www"), false)), (12, (None, false)), (13, (Some("www"), true))] {
+        let mut state = ClusterState::default();
+        state.version.0 = version;
+        let planned = plan(&state, request([put(web.clone())], "d")).unwrap();
+        let stored = planned.app(&web.id).unwrap();
+        assert_eq!((stored.user.as_deref(), stored.options.is_user_optional), expect);
+        assert!(state.supports(&planned.command()));
+    }
+}

@@ -45,7 +45,8 @@ impl ClusterState {
         }
         let locked_by: BTreeSet<&DeploymentId> =
             deployment.apps().iter().filter_map(|app| self.index.locked_by.get(*app)).collect_set();
-        let conflicts: Vec<DeploymentId> = locked_by.into_iter().cloned().collect_vec();
+        let conflicts: Vec<DeploymentId> =
+            locked_by.into_iter().filter(|id| !deployment.completes.contains(*id)).cloned().collect_vec();
         if !conflicts.is_empty() && !force {
             return Err(Rejection::Locked(conflicts));
         }
@@ -58,6 +59,11 @@ impl ClusterState {
         })?;
         for id in &conflicts {
             self.fail_deployment(id, None, events).expect("it was found among the deployments");
+        }
+        // The rollouts of their apps continue: a version that has not settled is none to roll back to.
+        for settling in deployment.completes.iter().filter_map(|id| self.deployments.share(id)).collect_vec() {
+            self.end_waits(&settling, events.at);
+            self.complete_deployment(&settling.id, events);
         }
         for (change, bytes) in measured {
             self.index.byte_counts.replace_app_files(self.apps.get(&change.id).map(|record| &record.app), change.to.as_ref());
@@ -184,12 +190,16 @@ impl ClusterState {
         self.end_waits_of_step(id, events.at);
         self.finish_rollouts(&completed);
         if is_done {
-            let done = self.deployments.remove(id).map(Arc::unwrap_or_clone).expect("it was just found");
-            self.index.unlock(&done);
-            self.index.byte_counts.remove_deployment(&done);
-            events.push(EventKind::DeploymentSucceeded(Box::new(done)));
+            self.complete_deployment(id, events);
         }
         Ok(())
+    }
+
+    fn complete_deployment(&mut self, id: &DeploymentId, events: &mut EventSink) {
+        let Some(done) = self.deployments.remove(id).map(Arc::unwrap_or_clone) else { return };
+        self.index.unlock(&done);
+        self.index.byte_counts.remove_deployment(&done);
+        events.push(EventKind::DeploymentSucceeded(Box::new(Deployment { current: done.steps.len(), ..done })));
     }
 
     /// `failure`: the reason; `None` if it is cancelled.

@@ -55,6 +55,7 @@ impl Command {
             Self::ChangeCertificates { .. } => used.add(Feature::Certificates),
             Self::SetBounds { bounds, .. } => used.add_if(bounds.state_bytes.is_some(), Feature::StateSizeLimit),
             Self::ChangeApps { changes, deployment, .. } => {
+                used.add_if(!deployment.completes.is_empty(), Feature::EarlyCompletion);
                 used.add_if(deployment.failure.is_some(), Feature::Rollouts);
                 used.add_if(changes.iter().any(|change| change.ownership.is_some()), Feature::Owners);
                 used.add_if(changes.iter().any(|change| change.notifies_rollback), Feature::Notifiers);

@@ -122,6 +122,7 @@ fn what_the_first_release_stored_with_a_watchdog_still_runs_and_can_be_removed()
         current: 0,
         originals: std::sync::Arc::new([(id.clone(), Some(app))].into()),
         kill_first: Default::default(),
+        completes: Default::default(),
         failure: None,
     });
     let changes = vec![AppChange { id, based_on: Some(at), to: None, ownership: None, notifies_rollback: false }];

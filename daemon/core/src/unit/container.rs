@@ -58,6 +58,9 @@ pub struct ContainerPlan {
     /// Whether its input and output are a terminal.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub has_terminal: bool,
+    /// Whether it runs as the image's user if the image lacks its own.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub is_user_optional: bool,
     /// The name of the secret with which its image was pulled.
     #[serde(default)]
     pub pull_secret: Option<String>,
@@ -159,6 +162,7 @@ pub(super) fn run_image(
         files,
         has_downloads: !spec.options.downloads.is_empty(),
         has_terminal: spec.options.has_terminal,
+        is_user_optional: spec.options.is_user_optional,
         pull_secret,
         trees,
         volumes,

@@ -271,6 +271,7 @@ fn requested_properties(spec: &TaskSpec) -> Vec<(String, PropertyValue)> {
         downloads: _,
         status_check: _,
         has_terminal: _,
+        is_user_optional: _,
         is_disk_enforced: _,
         network: _,
         has_cluster_names: _,

@@ -103,6 +103,9 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<Created> {
     let settings = Settings { pull_secret: plan.pull_secret.clone(), ..node.settings.clone() };
     let image = Store::open(&settings)?.find(&plan.image.source.reference.parse()?)?;
     let image = image.context("its image was removed from the node")?;
+    if plan.is_user_optional && options.user.is_none() {
+        drop_missing_user(&mut plan, &image)?;
+    }
     let user = [&options.user, &plan.image.user, &image.config.user].into_iter().find_map(Option::as_deref);
     let user = image.resolve_user(user.unwrap_or_default())?;
     let bundle = Bundle::new(&plan, &options, &image.config, &user, &node.settings)?;
@@ -196,6 +199,19 @@ fn create(node: &NodeImages, plan: &Path) -> anyhow::Result<Created> {
         None => cat.stdin(output),
     };
     Ok(Created::Container(directory, pid, Box::new(cat)))
+}
+
+/// Removes the task's user if the image has no such account. The masters get that as the unit's status text.
+fn drop_missing_user(plan: &mut ContainerPlan, image: &Image) -> anyhow::Result<()> {
+    let name = plan.image.user.as_deref().and_then(|user| user.split(':').next()).unwrap_or_default();
+    if let Err(drover_images::Error::User(why)) = image.resolve_user(name) {
+        let notice =
+            format!("it runs as the image's user {:.64}, because {why}", image.config.user.as_deref().unwrap_or("root"));
+        eprintln!("drover: warning: {notice}");
+        main_process::set_status(&notice).context("cannot notify systemd")?;
+        plan.image.user = None;
+    }
+    Ok(())
 }
 
 /// Receives the master of the terminal that crun has opened in the container.

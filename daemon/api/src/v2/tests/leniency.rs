@@ -121,23 +121,23 @@ fn what_would_change_the_behaviour_of_a_program_is_rejected() {
 }
 
 #[test]
-fn the_user_of_a_docker_container_only_applies_to_an_app_that_has_one() {
+fn only_marathons_api_makes_the_user_of_a_docker_container_optional() {
     let given = |user: &str, kind: &str| document(&json!({ "user": user, "container/type": kind }));
-    let stored = read(&given("web", "DOCKER"), Mode::Apply, None).unwrap();
-    let new = read(&given("web", "DOCKER"), Mode::Full, None).unwrap();
+    let [required, optional] = [Mode::Apply, Mode::Full].map(|mode| read(&given("web", "DOCKER"), mode, None).unwrap());
     let on_node = read(&json!({ "id": "/a", "cmd": "x", "user": "web" }), Mode::Full, None).unwrap();
     for (document, mode, before, expect) in [
-        (given("web", "DOCKER"), Mode::Full, None, None),
-        (given("web", "DOCKER"), Mode::Partial, Some(&new), None),
-        (given("web", "DOCKER"), Mode::Partial, Some(&on_node), None),
-        (given("web", "DOCKER"), Mode::Apply, Some(&new), Some("web")),
-        (given("web", "MESOS"), Mode::Full, None, Some("web")),
-        (out(&stored), Mode::Full, Some(&stored), Some("web")),
-        (given("other", "DOCKER"), Mode::Partial, Some(&stored), Some("other")),
-        (json!({ "id": "/a", "instances": 2 }), Mode::Partial, Some(&stored), Some("web")),
+        (given("web", "DOCKER"), Mode::Full, None, ("web", true, "/user")),
+        (given("33:33", "DOCKER"), Mode::Full, None, ("33:33", false, "")),
+        (given("web", "MESOS"), Mode::Full, None, ("web", false, "")),
+        (given("web", "DOCKER"), Mode::Partial, Some(&on_node), ("web", true, "/user")),
+        (given("web", "DOCKER"), Mode::Apply, None, ("web", false, "")),
+        (given("other", "DOCKER"), Mode::Apply, Some(&optional), ("other", false, "")),
+        (out(&optional), Mode::Apply, Some(&optional), ("web", true, "")),
+        (out(&required), Mode::Full, Some(&required), ("web", false, "")),
+        (json!({ "id": "/a", "instances": 2 }), Mode::Partial, Some(&optional), ("web", true, "")),
     ] {
         let (app, warned) = with_warnings(&document, mode, before);
-        assert_eq!((app.user.as_deref(), warned.as_str()), (expect, if expect.is_none() { "/user" } else { "" }), "{document}");
+        assert_eq!((app.user.as_deref().unwrap(), app.options.is_user_optional, warned.as_str()), expect, "{document}");
     }
 }
 

@@ -322,6 +322,7 @@ fn a_cluster_of_an_older_version_gets_no_checks_in_its_log() {
         current: 0,
         originals: BTreeMap::new().into(),
         kill_first: BTreeSet::new(),
+        completes: Default::default(),
         failure: None,
     };
     let status = TaskStatus { health: task.health.clone(), ..sim.status(&task.id, 9, TaskState::Running) };

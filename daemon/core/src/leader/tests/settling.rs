@@ -125,3 +125,58 @@ fn of_too_many_instances_those_go_that_have_not_settled() {
     sim.settle();
     assert_eq!(sim.state.tasks.keys().collect::<Vec<_>>(), [&stays]);
 }
+
+/// Changes `/web` without force.
+fn try_edit(sim: &mut Sim, edit: Edit) -> Result<(), change::ChangeError> {
+    let (edits, deployment) = ([(AppId::parse("/web").unwrap(), edit)].into(), DeploymentId::new(format!("e{}", sim.entry)));
+    let request = change::Request { edits, force: false, kill_first: BTreeSet::new(), deployment, now: sim.now };
+    let command = change::plan(&sim.state, request)?.command();
+    assert!(sim.state.supports(&command));
+    assert_eq!(sim.apply(command).result, Ok(()));
+    Ok(())
+}
+
+#[test]
+fn a_deployment_that_only_settles_blocks_no_change() {
+    let other = App { program: Program::Shell("exec other".into()), ..web(&AppId::parse("/web").unwrap()) };
+    for edit in [Edit::Restart, Edit::Remove, Edit::Put(Box::new(other))] {
+        for (replaces, every_node) in [(false, false), (true, false), (false, true)] {
+            let mut sim = Sim::new(&["a1", "b1"]);
+            if replaces {
+                sim.put(|_| {});
+                sim.settle();
+            }
+            let healthy = sim.state.apps.get("/web").map(|record| record.app.version);
+            sim.put(|app| (app.program, app.settling, app.every_node) = (Program::Shell("exec new".into()), None, every_node));
+            let settling = sim.state.deployments.keys().next().unwrap().clone();
+            let locked = Err(change::ChangeError::Locked(vec![settling.clone()]));
+            while sim.decide_and_apply() {}
+            assert_eq!(try_edit(&mut sim, edit.clone()), locked, "its instances do not run yet");
+            sim.settle();
+            sim.state.version = ClusterVersion(12);
+            assert_eq!(try_edit(&mut sim, edit.clone()), locked, "older masters would reject the command");
+            sim.state.version = ClusterVersion(13);
+            let before: Vec<TaskId> = sim.state.tasks.keys().cloned().collect();
+
+            assert_eq!(try_edit(&mut sim, edit.clone()), Ok(()));
+            assert!(
+                sim.events
+                    .iter()
+                    .any(|event| matches!(&event.kind, EventKind::DeploymentSucceeded(done) if done.id == settling))
+            );
+            assert!(sim.state.apps.values().all(|record| record.healthy_version().map(|app| app.version) == healthy));
+            sim.pass_with_decisions(20);
+            assert!(sim.state.deployments.is_empty() && before.iter().all(|id| !sim.state.tasks.contains_key(id)));
+        }
+    }
+}
+
+#[test]
+fn a_canary_that_runs_still_locks_its_app() {
+    let mut sim = Sim::new(&["a1"]);
+    sim.put(|app| (app.instances, app.rollout.canary) = (1, 1));
+    sim.settle();
+    assert_eq!(try_edit(&mut sim, Edit::Restart), Ok(()));
+    sim.settle();
+    assert!(matches!(try_edit(&mut sim, Edit::Restart), Err(change::ChangeError::Locked(_))));
+}

@@ -119,10 +119,8 @@ pub(super) fn of_app(
         Some(status) => format!("{}; {}", summary.trim_end_matches('.'), status.summary),
         None => summary,
     };
-    let summary = match one_off_wait(state, queue, record, now) {
-        Some(wait) => format!("{}; {wait}", summary.trim_end_matches('.')),
-        None => summary,
-    };
+    let notes = [one_off_wait(state, queue, record, now), state.tasks_of_app(id).find_map(other_user)];
+    let summary = notes.iter().flatten().fold(summary, |summary, note| format!("{}; {note}", summary.trim_end_matches('.')));
     Why {
         api_version: ApiVersion,
         subject: Subject { kind: SubjectKind::App, name: id.to_string() },
@@ -134,6 +132,12 @@ pub(super) fn of_app(
         warnings: Vec::new(),
         summary,
     }
+}
+
+/// That a task runs as its image's user instead of its own. A running container has no other status text, because it cannot notify systemd.
+fn other_user(task: &Task) -> Option<String> {
+    let text = &task.health.status_text;
+    (task.spec.options.is_user_optional && task.is_running() && !text.is_empty()).then(|| text.to_string())
 }
 
 /// What a one-off task of an app waits for: its unreachable node, or else what the oldest needs that could be launched.
@@ -338,6 +342,9 @@ pub(super) async fn task(api: &Api, id: &str, parameters: &[(String, String)]) -
         }
         if let Some(cause) = health_cause(task) {
             summary = format!("{summary}; its checks say {}: {cause}", TaskHealth::of(task).label());
+        }
+        if let Some(note) = other_user(task) {
+            summary = format!("{summary}; {note}");
         }
         if task.is_moving && task.kill.is_none() {
             summary = format!("{summary}; an instance on another node is about to replace it");

@@ -953,3 +953,35 @@ fn the_status_of_a_pod_has_its_instances_and_these_can_be_killed() {
         (&json!("DEGRADED"), &json!("false"))
     );
 }
+
+#[test]
+fn no_route_is_locked_by_a_deployment_that_only_settles() {
+    let app =
+        |id: &str, cmd: &str, instances: u32| json!({ "id": id, "cmd": cmd, "cpus": 0.1, "mem": 32, "instances": instances });
+    let pod = |line: &str| json!({ "id": "/g/pod", "containers": [{ "name": "c", "exec": { "command": { "shell": line } }, "resources": { "cpus": 0.1, "mem": 32 } }] });
+    for (target, body) in [
+        ("POST /v2/apps/g/a/restart", Value::Null),
+        ("PUT /v2/apps/g/a", json!({ "cmd": "new" })),
+        ("PUT /v2/apps/g/b", json!({ "instances": 2 })),
+        ("DELETE /v2/apps/g/a", Value::Null),
+        ("DELETE /v2/apps/g/a/tasks?scale=true", Value::Null),
+        ("PUT /v2/apps", json!([app("/g/a", "old", 2), app("/g/b", "new", 1)])),
+        ("PUT /v2/groups/g", json!({ "apps": [app("/g/a", "new", 1)] })),
+        ("DELETE /v2/groups/g", Value::Null),
+        ("PUT /v2/pods/g/pod", pod("new")),
+        ("DELETE /v2/pods/g/pod", Value::Null),
+    ] {
+        let mut cluster = Cluster::new();
+        assert_eq!(cluster.send("PUT /v2/apps", json!([app("/g/a", "old", 1), app("/g/b", "old", 1)])).status, 200);
+        assert_eq!(cluster.send("POST /v2/pods", pod("old")).status, 201);
+        for id in cluster.state.deployments.keys().cloned().collect::<Vec<_>>() {
+            cluster.state.apply(&Command::AdvanceDeployment { id, from_step: 0, at: cluster.now }).result.unwrap();
+        }
+        cluster.run("/g/a", "1", 31_000);
+        assert_eq!(cluster.send(target, body.clone()).status, 409, "{target}");
+        cluster.run("/g/b", "2", 31_001);
+        cluster.run("/g/pod", "3", 31_002);
+        let response = cluster.send(target, body);
+        assert!(response.status < 300, "{target}: {}", response.body);
+    }
+}
