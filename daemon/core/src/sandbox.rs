@@ -200,7 +200,24 @@ pub fn resolve(
         }
         resolved.extend(values);
     }
+    keep_capabilities(&mut resolved, properties, user);
     if errors.is_empty() { Ok(resolved.into_iter().collect()) } else { Err(errors) }
+}
+
+/// Keeps the default sandbox from taking away capabilities that the definition asks for. systemd would do that silently.
+fn keep_capabilities(resolved: &mut BTreeMap<String, PropertyValue>, asked: &BTreeMap<String, String>, user: Option<&str>) {
+    const AMBIENT: &str = "AmbientCapabilities";
+    const BOUNDING: &str = "CapabilityBoundingSet";
+    const CAP_SETUID: u64 = 1 << 7;
+    let Some(&PropertyValue::U64(bounding)) = resolved.get(BOUNDING) else { return };
+    let ambient = if let Some(&PropertyValue::U64(mask)) = resolved.get(AMBIENT) { mask } else { 0 };
+    if !asked.contains_key(BOUNDING) {
+        resolved.insert(BOUNDING.into(), PropertyValue::U64(bounding | ambient));
+    } else if matches!(user, Some("root" | "0")) && bounding & CAP_SETUID != 0 {
+        // With `User=` and a filter of system calls, systemd 257 drops this one unless it is ambient, and `NoNewPrivileges=`
+        // keeps root from regaining it. The kernel clears the ambient set when the program changes to another user.
+        resolved.insert(AMBIENT.into(), PropertyValue::U64(ambient | CAP_SETUID));
+    }
 }
 
 /// All capabilities that a task may have if its node allows them.

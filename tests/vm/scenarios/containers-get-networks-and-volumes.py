@@ -9,6 +9,7 @@ PERMISSIONS = """
 volumes."/shop" = ["/srv/keys", "/var/lib", "/run"]
 writable_volumes."/shop" = ["/srv/shop", "/mnt/drover-external/rows/data"]
 privileged = ["/infra"]
+capabilities = ["CAP_NET_ADMIN"]
 """
 
 DEVICES = """
@@ -178,6 +179,13 @@ with subtest("a container gets nothing that its node does not allow, also not th
     node.fail("test -e /srv/keys/new")
     fails(app("/shop/root", docker={"privileged": True}, cmd="echo reached"), "may not be privileged")
     fails(app("/shop/raw", docker={"parameters": parameters(cap_add="NET_RAW")}, cmd="echo reached"), "may not have CAP_NET_RAW")
+
+with subtest("a capability that the node grants works in the container's own network, and not in that of the node"):
+    script = "ip link set lo mtu 60000 2> /dev/null; cat /sys/class/net/lo/mtu"
+    added = parameters(cap_add="NET_ADMIN")
+    for name, network, given, mtu in [("/plain", "BRIDGE", [], "65536"), ("/admin", "BRIDGE", added, "60000"), ("/guest", "HOST", added, "65536")]:
+        lines = output_of(name, script, docker={"network": network, "parameters": given})
+        assert lines == [mtu], (name, lines)
 
 with subtest("a privileged container is root of the node, and its files have the owners of the image"):
     script = "cat /proc/self/uid_map | xargs; stat -c %U /srv /bin/busybox; mount -t tmpfs tmpfs /srv && echo mounted"
