@@ -11,12 +11,13 @@ use drover_core::unit::{
 use drover_systemd::{Error, Systemd};
 use nix::sys::signal::Signal;
 
-/// Task properties that a oneshot unit cannot have or that concern the task's exit. `LogExtraFields=` is excluded
+/// Task properties that a oneshot unit cannot have or that concern the task's exit or reservation. `LogExtraFields=` is excluded
 /// because systemd keeps its files after the unit is gone (`drover_systemd::LogFieldFiles`). The links to volumes exist
 /// already, unless the task has removed them. systemd would remove the runtime directory of a container with this unit.
 const EXCLUDED_PROPERTIES: &[&str] = &[
     "ExitType",
     "LogExtraFields",
+    "MemoryLow",
     "NotifyAccess",
     "RemainAfterExit",
     "RuntimeDirectory",

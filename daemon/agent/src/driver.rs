@@ -31,6 +31,7 @@ use crate::ports::PortWatch;
 use crate::prober::Prober;
 use crate::queries::NodeQueries;
 use crate::session::{FromLeader, SessionHandles};
+use crate::slices::Slices;
 use crate::store::Store;
 use crate::upgrade::Upgrader;
 use crate::usage::UsageMeter;
@@ -103,6 +104,8 @@ pub(crate) struct Driver {
     session: SessionHandles,
     logs: Logs,
     usage: UsageMeter,
+    /// `None` if the kernel enforces no shares and limits.
+    slices: Option<Slices>,
     volumes: Volumes,
     queries: NodeQueries,
     execs: Execs,
@@ -154,6 +157,7 @@ impl Driver {
         let queries = NodeQueries::new(session.streams.clone(), tree.clone(), &facts, images, network.clone(), upgrader);
         let execs = Execs::new(session.streams.clone(), &facts, config);
         let manager = manager_cgroup(facts.manager).map(|path| format!("/{}", path.display())).unwrap_or_default();
+        let slices = Slices::new(&facts, tree.clone(), &manager);
         let usage = UsageMeter::new(tree, config.limits.usage_interval, manager, &facts.task_slice);
         let forks = facts
             .enforces
@@ -174,6 +178,7 @@ impl Driver {
             session,
             logs,
             usage,
+            slices,
             volumes,
             queries,
             execs,
@@ -429,6 +434,11 @@ impl Driver {
             }
             DriverInput::Tick => Input::Tick,
         };
+        if let Some(slices) = &mut self.slices
+            && matches!(input, Input::BusLost | Input::UnitsChanged { must_relist: true, .. })
+        {
+            slices.reloaded();
+        }
         let is_tick = matches!(input, Input::Tick);
         let saves_contact = is_tick || matches!(input, Input::LeaderConnected);
         if let Err(ignored) = self.state.handle(input, now()) {
@@ -452,7 +462,9 @@ impl Driver {
             self.operations.collect_images(self.state.ledger());
             self.operations.tend_downloads(self.state.ledger());
             self.operations.tend_volumes(self.state.ledger());
-            self.operations.protect_reservations(self.state.ledger(), self.state.units());
+            if let Some(slices) = self.slices.as_mut().filter(|_| self.state.has_bus()) {
+                slices.update(self.state.ledger(), self.state.units(), self.operations.systemd());
+            }
             self.measure_usage();
             let ended = self.executors.take_ended();
             self.handle_executors(ended);

@@ -1,4 +1,4 @@
-//! Facts about this machine, read once at start-up. The boot id and the resources are sent to the leader with every session. Only this agent
+//! Facts about this machine. The boot id and the resources are sent to the leader with every session. Only this agent
 //! uses the paths.
 
 use crate::config::{AgentConfig, ResourceOverrides};
@@ -85,7 +85,19 @@ pub(crate) fn resources(config: &AgentConfig) -> Pools {
 
 /// The bytes of memory that the machine has; 0 if that cannot be read.
 pub(crate) fn machine_memory() -> u64 {
-    std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| mem_total(&text)).unwrap_or(0)
+    std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| bytes_in(&text, "MemTotal:")).unwrap_or(0)
+}
+
+/// The anonymous and the shared memory of all programs now, in bytes. `MemAvailable` would count the cache of ZFS as used.
+pub(crate) fn memory_of_programs() -> Option<u64> {
+    let text = std::fs::read_to_string("/proc/meminfo").ok()?;
+    Some(bytes_in(&text, "AnonPages:")? + bytes_in(&text, "Shmem:")?)
+}
+
+/// How many processes and threads the machine can have. The last file is the limit of a node that is a container.
+pub(crate) fn processes_max() -> Option<u64> {
+    let files = ["/proc/sys/kernel/pid_max", "/proc/sys/kernel/threads-max", "/sys/fs/cgroup/pids.max"];
+    files.into_iter().filter_map(|file| std::fs::read_to_string(file).ok()?.trim().parse().ok()).min()
 }
 
 fn resolve(configured: &ResourceOverrides, available: Scalars, ports: Ports) -> (Scalars, Ports) {
@@ -117,8 +129,8 @@ fn less_kept(available: u64, at_least: u64) -> u64 {
     available.saturating_sub((available / 10).max(at_least))
 }
 
-fn mem_total(meminfo: &str) -> Option<u64> {
-    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+fn bytes_in(meminfo: &str, name: &str) -> Option<u64> {
+    let line = meminfo.lines().find_map(|line| line.strip_prefix(name))?;
     let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     Some(kib << 10)
 }
@@ -165,7 +177,7 @@ mod tests {
 
     #[test]
     fn memory_is_read_from_meminfo() {
-        assert_eq!(mem_total("MemFree: 1 kB\nMemTotal:       16384 kB\n"), Some(16 << 20));
-        assert_eq!(mem_total(""), None);
+        assert_eq!(bytes_in("MemFree: 1 kB\nMemTotal:       16384 kB\n", "MemTotal:"), Some(16 << 20));
+        assert_eq!(bytes_in("", "MemTotal:"), None);
     }
 }

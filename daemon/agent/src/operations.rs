@@ -7,14 +7,13 @@ use crate::devices::Devices;
 use crate::downloads::Downloads;
 use crate::images::Images;
 use crate::network::{Network, bypass_nscd};
-use crate::reservations::Reservations;
 use crate::run_usage::RunUsage;
 use crate::store::Store;
 use crate::volumes::Volumes;
 use crate::{executable, metrics, restart, task_credentials};
 use drover_core::ids::TaskId;
 use drover_core::node::{CallError, Completion, Effect, FetchOutcome, STARTS_MAX, StartOutcome};
-use drover_core::ordered::{BTreeMap, Collect};
+use drover_core::ordered::Collect;
 use drover_core::reservation::VolumeKey;
 use drover_core::resources::Scalars;
 use drover_core::sandbox::Manager;
@@ -92,7 +91,6 @@ pub(crate) struct Operations {
     /// `None` on a node that runs no images.
     images: Option<Images>,
     devices: Devices,
-    reservations: Reservations,
     volumes: Volumes,
     network: Network,
     /// The newest connection. It stays here when it breaks: calls then fail and are repeated.
@@ -128,7 +126,6 @@ impl Operations {
                 store,
                 images,
                 devices: Devices::new(facts),
-                reservations: Reservations::new(facts),
                 volumes,
                 network,
                 systemd: None,
@@ -215,7 +212,7 @@ impl Operations {
         }
     }
 
-    fn systemd(&self) -> Systemd {
+    pub(crate) fn systemd(&self) -> Systemd {
         self.systemd.clone().expect("no call to systemd is decided before it is connected")
     }
 
@@ -447,13 +444,6 @@ impl Operations {
     pub(crate) fn tend_volumes(&self, ledger: &Ledger) {
         if let Some(systemd) = &self.systemd {
             self.volumes.tend(ledger, systemd);
-        }
-    }
-
-    /// Protects the reserved memory of tasks, if a task may use more than its own.
-    pub(crate) fn protect_reservations(&mut self, ledger: &Ledger, units: &BTreeMap<String, ObservedUnit>) {
-        if let Some(systemd) = &self.systemd {
-            self.reservations.protect(ledger, units, systemd);
         }
     }
 

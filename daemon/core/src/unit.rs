@@ -36,6 +36,7 @@ mod predecessors;
 mod reconcile;
 mod scratch;
 mod shared;
+mod slices;
 mod status;
 mod volumes;
 
@@ -59,7 +60,7 @@ pub(crate) use ledger::GENERATIONS_LOST;
 pub use ledger::{
     Assignment, CorruptLedger, FORMAT, Ledger, LedgerTask, LedgerText, Phase, Record, TaskAssignment, ledger_text, read_ledger,
 };
-pub use limits::{limits, limits_of_running, memory_reservations};
+pub use limits::{limits, limits_of_running};
 pub use missing_program::{EXIT_NOT_FOUND, missing_program_hint};
 pub(crate) use name::fetch_unit_name;
 pub use name::{
@@ -78,6 +79,7 @@ pub use predecessors::user_of_volume;
 pub use reconcile::{ReconcileInput, UnitAction, reconcile};
 pub use scratch::planned_scratch;
 pub use shared::{check_host_volume, check_paths_of_node, check_shared_directory};
+pub use slices::{MemoryUse, SUMMED_PROPERTIES, SliceSettings, SliceSums, task_slice_settings};
 pub use status::{DerivedStatus, EXIT_CREDENTIALS, StartError, status_of, status_of_rejected_start};
 pub use volumes::{
     PlannedVolume, VIEWS, VolumeRecord, check_volume_path, disk_limit, is_volume_id, planned_volumes, real_sandbox,

@@ -127,7 +127,8 @@ impl Error {
             | "EINVAL" | "EBADMSG" | "E2BIG" | "EOPNOTSUPP" | "NotSupported" => {
                 Some(StartError::BadUnit(format!("{message} ({short_name})")))
             }
-            // Out of memory, shutting down, permission denied: a problem of the node, not of the task.
+            "TransactionIsDestructive" | "ShuttingDown" => Some(StartError::ShuttingDown(format!("{message} ({short_name})"))),
+            // Out of memory, permission denied: a problem of the node, not of the task.
             _ => Some(StartError::Resources(format!("{message} ({short_name})"))),
         }
     }
@@ -591,12 +592,24 @@ impl Systemd {
         Ok(allowed.into_iter().map(|(node, _)| node).filter(|node| node.starts_with('/')).collect())
     }
 
-    /// Sets `MemoryLow=` of a unit or a slice, until the next boot at most.
-    ///
-    /// # Errors
-    /// As for every call.
-    pub async fn protect_memory(&self, unit: &str, bytes: u64) -> Result<(), Error> {
-        self.call_manager("SetUnitProperties", &(unit, true, vec![("MemoryLow", Variant::from(bytes))])).await.map(drop)
+    /// Sets numeric properties of a unit, until the next boot at most.
+    pub(crate) async fn set_numbers(&self, unit: &str, numbers: &[(&str, u64)]) -> Result<(), Error> {
+        let properties: Vec<_> = numbers.iter().map(|(name, number)| (*name, Variant::from(*number))).collect();
+        self.call_manager("SetUnitProperties", &(unit, true, properties)).await.map(drop)
+    }
+
+    /// The paths of a unit's file and of its drop-ins.
+    pub(crate) async fn files_of(&self, unit: &str) -> Result<Vec<String>, Error> {
+        let (call, path) = ("Get files", path_of(unit));
+        let invalid = |source| Error::InvalidReply { call, source };
+        let mut files = Vec::<String>::try_from(self.get(call, &path, UNIT, "DropInPaths").await?).map_err(invalid)?;
+        files.push(String::try_from(self.get(call, &path, UNIT, "FragmentPath").await?).map_err(invalid)?);
+        Ok(files)
+    }
+
+    /// Does what `systemctl daemon-reload` does.
+    pub(crate) async fn reload(&self) -> Result<(), Error> {
+        self.call_manager("Reload", &()).await.map(drop)
     }
 
     /// Mounts the file `source` of the node at `target` in a running unit, read-only.

@@ -28,6 +28,8 @@ pub struct ForkWatch {
     inotify: Inotify,
     units: HashMap<WatchDescriptor, String>,
     watched: BTreeSet<String>,
+    /// The units in which a fork had failed before their watch started.
+    failed_before: Vec<String>,
 }
 
 impl ForkWatch {
@@ -37,7 +39,7 @@ impl ForkWatch {
     /// The limit of inotify instances is reached.
     pub fn new() -> io::Result<Self> {
         let inotify = Inotify::init(InitFlags::IN_CLOEXEC | InitFlags::IN_NONBLOCK)?;
-        Ok(Self { inotify, units: HashMap::new(), watched: BTreeSet::new() })
+        Ok(Self { inotify, units: HashMap::new(), watched: BTreeSet::new(), failed_before: Vec::new() })
     }
 
     /// Starts to watch a unit, if its control group exists. Further calls do nothing.
@@ -49,12 +51,15 @@ impl ForkWatch {
         if let Ok(descriptor) = self.inotify.add_watch(&file, AddWatchFlags::IN_MODIFY) {
             self.units.insert(descriptor, unit.to_owned());
             self.watched.insert(unit.to_owned());
+            if std::fs::read_to_string(&file).is_ok_and(|events| !events.lines().any(|line| line == "max 0")) {
+                self.failed_before.push(unit.to_owned());
+            }
         }
     }
 
     /// Returns the units with failed forks since the last call. Does not block.
     pub fn take_failed_forks(&mut self) -> Vec<String> {
-        let mut units = Vec::new();
+        let mut units = std::mem::take(&mut self.failed_before);
         while let Ok(events) = self.inotify.read_events() {
             for event in events {
                 if event.mask.contains(AddWatchFlags::IN_MODIFY) {

@@ -18,6 +18,7 @@ mod bus;
 mod cheaper_sandbox;
 mod log_field_files;
 mod names;
+mod slice_files;
 mod value;
 
 pub mod cgroup;
@@ -33,3 +34,4 @@ pub mod runtime;
 pub use bus::{Error, JobResult, RunResult, StartResult, Systemd, UnitDetails};
 pub use changes::{UnitChangeReceiver, UnitChanges};
 pub use log_field_files::LogFieldFiles;
+pub use slice_files::SliceFiles;

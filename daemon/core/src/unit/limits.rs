@@ -2,23 +2,27 @@
 //!
 //! * Its limit is at most what the node offers to all tasks.
 //! * The kernel kills it first, by its OOM score.
-//! * The kernel reclaims its cache first, because `MemoryLow=` protects all reservations ([`memory_reservations`]).
+//! * The kernel reclaims its cache first, because `MemoryLow=` protects all reservations.
 
 use super::facts::NodeFacts;
-use super::ledger::Ledger;
-use super::name::{slice_for_one, slice_of, unit_name};
-use super::observed::ObservedUnit;
 use crate::ordered::{BTreeMap, Collect};
 use crate::resource_limits::UNLIMITED;
 use crate::resources::Scalars;
 use crate::sandbox::PropertyValue;
 use crate::task::TaskSpec;
 
+/// One CPU has systemd's default weight, 100.
+pub(super) const MILLI_CPUS_PER_WEIGHT: u64 = 10;
+
+/// The kernel's largest weight.
+pub(super) const WEIGHT_MAX: u64 = 10_000;
+
 /// The properties that limit a unit to these resources.
 pub fn limits(resources: Scalars) -> Vec<(String, PropertyValue)> {
-    let weight = (resources.cpus_milli / 10).clamp(1, 10_000);
+    let weight = (resources.cpus_milli / MILLI_CPUS_PER_WEIGHT).clamp(1, WEIGHT_MAX);
     let mut limits = vec![("CPUWeight".to_owned(), PropertyValue::U64(weight))];
     if resources.mem_bytes > 0 {
+        limits.push(("MemoryLow".to_owned(), PropertyValue::U64(resources.mem_bytes)));
         limits.push(("MemoryMax".to_owned(), PropertyValue::U64(resources.mem_bytes)));
         // Without this, the memory limit would only move pages to swap.
         limits.push(("MemorySwapMax".to_owned(), PropertyValue::U64(0)));
@@ -36,31 +40,13 @@ pub fn limits_of_running(spec: &TaskSpec, facts: &NodeFacts) -> Vec<(String, Pro
     properties.into_iter().filter(|(name, _)| !["MemorySwapMax", "OOMScoreAdjust"].contains(&name.as_str())).collect_vec()
 }
 
-/// The memory that is reserved for each running unit, and for each slice from `task_slice` down to theirs. The kernel only protects what
-/// all control groups on that way protect.
-pub fn memory_reservations(ledger: &Ledger, units: &BTreeMap<String, ObservedUnit>, task_slice: &str) -> BTreeMap<String, u64> {
-    let mut reserved: BTreeMap<String, u64> = BTreeMap::new();
-    for (id, task) in ledger.tasks.iter().filter(|(_, task)| !task.is_terminal()) {
-        let name = unit_name(task.spec.runs_in().map_or(id, |(executor, _)| executor));
-        let Some(unit) = units.get(&name).filter(|unit| unit.is_loaded && !unit.has_exited()) else { continue };
-        let above = unit.slice.match_indices('-').map(|(end, _)| format!("{}.slice", &unit.slice[..end]));
-        let slices = above.chain([unit.slice.clone()]).skip_while(|slice| slice != task_slice);
-        // systemd would keep a file in /run for the slice of each attempt. The kernel passes the protection of the job's slice down.
-        let own = slice_for_one(&slice_of(task_slice, &task.spec.workload), task.spec.assigned_task(id));
-        for name in slices.filter(|slice| *slice != own).chain([name]) {
-            let sum = reserved.entry(name).or_default();
-            *sum = sum.saturating_add(task.spec.resources.mem_bytes);
-        }
-    }
-    reserved
-}
-
 /// Replaces the limits that follow from the reservation by those of the definition. The task's own properties must be in `properties`.
 pub(super) fn add(properties: &mut BTreeMap<String, PropertyValue>, spec: &TaskSpec, facts: &NodeFacts) {
     if let Some(milli) = cpus_limit(spec) {
         properties.insert("CPUQuotaPerSecUSec".to_owned(), PropertyValue::U64(milli.saturating_mul(1000)));
     }
-    if spec.options.limits.mem_above(&spec.resources).is_none() {
+    let has_no_limit = spec.resources.mem_bytes == 0 && !spec.is_step_of_drover();
+    if spec.options.limits.mem_above(&spec.resources).is_none() && !has_no_limit {
         return;
     }
     properties.extend(mem_limit(spec, facts).map(|bytes| ("MemoryMax".to_owned(), PropertyValue::U64(bytes))));
@@ -109,7 +95,7 @@ fn mem_limit(spec: &TaskSpec, facts: &NodeFacts) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::super::facts::NodeMemory;
-    use super::super::{ActiveState, Record, TaskAssignment, UnitsPerSlice, plan};
+    use super::super::{UnitsPerSlice, plan};
     use super::*;
     use crate::ids::{AppId, TaskId};
     use crate::resource_limits::ResourceLimits;
@@ -161,42 +147,5 @@ mod tests {
             let message = out_of_memory(&spec(None, limit));
             assert!(message.starts_with(&format!("the kernel killed it because {expect}")), "{message}");
         }
-    }
-
-    #[test]
-    fn each_slice_protects_the_reservations_of_the_running_tasks_below_it() {
-        let all = [("a", "x-d-apps-web.slice"), ("b", "x-d-apps-web-_1.slice"), ("c", "x-d-jobs-etl.slice"), ("waits", "")];
-        let assigned = |(id, _): (&str, &str)| TaskAssignment {
-            id: TaskId::new(id),
-            spec: spec(None, Some(UNLIMITED)).into(),
-            kill: None,
-            committed_seq: 0,
-            backoff: None,
-            ports: Vec::new(),
-        };
-        let mut ledger = Ledger::default();
-        ledger.apply(&Record::Assigned {
-            generation: 1,
-            full: true,
-            tasks: all.map(assigned).into(),
-            removed: vec![],
-            volumes: None,
-        });
-        let unit = |(id, slice): &(&str, &str)| {
-            let unit =
-                ObservedUnit { is_loaded: true, active: ActiveState::Active, slice: (*slice).into(), ..Default::default() };
-            (unit_name(&TaskId::new(*id)), unit)
-        };
-        let reserved = memory_reservations(&ledger, &all[..3].iter().map(unit).collect(), "x-d.slice");
-        let reserved: Vec<String> = reserved.iter().map(|(name, bytes)| format!("{name} {}", bytes / MIB)).collect();
-        assert_eq!(
-            reserved.join(", "),
-            "drover-a.service 100, drover-b.service 100, drover-c.service 100, x-d-apps-web-_1.slice 100, x-d-apps-web.slice 200, \
-             x-d-apps.slice 200, x-d-jobs-etl.slice 100, x-d-jobs.slice 100, x-d.slice 300"
-        );
-        let shared = slice_of("x-d.slice", &spec(None, Some(UNLIMITED)).workload);
-        let own = slice_for_one(&shared, &TaskId::new("a"));
-        let reserved = memory_reservations(&ledger, &BTreeMap::from([unit(&("a", own.as_str()))]), "x-d.slice");
-        assert!(reserved.contains_key(&shared) && !reserved.contains_key(&own), "{reserved:?}");
     }
 }

@@ -5,6 +5,7 @@
 use super::{ROOT, init_root};
 use drover_core::ordered::Order;
 use drover_core::task::Usage;
+use drover_core::unit::MemoryUse;
 use std::fs::File;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -117,6 +118,22 @@ impl Tree {
             io_read_bytes: io.as_ref().map(|text| transferred(text, "rbytes=")),
             io_write_bytes: io.as_ref().map(|text| transferred(text, "wbytes=")),
         }
+    }
+
+    /// How the node's memory is divided between a group and the rest. `of_all_programs`: the anonymous and the shared memory of the node.
+    /// A group that does not exist uses nothing. `None`: its files cannot be read.
+    pub fn memory_use(&self, control_group: &str, of_all_programs: u64) -> Option<MemoryUse> {
+        let read = |file: &str| match std::fs::read_to_string(below(&self.directory, control_group).join(file)) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Some(String::new()),
+            text => text.ok(),
+        };
+        let (stat, current) = (read("memory.stat")?, field(&read("memory.current")?, "").unwrap_or(0));
+        let sum = |names: &[&str]| names.iter().filter_map(|name| field(&stat, name)).sum::<u64>();
+        Some(MemoryUse {
+            tasks: current.saturating_sub(sum(&["active_file ", "inactive_file ", "slab_reclaimable "])),
+            others: of_all_programs.saturating_sub(sum(&["anon ", "shmem "])),
+            limit: field(&read("memory.max")?, ""),
+        })
     }
 
     /// The processes of a group and of the groups below it, at most a few hundred. Without `with_arguments`, the command line
