@@ -381,6 +381,7 @@ in
 
         systemd.services = machine.services;
         systemd.sockets = machine.sockets;
+        systemd.targets = machine.targets;
         systemd.slices = machine.slices;
         systemd.packages = lib.mapAttrsToList (path: pkgs.writeTextDir "lib/systemd/system/${path}") machine.dropIns;
         system.activationScripts = machine.activationScripts;
@@ -408,6 +409,8 @@ in
         # They exist before the cluster network does, so that they are also hidden from tasks that start earlier.
         systemd.tmpfiles.settings."10-drover"."/run/drover-network".d.mode = "0700";
         systemd.tmpfiles.settings."10-drover"."/run/wireguard".d.mode = "0700";
+        # The sandbox of the agent can only write it if it exists at the start.
+        systemd.tmpfiles.settings."10-drover"."/run/systemd/system.control".d.mode = "0755";
       }
 
       (lib.mkIf cfg.master.enable {

@@ -323,7 +323,9 @@ let
       "/bin/kill" = "${pkgs.coreutils}/bin/kill";
     }
     // {
-      reloadTriggers = [ cfg.edge.package ];
+      restartTriggers = [ cfg.edge.package ];
+      # Most updates of nixpkgs change a path in the unit, and a restart would close the ports.
+      reloadIfChanged = true;
     };
 
   # The cluster network. Packets arrive on the link by which the node routes their source, so a strict reverse-path filter passes them.
@@ -374,6 +376,8 @@ in
 
   sockets = forEach (optionals cfg.agent.enable [ "droverd-dns" ]) units.socket;
 
+  targets = forEach (optionals cfg.agent.enable [ "droverd-backends" ]) units.target;
+
   slices = forEach (optionals cfg.agent.enable [
     "drover"
     "drover-apps"
@@ -386,7 +390,8 @@ in
     "drover-.service.d/10-path.conf"
     "droverd-check-.service.d/10-path.conf"
     "droverd-exec-.service.d/10-path.conf"
-  ]) (_: taskDefaults);
+  ]) (_: taskDefaults)
+  // forEach (optionals cfg.agent.enable [ "drover-.service.d/10-order.conf" ]) (path: builtins.readFile (../units + "/${path}"));
 
   # A switch fails if any unit is failed at its end, and that of a crashed task is until the agent has its result. So while a switch runs,
   # which is the parent of this script, systemd unloads such units immediately. The agent then has the result from a signal or the journal.

@@ -75,6 +75,8 @@ in
     in
     common unit // { sliceConfig = unit.Slice; };
 
+  target = name: common (read "${name}.target");
+
   # No unit wants it.
   socket =
     name:

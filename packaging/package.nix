@@ -40,7 +40,8 @@ rustPlatform.buildRustPackage (finalAttrs: {
 
   # The units are for machines with Nix but without NixOS. The NixOS module reads the files in units/ itself.
   postInstall = ''
-    install -D -m 644 units/*.service units/*.slice units/*.socket -t $out/lib/systemd/system
+    install -D -m 644 units/*.service units/*.slice units/*.socket units/*.target -t $out/lib/systemd/system
+    install -D -m 644 units/drover-.service.d/*.conf -t $out/lib/systemd/system/drover-.service.d
     substituteInPlace $out/lib/systemd/system/droverd-{master,agent,apply}.service --replace-fail /usr/bin/drover $out/bin/drover
     install -D -m 644 units/sysusers.d/*.conf -t $out/lib/sysusers.d
     install -D -m 644 units/tmpfiles.d/*.conf -t $out/lib/tmpfiles.d

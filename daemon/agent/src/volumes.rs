@@ -134,9 +134,12 @@ impl Volumes {
                 let result = self.prepare(task, spec, &volumes, uid, systemd).await;
                 let text = match result {
                     Ok(()) => "\n".to_owned(),
-                    Err(StartError::BadUnit(why) | StartError::Missing(why) | StartError::Resources(why)) => {
-                        format!("{why:.1000}").replace('\n', " ")
-                    }
+                    Err(
+                        StartError::BadUnit(why)
+                        | StartError::Missing(why)
+                        | StartError::Resources(why)
+                        | StartError::ShuttingDown(why),
+                    ) => format!("{why:.1000}").replace('\n', " "),
                 };
                 // It fits into the pipe, whose other end is open.
                 line.write_all(text.as_bytes()).ok();

@@ -45,6 +45,11 @@ impl Cli {
         Ok(reload_error(&self.exchange("reload\n", RELOAD_TIMEOUT).await?))
     }
 
+    /// Whether a worker has closed its ports, and only finishes its connections.
+    pub(crate) async fn is_stopping(&self, worker: u32) -> io::Result<bool> {
+        Ok(self.execute(worker, &["show info".to_owned()]).await?.lines().any(|line| line == "Stopping: 1"))
+    }
+
     /// Sends commands to a worker and returns its output.
     pub(crate) async fn execute(&self, worker: u32, commands: &[String]) -> io::Result<String> {
         self.exchange(&format!("@!{worker}\n{}\n", commands.join("\n")), TIMEOUT).await

@@ -334,12 +334,15 @@ impl Edge {
         };
         (self.is_started, self.down_since) = (true, None);
         self.finish_reload(&processes)?;
-        let Some(pid) = processes.worker else { return Ok(Iteration::wait(SHORT_INTERVAL)) };
         if !current.is_confirmed() {
             // HAProxy has newer services than this agent, which has just been started.
             return Ok(Iteration::wait(INTERVAL));
         }
-        self.workers.retain(|known, _| *known == pid || processes.old.contains(known));
+        self.workers.retain(|known, _| processes.worker == Some(*known) || processes.old.contains(known));
+        if !self.is_reloading() && self.is_stopping(&processes).await? {
+            return self.follow_stop(current, &processes).await;
+        }
+        let Some(pid) = processes.worker else { return Ok(Iteration::wait(SHORT_INTERVAL)) };
         let own_ports = self.worker(pid).await?.ports.clone();
         let configuration = self.configuration(&current.services, &own_ports)?;
         // Only here are they known to be taken: an HAProxy that is starting listens before it accepts commands.
@@ -355,19 +358,7 @@ impl Edge {
         if !has_changed_structure {
             self.challenges = Arc::clone(&configuration.challenges);
         }
-        for old in &processes.old {
-            let refreshed = match self.worker(*old).await {
-                Ok(worker) => worker.refresh_servers().await,
-                Err(error) => Err(error),
-            };
-            if let Err(error) = refreshed {
-                self.workers.remove(old);
-                // It may still have connections, unless it has exited in the meantime.
-                if self.cli.processes().await?.old.contains(old) {
-                    return Err(error);
-                }
-            }
-        }
+        self.refresh_old_workers(&processes).await?;
         // From now on, only ready instances get new connections. New apps are only served after the reload.
         let (drained, are_all_drained) = self.drained(&current.services).await?;
         let report = self.report(current, drained, &configuration);
@@ -397,6 +388,46 @@ impl Edge {
             }
         }
         Ok(Iteration { report: Some(report), pause })
+    }
+
+    /// Reads the servers of the processes from before a reload.
+    async fn refresh_old_workers(&mut self, processes: &Processes) -> anyhow::Result<()> {
+        for old in &processes.old {
+            let refreshed = match self.worker(*old).await {
+                Ok(worker) => worker.refresh_servers().await,
+                Err(error) => Err(error),
+            };
+            if let Err(error) = refreshed {
+                self.workers.remove(old);
+                // It may still have connections, unless it has exited in the meantime.
+                if self.cli.processes().await?.old.contains(old) {
+                    return Err(error);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether HAProxy only finishes its connections. Its newest worker may exit before the older ones.
+    async fn is_stopping(&self, processes: &Processes) -> anyhow::Result<bool> {
+        match processes.worker {
+            Some(pid) => self.cli.is_stopping(pid).await.context("HAProxy's worker does not respond"),
+            None => Ok(!processes.old.is_empty()),
+        }
+    }
+
+    /// Called while HAProxy stops: the edge is down, but instances still wait for its requests.
+    async fn follow_stop(&mut self, current: &ServicesRevision, processes: &Processes) -> anyhow::Result<Iteration> {
+        if let Some(pid) = processes.worker {
+            self.worker(pid).await?.refresh_servers().await?;
+        }
+        self.refresh_old_workers(processes).await?;
+        let configuration = self.render(&current.services);
+        // After a restart, HAProxy uses the file until the next iteration.
+        self.save_instances()?;
+        let (drained, _) = self.drained(&current.services).await?;
+        let report = EdgeReport { is_down: true, ..self.report(current, drained, &configuration) };
+        Ok(Iteration { report: Some(report), pause: SHORT_INTERVAL })
     }
 
     /// Called while HAProxy is not running: writes the configuration, and starts HAProxy unless an operator has stopped it.
@@ -587,6 +618,10 @@ impl Edge {
             return Ok(());
         }
         let before = self.cli.processes().await.context("HAProxy's master process does not respond")?;
+        // A reload would open the ports again, until systemd kills HAProxy with its requests.
+        if self.is_stopping(&before).await? {
+            return Ok(());
+        }
         let started_at = Instant::now();
         match self.cli.reload().await {
             Ok(None) => {}

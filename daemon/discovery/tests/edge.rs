@@ -406,6 +406,29 @@ async fn who_came_before_a_reload_is_waited_for() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_haproxy_that_stops_is_not_reloaded_and_its_requests_are_waited_for() {
+    let (web, instance) = (free_port(), Instance::start("web"));
+    let (id, task) = (AppId::parse("/web").unwrap(), TaskId::new("web"));
+    let mut edge = Edge::start(Services { apps: [(id, with(web, &[("web", &instance)]))].into(), ..Services::default() }).await;
+    edge.until("the app answers", |_| get(web, "web").is_ok_and(|(status, _)| status == 200)).await;
+    let mut visitor = TcpStream::connect((LOOPBACK, web)).unwrap();
+    visitor.write_all(b"GET /held HTTP/1.1\r\nhost: web\r\nconnection: close\r\n\r\n").unwrap();
+    assert!(visitor.read(&mut [0; 4096]).unwrap() > 0, "the response starts");
+
+    assert!(Command::new("kill").args(["-USR1", &edge.haproxy.id().to_string()]).status().unwrap().success());
+    edge.until("the edge is down", |edge| edge.applied.borrow().is_down).await;
+    edge.change(|services| drop(services.apps.insert(AppId::parse("/new").unwrap(), with(free_port(), &[])))).await;
+    edge.change(|services| instances_of(services, "/web").get_mut(&task).unwrap().state = InstanceState::Draining).await;
+    assert!(!edge.applied.borrow().drained.contains(&task), "a visitor is there");
+
+    instance.held.lock().unwrap().iter_mut().for_each(|stream| stream.write_all(b"!").unwrap());
+    assert!(io::read_to_string(visitor).unwrap().ends_with('!'));
+    edge.until("HAProxy has exited", |edge| edge.reloads().is_none()).await;
+    edge.until("the instance is drained", |edge| edge.applied.borrow().drained.contains(&task)).await;
+    assert!(get(web, "web").is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_requests_of_a_deleted_app_are_waited_for() {
     let (web, instance) = (free_port(), Instance::start("web"));
     let (id, task) = (AppId::parse("/web").unwrap(), TaskId::new("web"));

@@ -80,6 +80,8 @@ def switch(node: Machine, root: Path, base: Path, modules: list[str], sources: l
         seal(copy)
     after = texts()
     changed = [name for name, text in before.items() if after.get(name, text) != text]
+    reloaded = [name for name in changed if "X-ReloadIfChanged=true" in after[name]]
+    restarted = [name for name in changed if name not in reloaded]
     # An inactive unit without its file may have been unloaded, and then cannot be stopped.
     steps = [f"! systemctl is-active --quiet {name} || systemctl stop {name}" for name in before.keys() - after.keys()]
     steps += ["NIXOS_ACTION=switch bash /etc/activate", "systemctl reset-failed", "systemctl daemon-reload"]
@@ -87,7 +89,8 @@ def switch(node: Machine, root: Path, base: Path, modules: list[str], sources: l
     kept = "/LoadState=loaded/ && !/inactive-or-failed/ { print; exit 1 }"
     steps += [f"systemctl show --property=Id,LoadState,CollectMode 'drover-*.service' | awk -v RS= '{kept}'"]
     steps += ["systemctl reload nftables.service systemd-resolved.service", "systemctl restart dhcpcd.service"]
-    steps += [f"systemctl try-restart {' '.join(changed)} || true"] * bool(changed)
+    steps += [f"systemctl try-reload-or-restart {name}" for name in reloaded]
+    steps += [f"systemctl try-restart {' '.join(restarted)} || true"] * bool(restarted)
     steps += ["systemctl start multi-user.target", "systemctl list-units --plain --no-legend --state=failed,auto-restart", "exit"]
     failed = node.succeed("\n".join(steps))
     return (4 if failed else 0), failed

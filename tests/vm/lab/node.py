@@ -70,9 +70,9 @@ def unit_files() -> list[Path]:
 def home_of(source: Path) -> str | None:
     """The target path of a file in units/, relative to the root; None if it is not installed (a README)."""
     if source.suffix in HOMES:
-        # A drop-in directory keeps its name.
-        parent = f"{source.parent.name}/" if source.parent.name.endswith(".d") else ""
-        return f"{HOMES[source.suffix]}/{parent}{source.name}"
+        return f"{HOMES[source.suffix]}/{source.name}"
+    if source.parent.name.endswith(".service.d"):
+        return f"{HOMES['.service']}/{source.parent.name}/{source.name}"
     if source.suffix in (".conf", ".sysusers", ".tmpfiles"):
         path = str(source.relative_to(host.REPO))
         for word, home in CONF_HOMES.items():

@@ -118,6 +118,7 @@ let
       ++ only (unit ? socketConfig) (section "Socket" unit.socketConfig)
       ++ only (unit ? serviceConfig) (
         section "Service" unit.serviceConfig
+        ++ only (unit.reloadIfChanged or false) [ "X-ReloadIfChanged=true" ]
         ++ each (environment // unit.environment or { }) (name: value: [ "Environment=${toJSON "${name}=${value}"}" ])
       )
     );
@@ -164,6 +165,7 @@ in
   files = listToAttrs (
     unitFiles "service" machine.services
     ++ unitFiles "socket" machine.sockets
+    ++ unitFiles "target" machine.targets
     ++ unitFiles "slice" machine.slices
     ++ each machine.dropIns (path: file "/etc/systemd/system/${path}")
     ++ each cfg.apps scriptFile

@@ -79,7 +79,7 @@ impl Command {
         let running = async {
             self.run_to_end(&systemd, pipe.as_fd()).await.unwrap_or_else(|error| match error.start_error() {
                 Some(StartError::BadUnit(why) | StartError::Missing(why)) => ProbeResult::Failed(why),
-                Some(StartError::Resources(_)) | None => {
+                Some(StartError::Resources(_) | StartError::ShuttingDown(_)) | None => {
                     debug!(unit = self.unit, "a check's command was not run: {}", error_chain(&error));
                     ProbeResult::NotRun
                 }

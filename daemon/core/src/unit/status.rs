@@ -170,6 +170,8 @@ pub enum StartError {
     Resources(String),
     /// A file that the task needs is missing on the node. systemd was not called.
     Missing(String),
+    /// systemd starts no more units. The agent of an edge keeps running until HAProxy has finished its requests.
+    ShuttingDown(String),
 }
 
 /// Derives the status of a task that was not started.
@@ -182,6 +184,9 @@ pub fn status_of_rejected_start(error: &StartError) -> DerivedStatus {
             DerivedStatus::new(TaskState::Failed, Reason::Resources, format!("systemd could not create the unit: {text}"))
         }
         StartError::Missing(text) => DerivedStatus::new(TaskState::Failed, Reason::Exec, text),
+        StartError::ShuttingDown(text) => {
+            DerivedStatus::new(TaskState::Dropped, Reason::UnitMissing, format!("its node is stopping its tasks: {text}"))
+        }
     }
 }
 

@@ -1,0 +1,93 @@
+# nodes: masters=1 agents=2 vm=false alone=true systemd=each
+"""When HAProxy is restarted or its machine shuts down, the edge refuses new connections, and the requests in progress finish. Until then,
+the tasks of its machine keep running, with their names and their network."""
+
+visitor, (edge, other) = masters[0], agents
+
+# It exits immediately at SIGTERM. When a POST is complete, it responds with the page of the app in its body.
+SERVER = """
+import http.server, os, urllib.request
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self, page=os.environ["MARATHON_APP_ID"].encode()):
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(page)
+
+    def do_POST(self):
+        print("started", self.path, flush=True)
+        app = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        self.do_GET(urllib.request.urlopen(f"http://{app}:8000/").read())
+
+http.server.ThreadingHTTPServer(("", 8000), Handler).serve_forever()
+"""
+
+# It sends the body when a file with the path of its request exists.
+CLIENT = """
+import http.client, os, sys, time
+
+edge, app, asked, path = sys.argv[1:]
+connection = http.client.HTTPConnection(edge, timeout=60)
+connection.request("POST", path, headers={"Host": f"{app}.example", "Content-Length": str(len(asked))})
+while not os.path.exists(path):
+    time.sleep(0.05)
+try:
+    connection.send(asked.encode())
+    print(connection.getresponse().read().decode())
+except OSError as error:
+    print(repr(error))
+"""
+
+ASKS = {"near": "far", "far": "near"}
+
+
+def app(name, machine):
+    place = f'network = "cluster"\nconstraints = [["hostname", "IS", "{machine.name}"]]\ncpus = 0.1\nsettlingSeconds = 0'
+    route = f'routes = [{{ host = "{name}.example", port = 8000 }}]'
+    return f'[[apps]]\nid = "/shop/{name}"\nargs = {json.dumps(["python3", "-c", SERVER])}\n{place}\n{route}\n'
+
+
+def start_requests(path):
+    for name, asked in ASKS.items():
+        visitor.wait_until_succeeds(f"curl --silent --fail --max-time 5 --header 'Host: {name}.example' --data {asked} {edge.name}", timeout=SOON)
+    for name, asked in ASKS.items():
+        visitor.succeed(f"systemd-run --property=StandardOutput=file:{path}.{name} python3 /root/client.py {edge.name} {name} {asked} {path}")
+        eventually(f"{name} has the request", lambda name=name: f"started {path}" in app_journal(f"/shop/{name}"))
+
+
+def finish_requests(path):
+    visitor.succeed(f"touch {path}")
+    for name, asked in ASKS.items():
+        t.assertEqual(visitor.wait_until_succeeds(f"grep . {path}.{name}", timeout=SOON), f"/shop/{asked}\n")
+
+
+def wait_until_closed():
+    """Waits until the masters know that the edge accepts no connections, or have lost it."""
+    eventually("the edge is down", lambda: all(each.get("isDown") for each in ask("GET", "/drover/v1/edges")["edges"]), timeout=20)
+    visitor.wait_for_closed_port(80, edge.name, timeout=10)
+
+
+bring_up_cluster()
+make_edges([edge])
+write_file(visitor, "/root/client.py", CLIENT)
+apply_file(app("near", edge) + app("far", other))
+# New tasks prefer the emptier node, which is the edge.
+deploy(sleeper("/ballast", 1, cpus=2, mem=2048, constraints=[["hostname", "IS", other.name]]))
+
+with subtest("a restart"):
+    start_requests("/run/restart")
+    edge.succeed("systemctl restart --no-block droverd-haproxy")
+    wait_until_closed()
+    finish_requests("/run/restart")
+
+with subtest("a shutdown"):
+    start_requests("/run/shutdown")
+    edge.execute("systemctl start --no-block --job-mode=replace-irreversibly poweroff.target", check_return=False)
+    wait_until_closed()
+    # The edge can start no task now, so the run must reach the other node.
+    ask("POST", "/v1/scheduler/iso8601", {"name": "report", "command": "true", "schedule": "R/2100-01-01T00:00:00Z/P1D", "retries": 0})
+    drover_on(visitor, "jobs run report --wait")
+    t.assertEqual(node_state(edge), "up")
+    finish_requests("/run/shutdown")
+    edge.wait_for_shutdown()
+    wait_node(edge, "down")
