@@ -232,9 +232,7 @@ async fn start(
     let run = runs.iter().max_by_key(rank).unwrap_or(&started.run);
     let shows_log = has_failed(run) && !screen.is_for_programs();
     if shows_log {
-        for line in logs::newest(context, "run", &run.id, LOG_LINES, screen.err).await {
-            screen.notice(&format!("  {}", line.trim_end()));
-        }
+        logs::print_cause(context, "run", &run.id, LOG_LINES).await;
     }
     let mut value = json!({"apiVersion": "drover/v1", "run": run});
     if run.first_run.is_some() {

@@ -17,8 +17,8 @@ use std::time::Duration;
 const LINES_DEFAULT: u64 = 100;
 /// Number of old lines with `-f`.
 const LINES_DEFAULT_FOLLOW: u64 = 10;
-/// Timeout for the log lines in the output of other commands.
-const NEWEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// Timeout for the log lines that explain a failure. Just after an exit, the node first waits up to 3 s for journald.
+const CAUSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay before a lost stream is opened again.
 const REOPEN_DELAY: Duration = Duration::from_secs(1);
 /// Attempts to open a lost stream again.
@@ -175,9 +175,23 @@ pub(crate) async fn follow_output(context: &CommandContext, task: &str) -> Resul
     tail.run(None, Lines::All).await.map(drop)
 }
 
-/// The newest log lines of an app, job, run, task or node, for the output of other commands. After a short timeout, it returns the lines
+/// Prints the last log lines of a task or a run that has failed.
+pub(crate) async fn print_cause(context: &CommandContext, key: &str, value: &str, lines: u64) {
+    for line in newest(context, key, value, lines, context.screen.err, CAUSE_TIMEOUT).await {
+        context.screen.notice(&format!("  {}", line.trim_end()));
+    }
+}
+
+/// The newest log lines of an app, job, run, task or node, for the output of other commands. After `timeout`, it returns the lines
 /// received until then.
-pub(crate) async fn newest(context: &CommandContext, key: &str, value: &str, lines: u64, style: Style) -> Vec<String> {
+pub(crate) async fn newest(
+    context: &CommandContext,
+    key: &str,
+    value: &str,
+    lines: u64,
+    style: Style,
+    timeout: Duration,
+) -> Vec<String> {
     let target = routes::Logs::at().with(key, value).with("lines", lines);
     let mut newest = Vec::new();
     let read = async {
@@ -188,7 +202,7 @@ pub(crate) async fn newest(context: &CommandContext, key: &str, value: &str, lin
             }
         }
     };
-    tokio::time::timeout(NEWEST_TIMEOUT, read).await.unwrap_or_default();
+    tokio::time::timeout(timeout, read).await.unwrap_or_default();
     newest
 }
 

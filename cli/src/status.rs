@@ -8,9 +8,12 @@ use crate::{apps, frameworks, jobs, logs, nodes, tasks, text, warning};
 use drover_api::drover::{Master, MasterRole, Status};
 use drover_api::routes;
 use jiff::Timestamp;
+use std::time::Duration;
 
 /// Log lines shown of an app, job, task or node.
 const LINES: u64 = 10;
+/// How long to wait for them.
+const LINES_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -62,7 +65,7 @@ pub(crate) async fn run(context: &CommandContext, args: StatusArgs) -> Result<Ex
             }
         };
         if !context.screen.is_for_programs() {
-            let lines = logs::newest(context, log.0, &log.1, LINES, context.screen.out).await;
+            let lines = logs::newest(context, log.0, &log.1, LINES, context.screen.out, LINES_TIMEOUT).await;
             context.screen.print(&lines.concat())?;
         }
         if !is_active {

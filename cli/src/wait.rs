@@ -9,7 +9,7 @@ use crate::names::short_task;
 use crate::screen::{Color, StatusDot};
 use crate::{logs, text, why};
 use drover_api::drover::{Event, EventType, RolloutStatus};
-use drover_api::ordered::{BTreeMap, BTreeSet, Collect};
+use drover_api::ordered::{BTreeMap, BTreeSet, Collect, Order};
 use drover_api::routes::{self, Target};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -420,6 +420,10 @@ impl<'a> WaitState<'a> {
             }
         };
         let mut apps = self.read_apps().await?;
+        // An app fails together with those that depend on it, but it may have been read just before.
+        if apps.len() > 1 && apps.values().flatten().any(|progress| self.has_failed(progress)) {
+            apps = self.read_apps().await?;
+        }
         let removed: Vec<Option<AppProgress>> = self.change.removed.iter().filter_map(|app| apps.remove(app)).collect();
         let have_jobs_stopped = self.have_jobs_stopped().await?;
         self.has_printed_failure = false;
@@ -455,14 +459,20 @@ impl<'a> WaitState<'a> {
         Ok(false)
     }
 
+    /// Whether the rollout of this change has failed for an app.
+    fn has_failed(&self, progress: &AppProgress) -> bool {
+        let Some((status, version)) = &progress.rollout else { return false };
+        status.state == "failed" || self.change.version.as_ref().is_some_and(|own| version >= own)
+    }
+
     /// Fails if the rollout of this change has failed, or only continues on an operator's request.
     async fn check_rollouts(&mut self, apps: &BTreeMap<String, Option<AppProgress>>) -> Result<(), Failure> {
         let (mut failed, mut waiting) = (Vec::new(), None);
         self.has_running_time = false;
         for (app, progress) in apps {
-            let Some((status, version)) = progress.as_ref().and_then(|progress| progress.rollout.as_ref()) else { continue };
+            let Some(progress @ AppProgress { rollout: Some((status, _)), .. }) = progress else { continue };
             self.has_running_time |= status.due_at.is_some() || status.state == "before-deploy";
-            if status.state == "failed" || self.change.version.as_ref().is_some_and(|own| version >= own) {
+            if self.has_failed(progress) {
                 failed.push((app, status));
             } else if let Some(command) = &status.continue_with {
                 waiting = Some(
@@ -471,13 +481,12 @@ impl<'a> WaitState<'a> {
                 );
             }
         }
-        let Some((cause, status)) = failed.iter().max_by_key(|(_, status)| status.failed_task.is_some()).copied() else {
+        failed.order_by_key(|(_, status)| (status.is_consequence(), status.failed_task.is_none()));
+        let Some((cause, status)) = failed.first().copied() else {
             return waiting.filter(|_| !self.has_running_time).map_or(Ok(()), Err);
         };
         if let Some(task) = &status.failed_task {
-            for line in logs::newest(self.context, "task", task, FAILED_LOG_LINES, self.context.screen.err).await {
-                self.context.screen.notice(&format!("  {}", line.trim_end()));
-            }
+            logs::print_cause(self.context, "task", task, FAILED_LOG_LINES).await;
         }
         let mut failure = Failure::new(Exit::DeploymentFailed, format!("the deployment of {} has failed", self.subject()));
         for (app, status) in failed {
@@ -620,9 +629,7 @@ impl<'a> WaitState<'a> {
     /// The failure of an app that keeps failing. Prints the log of its last failed task.
     async fn failing(&self, app: &str) -> Failure {
         if let Some(failed) = self.failures.iter().rfind(|failed| failed.app == app) {
-            for line in logs::newest(self.context, "task", &failed.id, LOG_LINES, self.context.screen.err).await {
-                self.context.screen.notice(&format!("  {}", line.trim_end()));
-            }
+            logs::print_cause(self.context, "task", &failed.id, LOG_LINES).await;
         }
         self.with_failures(Failure::new(Exit::DeploymentFailed, format!("{app} keeps failing")), Some(app))
             .because("drover continues to restart it, with a growing back-off")

@@ -15,6 +15,7 @@ mod images;
 mod joining;
 mod names;
 mod owner;
+mod rollouts;
 mod secrets;
 mod skipped;
 mod support;

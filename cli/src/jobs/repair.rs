@@ -268,9 +268,7 @@ async fn print_log(context: &CommandContext, job: &str, repair: &Repair) {
         return;
     };
     let screen = &context.screen;
-    for line in logs::newest(context, "run", &run.id, LOG_LINES, screen.err).await {
-        screen.notice(&format!("  {}", line.trim_end()));
-    }
+    logs::print_cause(context, "run", &run.id, LOG_LINES).await;
     screen.notice(&format!("try: drover logs {}", run.id));
 }
 

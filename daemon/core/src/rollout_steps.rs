@@ -21,6 +21,9 @@ use crate::time::{Millis, Timestamp, clock_was_set_back};
 /// A rollout fails when its canaries have failed this often.
 pub const CANARY_FAILURES_MAX: u32 = 3;
 
+/// The start of the reason of an app that has only failed because it depends on another one. Clients look for it.
+pub const NOT_UPDATED: &str = "not updated, because";
+
 /// Longest reason of a failure, in bytes.
 const REASON_BYTES_MAX: usize = 1000;
 
@@ -145,7 +148,7 @@ pub fn fail(
             version: one.app.version,
             deployment: deployment.map(|deployment| deployment.id.clone()),
             at: now,
-            reason: if is_cause { reason.clone() } else { format!("not updated, because {} has failed", record.app.id) },
+            reason: if is_cause { reason.clone() } else { format!("{NOT_UPDATED} {} has failed", record.app.id) },
             task: task.clone().filter(|_| is_cause),
             restored: version_to_restore(one).filter(|_| is_restored).map(|app| app.version),
         };

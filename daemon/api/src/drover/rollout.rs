@@ -3,7 +3,7 @@
 use super::{ApiVersion, Time};
 use drover_core::one_off::OneOffState;
 use drover_core::rollout::RolloutPhase;
-use drover_core::rollout_steps::due_at;
+use drover_core::rollout_steps::{NOT_UPDATED, due_at};
 use drover_core::state::AppRecord;
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +67,11 @@ pub struct RolloutStatus {
 }
 
 impl RolloutStatus {
+    /// Whether it has only failed because the app depends on another one.
+    pub fn is_consequence(&self) -> bool {
+        self.failed_task.is_none() && self.summary.contains(NOT_UPDATED)
+    }
+
     /// That of an app.
     pub fn of(record: &AppRecord) -> Option<Self> {
         let (id, due) = (&record.app.id, due_at(record));
