@@ -198,6 +198,16 @@ def bring_up_machine():
     empty_cluster()
 
 
+def bring_up_with_defaults(settings=""):
+    """Starts a new cluster of one machine with the shipped units. Its agent offers what the machine has. `settings` are further tables."""
+    start_all()
+    note_start()
+    open_api = '[master]\napi_listen = "0.0.0.0:7070"\napi.anonymous = "admin"\napi.insecure = true\n'
+    write_file(masters[0], "/etc/drover/drover.toml", f"{open_api}[agent]\n{settings}")
+    masters[0].succeed("drover cluster init --agent")
+    wait_whole()
+
+
 def note_start():
     for machine in masters + agents:
         started_at[machine.name] = machine.succeed("date +%s.%N").strip()
@@ -869,8 +879,9 @@ def free_disk(machine):
 # An app that writes its volume all the time.
 
 # It makes files of several kinds once, then appends numbers and reports each that is on the disk. It stops when /etc/linger is gone.
+# systemd sends SIGTERM to the shell first and then to all other processes, so it can kill a `sleep` that the trap has started.
 COUNTER = """set -e; cd data
-trap 'while test -e /etc/linger; do sleep 0.1; done; exit' TERM
+trap 'set +e; while test -e /etc/linger; do echo lingers; sleep 0.1; done; exit' TERM
 if ! test -e log; then
   head -c ${MEGABYTES}M /dev/urandom > big; chmod 640 big; ln big hard; ln -s big soft; truncate -s 64M hole; mkdir empty; : > log
 fi

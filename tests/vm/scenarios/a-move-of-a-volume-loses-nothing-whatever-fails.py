@@ -35,6 +35,18 @@ def start_lingering_move(target):
     source.succeed("touch /etc/linger")
     volumes(f"move /counter:data --to {target.name} --detach")
     eventually("the instance is stopped", lambda: counter.record()["transfer"]["step"] == "stopping")
+    # The step starts before the signal arrives. On a busy node, that reaches the children of the shell late.
+    [task] = tasks_of("/counter")
+    unit = f"drover-{task['id']}.service"
+
+    def lingered():
+        return journal(source, f"_SYSTEMD_UNIT={unit}").count("lingers")
+
+    eventually("the instance has the signal", lingered)
+    source.wait_until_succeeds(f"pkill --parent {source.get_unit_property(unit, 'MainPID')}", timeout=SOON)
+    before = lingered()
+    eventually("the instance still lingers", lambda: lingered() > before + 3)
+    t.assertEqual(counter.record()["transfer"]["step"], "stopping")
 
 
 def wait_aborted(why):
