@@ -21,7 +21,6 @@
 
     apps."shop/db" = {
       image = "postgres:17";
-      cpus = 0.5;
       mem = "512M";
       volumes = [
         {
@@ -35,7 +34,6 @@
         {
           command = "pg_isready -h 127.0.0.1 -U shop";
           intervalSeconds = 10;
-          delaySeconds = 0;
         }
       ];
       reachableFrom = [ "/reports" ];
@@ -46,7 +44,6 @@
       image = "python:3-slim";
       cmd = "exec shop serve";
       instances = 3;
-      cpus = 0.1;
       after = [ "shop/db" ];
       env.DATABASE = "postgres://shop@db:5432/shop";
       files = [
@@ -95,7 +92,6 @@
     apps.node-exporter = {
       path = [ pkgs.prometheus-node-exporter ];
       script = "exec node_exporter --web.listen-address=:$PORT0";
-      cpus = 0.1;
       everyNode = true;
     };
 

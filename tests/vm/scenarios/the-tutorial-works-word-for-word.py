@@ -1,9 +1,11 @@
 # nodes: masters=3 agents=1 vm=false bare=true images=true postgres=true exporter=true alone=true timeout=1200
-"""Every command of docs/tutorial.md, used unchanged on three machines with only the Debian package, has the exit code and the output that
-the tutorial shows. Through a migration that fails, a bad canary and a reboot of every machine, visitors lose no request, except orders
+"""Every command of docs/tutorial.md, used unchanged on three machines with two CPUs and only the Debian package, has the exit code and
+the output that the tutorial shows. The shop has the default reservations of CPUs, and no delay of its checks.
+Through a migration that fails, a bad canary and a reboot of every machine, visitors lose no request, except orders
 while the database is down. Every confirmed order is in the database and in the backup, and each version is migrated once."""
 
 import contextlib
+import os
 
 from lab import host
 from lab.host import LabError
@@ -15,6 +17,10 @@ agents[:] = masters
 for node in masters:
     node.give_disk(STORE, 1024)
 start_all()
+# An agent offers the CPUs on which it may run.
+two_cpus = " ".join(map(str, sorted(os.sched_getaffinity(0))[:2]))
+for node in masters:
+    write_file(node, "/etc/systemd/system/droverd-agent.service.d/cpus.conf", f"[Service]\nCPUAffinity={two_cpus}\n")
 internet = Internet(n4, masters, MAKE_POSTGRES_IMAGE)
 n1.copy_from_host(str(host.REPO / "examples/shop"), "/root/shop")
 reader = Reader(masters)
@@ -96,8 +102,11 @@ FOUR_MIGRATIONS = "applied failed applied applied"
 
 with section("A cluster"):
     wait_whole()
+    offered = [node["resources"]["cpus"] for node in ask("GET", "/drover/v1/nodes")["nodes"]]
+    assert max(offered) <= 2, offered
 
 with section("The shop"):
+    n1.fail("grep -E 'cpus|delaySeconds' /root/shop/shop.toml")
     for node in masters:
         n4.wait_until_succeeds(f"curl --silent --fail --header 'Host: shop.example.org' {node.name}", timeout=SOON)
     internet.start_visitors()
