@@ -20,6 +20,7 @@ SIZES: dict[str, dict[str, Any]] = {
     "idle": {"CASES": [(0, 1), (5, 1)]},
     "failover": {"KILLS": 1, "CUTS": 1, "STOPS": 1, "JOBS": 20},
     "nodeloss": {"CASES": [(3, 1), (6, 1)]},
+    "outage": {"ROUNDS": 1},
     "idletraffic": {"CASES": [(1, 3), (2, 3)], "AGENTS": 2},
     "logs": {"LINES": 2000, "ROUNDS": 1},
     "growth": {"SIZES": [100, 1000], "ROUNDS": 1},
