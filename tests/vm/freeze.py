@@ -1,14 +1,15 @@
 #!/usr/bin/env python3
-"""Freezes a release: its real programs write a master's data directory, an agent's ledger and a backup in a lab, and respond to every route.
+"""Freezes a release: its real programs fill the disks of a lab, write a backup, and respond to every route.
 
 usage: tests/vm/freeze.py COMMIT
 
-The files go to daemon/droverd/tests/released/COMMIT, where daemon/droverd/tests/released.rs finds them. Add the commit to `COMMITS` in
-lab/releases.py, so that its upgrade is tested, too.
+The files go to daemon/droverd/tests/released/COMMIT, where daemon/droverd/tests/released.rs and the scenario
+what-a-release-has-stored-opens-whole find them. Add the commit to `COMMITS` in lab/releases.py, so that its upgrade is tested, too.
 """
 
 import json
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -17,15 +18,44 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent))
 
-from lab import host, releases, roots, session  # noqa: E402
+from lab import frozen, host, releases, roots, session  # noqa: E402
 from lab.enclosure import Enclosure  # noqa: E402
 from lab.host import LabError  # noqa: E402
 
-FROZEN = host.REPO / "daemon/droverd/tests/released"
 SYSTEMD = "257"
-GRANTS = 'users = ["rower"]\nwritable_volumes."/shop" = ["/srv/shop"]'
+GRANTS = 'users = ["rower"]\nwritable_volumes."/shop" = ["/srv/shop"]\nvolumes."/" = ["/srv/tools"]'
 NEVER = "R/2100-01-01T00:00:00Z/P1D"
 DAY = 86400
+TOOLS = {"containerPath": "/tools", "hostPath": "/srv/tools", "mode": "RO"}
+ON_N2 = [["hostname", "IS", "n2"]]
+
+# Files of each kind, for images and volumes, and a command that describes them.
+FILL = "echo row > rows; head -c 300 /dev/urandom > own; chmod 600 own; ln own hard; ln -s own soft; mkdir -m 710 empty; truncate -s 1M hole"
+DESCRIBE = "stat -c '%N %F %a %Y' rows own hard soft empty hole; test own -ef hard; sha256sum rows own hole"
+
+MAKE_IMAGES = f"""
+cd /root && umoci init --layout oci && umoci new --image oci:tools && umoci unpack --image oci:tools bundle && cd bundle/rootfs
+chmod 755 . && mkdir bin etc srv data && install /root/serve bin
+for name in sh sleep id httpd head chmod ln mkdir truncate stat sha256sum cat touch; do ln -s /tools/busybox bin/$name; done
+printf 'root:x:0:0::/root:/bin/sh\\nweb:x:33:33::/srv:/bin/sh\\n' > etc/passwd && (cd srv; {FILL}) && chown -R 33:33 srv data && cd /root
+umoci repack --image oci:tools bundle
+umoci config --image oci:tools --tag web --config.entrypoint /bin/serve --config.cmd default --config.user web \\
+    --config.workingdir /srv --config.env GREETING=hello --config.env WHO=image --config.stopsignal SIGUSR1
+"""
+
+ACME = 'acme = { contact = "ops@example.org", directory = "https://n1:14000/dir", trust = "/etc/drover/pebble.crt" }\n'
+PEBBLE = {"listenAddress": "0.0.0.0:14000", "certificate": "/etc/drover/pebble.crt", "privateKey": "/root/pebble.key", "httpPort": 80}
+
+
+def start_authority(lab: session.Session) -> None:
+    master = lab.masters[0]
+    lab.write_file(master, "/root/pebble.json", json.dumps({"pebble": PEBBLE}))
+    master.succeed(
+        "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=pebble -addext subjectAltName=DNS:n1 "
+        f"-addext basicConstraints=CA:FALSE -keyout {PEBBLE['privateKey']} -out {PEBBLE['certificate']}",
+        f"echo {lab.agents[0].address} shop.example shop.example.org >> /etc/hosts",
+        "systemd-run --unit=pebble --setenv=PEBBLE_VA_NOSLEEP=1 pebble -config /root/pebble.json",
+    )
 
 
 def start(lab: session.Session, commit: str) -> None:
@@ -37,12 +67,17 @@ def start(lab: session.Session, commit: str) -> None:
         start_all()
         for machine in lab.masters + lab.agents:
             machine.install_release(commit)
-            machine.succeed("useradd --uid 4711 rower", "mkdir -p /srv/shop")
+            frozen.furnish(machine)
+        start_authority(lab)
 
     lab.words["start_all"] = start_release
-    lab.words["MASTER_SETTINGS"] = lab.MASTER_SETTINGS.replace('agent_timeout = "5s"', 'agent_timeout = "1h"')
+    lab.words["MASTER_SETTINGS"] = lab.MASTER_SETTINGS.replace('agent_timeout = "5s"', 'agent_timeout = "1h"') + ACME
     lab.words["AGENT_SETTINGS"] = lab.AGENT_SETTINGS.replace('users = ["rower"]', GRANTS)
-    lab.bring_up_with_images()
+    lab.words["MAKE_BUSYBOX_IMAGES"] = MAKE_IMAGES
+    lab.masters[0].give_disk(lab.STORE, 1)
+    # Images are collected by the real clock.
+    lab.bring_up_with_images(f"max_unused_seconds = {36500 * DAY}")
+    lab.make_edges(lab.agents[:1])
 
 
 def run_job(lab: session.Session, name: str, *arguments: str) -> None:
@@ -67,13 +102,71 @@ def before_snapshot(lab: session.Session) -> dict[str, str]:
         {"name": "broken", "command": "exit 3", "schedule": "0 3 1 1 *", "scheduleTimeZone": "Europe/Berlin", "retries": 1, "retryDelay": "PT1S"},
     ]
     lab.ask("POST", "/drover/v1/apply", {"owner": "shop", "apps": [web], "jobs": jobs})
-    lab.deploy(lab.image_app("/shop/image", f"{lab.REGISTRY}/web:1", portDefinitions=[{"port": 0}], role="eng"))
+    container = {"type": "DOCKER", "docker": {"image": f"{lab.REGISTRY}/web:1"}, "volumes": [TOOLS]}
+    lab.deploy(lab.image_app("/shop/image", "", container=container, constraints=ON_N2, portDefinitions=[{"port": 0}], role="eng"))
     lab.deploy(lab.sleeper("/gone", 1))
     for app, count in [("/shop/web", 2), ("/shop/image", 1), ("/gone", 1)]:
         lab.wait_running(app, count)
     run_job(lab, "fetch", "--full")
     run_job(lab, "broken")
     return {"secret": admin["token"], "token": lab.ask("GET", "/drover/v1/tokens")["tokens"][0]["id"]}
+
+
+def in_task(app: str, script: str) -> str:
+    return f"drover exec {app} -- sh -ec {shlex.quote(script)}"
+
+
+def store_data(lab: session.Session) -> None:
+    """Leaves secrets, files, a certificate, and volumes whose tasks would not write the same again."""
+    master = lab.masters[0]
+    master.succeed("echo the first | drover secrets set /shop/password", "head -c 48 /dev/urandom | drover secrets set --raw /shop/key")
+    shared = {
+        "cpus": 0.1, "mem": 32, "settlingSeconds": 0, "taskKillGracePeriodSeconds": 1, "constraints": ON_N2, "notify": ["ops"],
+        "env": {"PASSWORD": {"secret": "password"}}, "volumes": [{"name": "data", "path": "/data", "size": "8M"}],
+        "files": [{"path": "/run/shop/key", "secret": "key"}, {"path": "/run/shop/motd", "text": "grüß dich\n", "mode": "0640"}],
+    }  # fmt: skip
+    boxed = {"image": f"{lab.REGISTRY}/tools", "container": {"volumes": [TOOLS]}, "user": "web", "network": "cluster"}
+    apps = [
+        {"id": "/shop/plain", "cmd": "exec sleep infinity", "beforeDeploy": {"cmd": "true"}, **shared},
+        {"id": "/shop/store", "cmd": "exec httpd -f -p 8000 -h /data", "routes": [{"host": "shop.example", "port": 8000}], **boxed, **shared},
+    ]
+    jobs = [{"name": "page", "parents": [], "cmd": "true"}, {"name": "often", "schedule": NEVER, "group": "/shop", "cmd": "true", "pools": {"db": 1}}]
+    lab.ask("POST", "/drover/v1/apply", {"owner": "data", "apps": apps, "jobs": jobs, "notifiers": [{"name": "ops", "job": "page"}]})
+    for app in ("/shop/plain", "/shop/store"):
+        lab.wait_running(app, 1)
+        master.wait_until_succeeds(in_task(app, "true"), timeout=lab.SOON)
+        master.succeed(in_task(app, f"cd /data; {FILL}"))
+    master.succeed("echo 'größer als $1' | drover secrets set /shop/password")
+    # The state keeps 20 runs, so only the history has the first ones.
+    for _ in range(22):
+        master.succeed("drover jobs run often --wait")
+    lab.eventually("certificates are issued", lambda: {each["state"] for each in lab.ask("GET", "/drover/v1/certificates")["certificates"]} == {"valid"})
+
+
+def hold_rollout(lab: session.Session, app: str, instances: int) -> None:
+    """Leaves a canary that waits for its promotion."""
+    lab.deploy(lab.sleeper(app, instances, env={"VERSION": "old"}, rollout={"canary": 1}))
+    lab.wait_running(app, instances)
+    lab.change(app, {"env": {"VERSION": "new"}})
+    lab.eventually("the canary runs", lambda: len(lab.running(app)) == instances + 1)
+
+
+def observe(lab: session.Session) -> dict[str, Any]:
+    """Returns what users see of the stored data."""
+    master = lab.masters[0]
+    now = master.succeed("date --utc +%FT%T.%3NZ").strip()
+    data = f'cd /data; {DESCRIBE}; test -O own; touch written; echo "$PASSWORD"; sha256sum /run/shop/key; cat /run/shop/motd'
+    commands = [
+        in_task("/shop/plain", data),
+        in_task("/shop/store", f"id; {data}"),
+        in_task("/shop/image", f"id; echo $PWD $GREETING; {DESCRIBE}; stat -c %u:%g own /bin/serve"),
+    ]
+    return {
+        "commands": {command: master.succeed(command) for command in commands},
+        "history": {path: lab.ask("GET", path) for path in ("/drover/v1/jobs/often/history", f"/drover/v1/changes?until={now}")},
+        "rollouts": {app: lab.ask("GET", f"/drover/v1/apps{app}")["rolloutStatus"]["state"] for app in ("/held/canary", "/held/paused")},
+        "certificate": master.succeed("openssl s_client -connect n2:443 -servername shop.example < /dev/null | openssl x509"),
+    }
 
 
 def run_framework(lab: session.Session) -> str:
@@ -103,7 +196,7 @@ def after_snapshot(lab: session.Session) -> dict[str, str]:
     container = {
         "docker": {"image": f"{lab.REGISTRY}/tools"},
         "portMappings": [{"containerPort": 80, "hostPort": 0}],
-        "volumes": [{"containerPath": "/data", "hostPath": "/srv/shop", "mode": "RW"}],
+        "volumes": [{"containerPath": "/data", "hostPath": "/srv/shop", "mode": "RW"}, TOOLS],
     }
     lab.deploy(lab.image_app("/shop/db", "", cmd="exec sleep 1000000", container=container, networks=[{"mode": "container/bridge"}]))
     lab.deploy(lab.sleeper("/account", 1, user="rower"))
@@ -112,7 +205,7 @@ def after_snapshot(lab: session.Session) -> dict[str, str]:
     waiting = lab.deploy(lab.sleeper("/waiting", 1, cpus=64))
     lab.deploy(lab.sleeper("/failing", 1, cmd="exit 7", backoffSeconds=3600))
     lab.eventually("/failing has failed", lambda: lab.ask("GET", "/v2/apps/failing?embed=app.lastTaskFailure")["app"]["lastTaskFailure"])
-    image = {"type": "DOCKER", "image": f"{lab.REGISTRY}/tools"}
+    image = {"type": "DOCKER", "image": f"{lab.REGISTRY}/tools", "volumes": [TOOLS]}
     lab.ask("POST", "/v1/scheduler/iso8601", {"name": "boxed", "command": "true", "schedule": NEVER, "container": image, "disabled": True})
     lab.ask("POST", "/v1/scheduler/iso8601", {"name": "long", "command": "exec sleep infinity", "schedule": NEVER, "concurrent": True})
     run_job(lab, "boxed")
@@ -136,26 +229,33 @@ def write_data(enclosure: Enclosure, commit: str, target: Path) -> int:
     start(lab, commit)
     master: Any = lab.masters[0]
     names = before_snapshot(lab)
+    store_data(lab)
+    hold_rollout(lab, "/held/canary", 2)
     master.succeed("drover cluster snapshot save /root/backup")
+    hold_rollout(lab, "/held/paused", 1)
+    master.succeed("drover apps pause /held/paused")
     names |= after_snapshot(lab)
+    target.mkdir()
+    (target / "seen.json").write_text(json.dumps(observe(lab), ensure_ascii=False) + "\n")
     for agent in lab.agents:
         agent.crash()
     master.succeed("systemctl stop droverd-master")
     names["time"] = master.succeed("date --utc --date='1 second' '+%F %T'").strip()
-    # `place` names an inode of this machine.
-    shutil.copytree(master.root / "var/lib/droverd/master", target / "master", ignore=shutil.ignore_patterns("LOCK", "place"))
+    for machine in lab.masters + lab.agents:
+        frozen.pack(machine, commit)
     shutil.copy(lab.agents[0].root / "var/lib/droverd/agent/ledger", target)
     # A backup makes a new snapshot, so it comes after the copy, which has entries after its snapshot.
     master.succeed("systemctl start droverd-master")
     lab.wait_for_leader()
-    master.succeed("drover cluster snapshot save /root/backup")
-    shutil.copy(master.root / "root/backup", target)
+    master.succeed("drover cluster snapshot save /root/backup", "drover cluster snapshot save-key /root/key")
+    for name in ("backup", "key"):
+        shutil.copyfile(master.root / "root" / name, target / name)
     (target / "names.json").write_text(json.dumps(names, indent=2) + "\n")
     return 0
 
 
 def main(commit: str) -> int:
-    target = FROZEN / commit
+    target = frozen.DIRECTORY / commit
     if target.exists():
         raise LabError(f"{commit} is frozen already: {target}")
     host.require_root()

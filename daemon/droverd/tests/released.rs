@@ -16,6 +16,7 @@ use drover_pki::backup::{Backup, request_recovery};
 use replay::{FrozenMaster, Release, Request, json_values};
 use serde_json::{Map, Value};
 use std::path::Path;
+use std::process::Command;
 
 const DROVERD: &str = env!("CARGO_BIN_EXE_droverd");
 
@@ -25,15 +26,31 @@ const RECORDINGS: usize = 5;
 /// The responses of a master that starts with the data directory of the release.
 async fn responses(release: &Release, program: &str, requests: &[Request]) -> Map<String, Value> {
     let master = FrozenMaster::start(release, program, |data_dir| {
-        copy(&release.dir.join("master"), &data_dir.join("master"));
+        unpack_master(release, data_dir);
         request_recovery(data_dir, false).unwrap();
     })
     .await;
     let mut responses = Map::new();
     for request in requests {
+        if let Some(app) = request.line.strip_prefix("wait ") {
+            master.wait_deployed(app).await;
+            continue;
+        }
         assert!(responses.insert(request.line.clone(), master.ask(request).await).is_none(), "twice: {}", request.line);
     }
     responses
+}
+
+/// Of b8d9ad82 only the master's directory is frozen, and of later releases the disks of all machines.
+fn unpack_master(release: &Release, data_dir: &Path) {
+    let disk = release.dir.join("n1.tar.gz");
+    if !disk.exists() {
+        return copy(&release.dir.join("master"), &data_dir.join("master"));
+    }
+    let mut tar = Command::new("tar");
+    // `place` names an inode of the machine that wrote it.
+    tar.args(["--extract", "--no-same-owner", "--strip-components=3", "--exclude=place", "--file"]).arg(disk);
+    assert!(tar.arg("var/lib/droverd/master").current_dir(data_dir).status().unwrap().success());
 }
 
 fn copy(from: &Path, to: &Path) {

@@ -57,6 +57,9 @@ def unpack(machine: Container, commit: str) -> None:
             # The mount point of the store stays.
             shutil.rmtree(machine.root / path, ignore_errors=True)
         host.run(*TAR, "--extract", f"--file={_archive(machine, commit)}", f"--directory={machine.root}")
+    if (machine.root / "var/lib/droverd/master").exists():
+        # The id of this account depends on the packages of the machine.
+        host.run("chroot", str(machine.root), "chown", "--recursive", "drover:", "/var/lib/droverd/master")
     furnish(machine)
 
 
@@ -67,6 +70,10 @@ def set_clocks(machines: list[Container], commit: str) -> str:
     variables = f"LD_PRELOAD=/opt/{FAKETIME.name} FAKETIME={frozen_at - time.time():+.0f} FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1"
     for machine in machines:
         shutil.copy(FAKETIME, machine.root / "opt")
+        # The agent runs HAProxy to check its configuration. Its allocator deadlocks with libfaketime.
+        haproxy = machine.root / "usr/sbin/haproxy"
+        shutil.copy(machine.lab.base / "usr/sbin/haproxy", machine.root / "opt")
+        haproxy.write_text('#!/bin/sh\nunset LD_PRELOAD\nexec /opt/haproxy "$@"\n')
         for role in ("master", "agent"):
             drop_in = machine.root / f"etc/systemd/system/droverd-{role}.service.d/clock.conf"
             drop_in.parent.mkdir(exist_ok=True)

@@ -157,6 +157,12 @@ impl<'a> FrozenMaster<'a> {
         master
     }
 
+    /// Waits until no deployment names an app or a pod.
+    pub(crate) async fn wait_deployed(&self, id: &str) {
+        let (list, quoted) = (Request::parse("GET /v2/deployments"), json!(id).to_string());
+        eventually("it is deployed", async || (!self.ask(&list).await.to_string().contains(&quoted)).then_some(())).await;
+    }
+
     /// Returns the status, the body, and the headers that clients act on.
     pub(crate) async fn ask(&self, request: &Request) -> Value {
         self.try_ask(request).await.unwrap_or_else(|| panic!("no response to {}", request.line))
