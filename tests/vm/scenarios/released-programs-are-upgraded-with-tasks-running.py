@@ -1,5 +1,5 @@
 # nodes: masters=3 agents=2 vm=false alone=true long=true timeout=900
-"""The real programs of each release are replaced by the current ones, machine by machine, while a client writes, a job runs every second
+"""The real programs of the first two releases are replaced by the current ones, machine by machine, while a client writes, a job runs every second
 and apps run. No task is restarted, no write or slot is lost, and old jobs run what they ran."""
 
 FIRST, SECOND = "14f7732", "b8d9ad82"
