@@ -101,6 +101,7 @@ let
   needsLab =
     file:
     (headerOf file).bare or "false" == "true"
+    || (headerOf file).emulated or "false" == "true"
     || (headerOf file).nix or "false" == "true"
     || (headerOf file).images or "false" == "true"
     || (headerOf file).cron or "false" == "true"

@@ -28,7 +28,7 @@ class Lab:
         self.names: dict[str, str] = {}
         self.nodes_directory = enclosure.directory / "nodes"
         self._log = log
-        self._kernel: Kernel | None = None
+        self._kernels: dict[Path, Kernel] = {}
         self._binaries = enclosure.directory / "binaries"
         self.is_bare = False
         # The names of the masters and of the agents that NixOS-shaped nodes are configured for. Without them they have no drover yet.
@@ -83,10 +83,10 @@ class Lab:
         self.machines = [kind(name, address, self._log, self) for name, address in self.names.items()]
         return self.machines
 
-    def kernel(self) -> Kernel:
-        if self._kernel is None:
-            self._kernel = Kernel(self)
-        return self._kernel
+    def kernel(self, root: Path) -> Kernel:
+        if root not in self._kernels:
+            self._kernels[root] = Kernel(root)
+        return self._kernels[root]
 
     def start_all(self) -> None:
         for machine in self.machines:

@@ -169,13 +169,22 @@ def _nixos_root(has_postgres: bool) -> Path:
 
 def kernel_root() -> Path:
     """A root file system with User Mode Linux, mkfs.ext4 and busybox, used by chroot."""
-    packages = ["user-mode-linux", "busybox-static", "e2fsprogs"]
+    return _root_for_booting("kernel", "user-mode-linux")
+
+
+def emulator_root() -> Path:
+    """The same with QEMU and Debian's kernel. That package needs a program that makes an initramfs."""
+    return _root_for_booting("emulator", "qemu-system-x86", "qemu-utils", "tiny-initramfs", "linux-image-cloud-amd64")
+
+
+def _root_for_booting(name: str, *own: str) -> Path:
+    packages = [*own, "busybox-static", "e2fsprogs"]
 
     def build(target: Path) -> None:
         _mmdebstrap("trixie", packages, target)
         (target / "lab").mkdir()
 
-    return _cached(f"kernel-{_digest([*packages, '1'])}", build)
+    return _cached(f"{name}-{_digest([*packages, '1'])}", build)
 
 
 def _build_node_root(suite: newest.Suite, packages: list[str], target: Path) -> None:

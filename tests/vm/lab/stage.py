@@ -17,6 +17,7 @@ from pathlib import Path
 
 from . import host, roots, scenarios
 from .container import Container
+from .emulated import Emulated
 from .enclosure import Enclosure, end_with_parent
 from .host import LabError, say
 from .lab import Lab
@@ -109,7 +110,7 @@ class Stage:
         if self._shape != scenario.shape or scenario.alone:
             # An error here is not a failure of the scenario. It stops the lab, and the runner starts another one.
             self.lab.discard_nodes()
-            kind = Virtual if scenario.vm else Container
+            kind = Emulated if scenario.emulated else Virtual if scenario.vm else Container
             self.lab.base = roots.node_root(self.systemd, *scenario.extras)
             self.lab.roles = None if scenario.systemd == roots.NIXOS else scenario.roles
             self.lab.has_images = scenario.images

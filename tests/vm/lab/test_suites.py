@@ -27,7 +27,7 @@ class Suites(unittest.TestCase):
     def test_the_tutorial_certificates_the_default_timeout_and_a_real_kernel_are_usual(self):
         wanted = {"the-tutorial-works-word-for-word", "routes-get-certificates-whatever-fails", "a-lost-node-is-replaced-soon-and-a-slow-one-is-not"}
         self.assertEqual(wanted - self.usual, set())
-        self.assertTrue(any(scenarios.named(name).vm for name in self.usual))
+        self.assertEqual({"cpu-time-follows-cpus", "greedy-tasks-leave-the-node-working"} - self.usual, set())
 
     def test_every_scenario_that_is_not_long_is_usual(self):
         self.assertEqual(self.usual, {each.name for each in scenarios.read_all() if not each.long})

@@ -24,12 +24,13 @@ from .host import LabError, run, step
 from .machine import ENVIRONMENT, Machine
 from .node import furnish
 
-BOOT_SECONDS = 120
 MEMORY_MIB = 1536
+KERNEL_ARGUMENTS = ["quiet", "panic=1", "net.ifnames=0", "systemd.unified_cgroup_hierarchy=1"]
 
 # Modules of the kernel that scenarios can load from /usr/lib/lab-modules.
-MODULES = ["loop", "quota_tree", "quota_v2"]
+MODULES = ["loop", "overlay", "quota_tree", "quota_v2"]
 
+# The variables come from the command line of the kernel.
 INIT = """\
 #!/bin/busybox sh
 /bin/busybox --install -s /bin
@@ -38,8 +39,10 @@ mkdir -p /proc /sys /dev /root
 mount -t proc proc /proc
 mount -t sysfs sysfs /sys
 mount -t devtmpfs devtmpfs /dev
-mount -t ext4 /dev/ubda /root
+until [ -e "$disk" ]; do sleep 0.1; done
+mount -t ext4 "$disk" /root
 [ -e /root/etc/lab-network ] || cp -a /payload/. /root/
+[ -z "$modules" ] || chroot /root /sbin/modprobe --all ${modules//,/ }
 mount --move /dev /root/dev
 umount /proc /sys
 exec switch_root /root /sbin/init
@@ -49,8 +52,8 @@ exec switch_root /root /sbin/init
 class Kernel:
     """The kernel and the disk images of the nodes. Created once for each lab."""
 
-    def __init__(self, lab):
-        self.root = roots.kernel_root()
+    def __init__(self, root: Path):
+        self.root = root
         self._hold = roots.hold(self.root)
         self.images = host.CACHE / "images"
         self.images.mkdir(parents=True, exist_ok=True)
@@ -143,11 +146,13 @@ def _padded(data: bytes) -> bytes:
 
 class Virtual(Machine):
     poll_seconds = 0.5
+    boot_seconds = 120
+    kernel_root = staticmethod(roots.kernel_root)
 
     def __init__(self, name: str, address: str, log, lab):
         super().__init__(name, address, log)
         self.lab = lab
-        self.kernel = lab.kernel()
+        self.kernel = lab.kernel(self.kernel_root())
         self.home = lab.nodes_directory / name
         self._process = None
         self._channel = None
@@ -165,15 +170,29 @@ class Virtual(Machine):
             (payload / place.lstrip("/")).parent.mkdir(parents=True, exist_ok=True)
             # Without debugging information and symbols it is faster to copy.
             run("strip", "-o", str(payload / place.lstrip("/")), str(program))
-        (payload / "usr/lib/lab-modules").mkdir(parents=True)
-        for name in MODULES:
-            shutil.copy(next(self.kernel.root.glob(f"usr/lib/uml/modules/**/{name}.ko")), payload / "usr/lib/lab-modules")
+        self._add_modules(payload)
         archive = Archive()
         archive.tree(payload, "payload")
         (self.home / "initramfs").write_bytes(self.kernel.initramfs() + archive.bytes())
         shutil.rmtree(payload)
         run("ip", "tuntap", "add", self.link, "mode", "tap")
         run("ip", "link", "set", self.link, "master", self.lab.bridge)
+
+    def _add_modules(self, payload: Path) -> None:
+        (payload / "usr/lib/lab-modules").mkdir(parents=True)
+        for name in MODULES:
+            shutil.copy(next(self.kernel.root.glob(f"usr/lib/uml/modules/**/{name}.ko")), payload / "usr/lib/lab-modules")
+
+    def _command(self, mac: str, serial_line: int) -> list[str]:
+        inside = self.kernel.path
+        return [
+            "linux.uml", f"mem={MEMORY_MIB}M", f"umid={self.name}", f"uml_dir={inside(self.home)}/",
+            f"initrd={inside(self.home / 'initramfs')}",
+            # Changes are written to the first file.
+            f"ubd0={inside(self.home / 'disk')},{inside(self.kernel.image(self.lab.base))}",
+            f"eth0=tuntap,{self.link},{mac}",
+            "con=null", "con0=null,fd:1", f"ssl0=fd:{serial_line}", "disk=/dev/ubda", *KERNEL_ARGUMENTS,
+        ]  # fmt: skip
 
     @property
     def link(self) -> str:
@@ -189,15 +208,7 @@ class Virtual(Machine):
         run("ip", "link", "set", self.link, "up")
         self._close_channel()
         self._channel, line = socket.socketpair()
-        argv = self.kernel.argv(
-            "linux.uml", f"mem={MEMORY_MIB}M", f"umid={self.name}", f"uml_dir={inside(self.home)}/",
-            f"initrd={inside(self.home / 'initramfs')}",
-            # Changes are written to the first file.
-            f"ubd0={inside(self.home / 'disk')},{inside(self.kernel.image(self.lab.base))}",
-            f"eth0=tuntap,{self.link},52:54:00:77:00:{number:02x}",
-            "con=null", "con0=null,fd:1", f"ssl0=fd:{line.fileno()}",
-            "quiet", "panic=1", "net.ifnames=0", "systemd.unified_cgroup_hierarchy=1",
-        )  # fmt: skip
+        argv = self.kernel.argv(*self._command(f"52:54:00:77:00:{number:02x}", line.fileno()))
         with line, open(self.home / "console", "ab") as console:
             self._process = subprocess.Popen(
                 argv,
@@ -245,7 +256,7 @@ class Virtual(Machine):
             return
         if not self.is_up():
             raise LabError(f"{self.name} is off; start() it first")
-        deadline = time.monotonic() + BOOT_SECONDS
+        deadline = time.monotonic() + self.boot_seconds
         with step(f"{self.name} boots"):
             while self._receive(1.0).get("id") != 0:
                 if not self.is_up() or time.monotonic() > deadline:

@@ -1,5 +1,5 @@
 # nodes: masters=1 agents=0 vm=true long=true systemd=each timeout=600
-"""A busy app with `CPUQuota=` gets exactly the CPU time of its quota. `cpus` is only a weight: it limits an app only while others need the
+"""A busy app with a limit of CPUs gets exactly the CPU time of its quota. `cpus` is only a weight: it limits an app only while others need the
 CPU. The API reports the CPU time that the kernel has measured, and for a run also its peak memory and its IO."""
 
 bring_up_machine()
@@ -25,7 +25,7 @@ def measure(task):
 
 
 with subtest("a busy app gets half a CPU, its quota"):
-    deploy(spinner("/bounded", unit={"CPUQuota": "50%"}))
+    deploy(spinner("/bounded", resourceLimits={"cpus": 0.5}))
     task = wait_running("/bounded", 1)[0]
     used, _ = measure(task)
     assert 0.2 <= used <= 0.55, used
@@ -67,12 +67,11 @@ with subtest("the API returns its unit and its processes, with their arguments o
     assert [process["command"] for process in seen["processes"] if not process["command"].endswith("/cat")] == ["/bin/sh"], seen
     ask("DELETE", "/drover/v1/access/reader")
 
-with subtest("without a quota, the same app uses the idle CPU time, and has its weight"):
+with subtest("without a quota, the same app uses the idle CPU time"):
     change("/bounded", {"instances": 0})
     wait_running("/bounded", 0)
     deploy(spinner("/free"))
     free = wait_running("/free", 1)[0]
-    assert n1.get_unit_property(free["unit"], "CPUWeight") == "25"
     used, idle = measure(free)
     # The daemons need a part of the same CPU, so the task's own part depends on the load. But nothing is left idle.
     assert used > 0.35 and idle < int(n1.succeed("nproc")) - 1 + 0.05, (used, idle)

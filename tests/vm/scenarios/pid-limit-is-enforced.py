@@ -7,7 +7,7 @@ bring_up_machine()
 with subtest("every task has a limit, also by default"):
     deploy(sleeper("/quiet", 1))
     quiet = wait_running("/quiet", 1)[0]
-    assert n1.get_unit_property(quiet["unit"], "TasksMax") == "4096"
+    n1.succeed(f"grep -x 4096 '/sys/fs/cgroup{n1.get_unit_property(quiet['unit'], 'ControlGroup')}/pids.max'")
 
 with subtest("a fork bomb reaches its limit and keeps running"):
     # A shell exits when it cannot fork. This program tries again.
