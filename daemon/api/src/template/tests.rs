@@ -133,7 +133,13 @@ fn an_app_is_the_same_with_short_forms_and_units() {
         ),
     ] {
         let in_v2 = |members| {
-            definition::read_app(&with(json!({"id": "/a"}), members), None, Mode::Full, |_| None, &mut Search::default())
+            definition::read_app(
+                &with(json!({"id": "/a", "cpus": 0.1}), members),
+                None,
+                Mode::Full,
+                |_| None,
+                &mut Search::default(),
+            )
         };
         assert_eq!(app(&own), Ok(in_v2(&in_marathon).unwrap()), "{own}");
         assert!(in_v2(&own).is_err(), "/v2 keeps its names: {own}");

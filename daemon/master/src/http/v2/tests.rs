@@ -963,7 +963,7 @@ fn no_route_is_locked_by_a_deployment_that_only_settles() {
         ("POST /v2/apps/g/a/restart", Value::Null),
         ("PUT /v2/apps/g/a", json!({ "cmd": "new" })),
         ("PUT /v2/apps/g/b", json!({ "instances": 2 })),
-        ("DELETE /v2/apps/g/a", Value::Null),
+        ("DELETE /v2/apps/g/a?force=false", Value::Null),
         ("DELETE /v2/apps/g/a/tasks?scale=true", Value::Null),
         ("PUT /v2/apps", json!([app("/g/a", "old", 2), app("/g/b", "new", 1)])),
         ("PUT /v2/groups/g", json!({ "apps": [app("/g/a", "new", 1)] })),

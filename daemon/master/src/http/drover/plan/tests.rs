@@ -28,7 +28,9 @@ fn with_nodes(jobs: &[(&str, &str)]) -> ClusterState {
 }
 
 fn plan(state: &ClusterState, request: &Value) -> Plan {
-    let decision = drover_api::secret::reveal(true, || apply::plan_on(state, request.to_string().as_bytes(), LATER));
+    // The time is also the id of the deployment, which must be new.
+    let decision =
+        drover_api::secret::reveal(true, || apply::plan_on(state, request.to_string().as_bytes(), LATER + Millis(1)));
     describe(state, &decision.unwrap_or_else(|ProblemResponse { problem, .. }| panic!("{problem:?}")))
 }
 
