@@ -320,7 +320,6 @@ let
   haproxy =
     units.service "droverd-haproxy" {
       "/usr/sbin/haproxy" = "/etc/drover/haproxy";
-      "/bin/kill" = "${pkgs.coreutils}/bin/kill";
     }
     // {
       restartTriggers = [ cfg.edge.package ];
