@@ -4,9 +4,11 @@
 use crate::members::{Asked, Search, Unknown};
 use crate::units;
 use crate::validation::{ITEMS_MAX, ValidationErrors};
+use drover_core::feature::Feature;
 use drover_core::ids::{GroupId, SecretName};
 use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::schedule;
+use drover_core::state::ClusterVersion;
 use drover_core::time::Millis;
 use serde_json::Value;
 use std::cell::{Cell, OnceCell, RefCell};
@@ -38,8 +40,8 @@ pub(crate) struct Reading {
     dialect: Dialect,
     /// Whether it is in drover's own API, which also has the names that apps and jobs share, and units.
     is_own: bool,
-    /// Whether the cluster's version has the cluster network.
-    has_cluster_network: bool,
+    /// Some defaults depend on it.
+    version: ClusterVersion,
     pub(crate) asked: Asked,
     secret_scope: OnceCell<SecretScope>,
     /// The members without effect, with paths within the definition.
@@ -63,7 +65,7 @@ impl Reading {
         Self {
             dialect,
             is_own: false,
-            has_cluster_network: true,
+            version: ClusterVersion::NEWEST,
             asked: Asked::default(),
             secret_scope: OnceCell::new(),
             tolerated: RefCell::default(),
@@ -76,9 +78,9 @@ impl Reading {
         Self { is_own: true, ..Self::original(dialect) }
     }
 
-    /// For a cluster whose version has the cluster network, or lacks it.
-    pub(crate) fn with_cluster_network(self, has_cluster_network: bool) -> Self {
-        Self { has_cluster_network, ..self }
+    /// For a cluster of this version.
+    pub(crate) fn for_version(self, version: ClusterVersion) -> Self {
+        Self { version, ..self }
     }
 
     /// The definition, at a given path.
@@ -118,8 +120,8 @@ impl<'a> JsonField<'a> {
         self.reading.is_own
     }
 
-    pub(crate) fn has_cluster_network(&self) -> bool {
-        self.reading.has_cluster_network
+    pub(crate) fn cluster_has(&self, feature: Feature) -> bool {
+        self.reading.version.has(feature)
     }
 
     /// Sets the scope of the definition, before its first secret is read.

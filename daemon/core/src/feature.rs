@@ -166,6 +166,8 @@ pub enum Feature {
     EarlyCompletion,
     /// A container whose image lacks the `user` of its app runs as the image's user.
     OptionalUsers,
+    /// Apps in drover's own formats have other defaults than Marathon's. An older master would undo them when it reads the same file.
+    OwnDefaults,
 }
 
 impl Feature {
@@ -195,7 +197,7 @@ impl Feature {
             Exec | JobsOnRequest | Notifiers | RunRecords | JobPolicies | Bursts | Repairs => 12,
             DataNodes | Init | Abilities | JobGroups | JobKillGrace | CountedRuns | AtomicChanges | Volumes | Secrets
             | Files => 12,
-            EarlyCompletion | OptionalUsers => 13,
+            EarlyCompletion | OptionalUsers | OwnDefaults => 13,
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::template::network::NetworkMode;
 use drover_core::ids::JobName;
 use drover_core::job::Job;
 use drover_core::ordered::BTreeSet;
+use drover_core::state::ClusterVersion;
 use drover_core::time::Timestamp;
 use serde_json::Value;
 
@@ -23,14 +24,14 @@ pub struct AppliedJob {
 /// Reads the jobs of a `drover apply` request. Unknown members are errors. Returns the valid jobs, and all errors of the others
 /// (`/jobs/1/schedule`).
 pub fn read_applied(documents: &[Value], now: Timestamp) -> (Vec<AppliedJob>, ValidationErrors) {
-    read_applied_for(documents, &|_| None, true, now)
+    read_applied_for(documents, &|_| None, ClusterVersion::NEWEST, now)
 }
 
-/// As [`read_applied`], for a cluster whose version may lack the cluster network. `current` returns the existing job of a name.
+/// As [`read_applied`], for a cluster of any version. `current` returns the existing job of a name.
 pub fn read_applied_for<'a>(
     documents: &[Value],
     current: &dyn Fn(&str) -> Option<&'a Job>,
-    has_cluster_network: bool,
+    version: ClusterVersion,
     now: Timestamp,
 ) -> (Vec<AppliedJob>, ValidationErrors) {
     let mut errors = ValidationErrors::default();
@@ -53,7 +54,7 @@ pub fn read_applied_for<'a>(
         // A name may be a number.
         let before = document["name"].as_str().map_or_else(|| current(&document["name"].to_string()), current);
         let before = before.map(|job| NetworkMode::of(job.container.as_deref(), &job.options));
-        let reading = Reading::own(Dialect::Chronos).with_cluster_network(has_cluster_network);
+        let reading = Reading::own(Dialect::Chronos).for_version(version);
         let read = read_in(&reading, document, kind, before, now, &mut search);
         for unknown in search.ignored.drain(..) {
             errors.push(&format!("{path}{}", unknown.path), unknown.why());

@@ -3,6 +3,7 @@
 use crate::read::JsonField;
 use crate::validation::ValidationErrors;
 use drover_core::container::{ContainerOptions, Network, PortMapping};
+use drover_core::feature::Feature;
 use drover_core::ids::GroupId;
 use drover_core::image::Container;
 use drover_core::network::{ClusterNetwork, REACHABLE_FROM_MAX, Scope};
@@ -39,7 +40,7 @@ impl NetworkMode {
         let has_long_image =
             || ["/container/image", "/container/docker/image"].iter().any(|path| at.value.pointer(path).is_some());
         let is_for_cluster = match at.get_own("image") {
-            Some(_) => at.has_cluster_network() && before != Some(Self::Host),
+            Some(_) => at.cluster_has(Feature::ClusterNetwork) && before != Some(Self::Host),
             None => at.is_own() && before == Some(Self::Cluster) && has_long_image(),
         };
         if is_for_cluster { Self::Cluster } else { Self::Host }

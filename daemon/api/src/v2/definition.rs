@@ -12,6 +12,7 @@ use crate::read::{Dialect, JsonField, Reading};
 use crate::template::{SharedMembers, is_configurable, read_seconds, volumes};
 use crate::validation::NO_PROGRAM;
 use drover_core::app::{App, Backoff, KillSelection, UnreachableStrategy, UpgradeStrategy};
+use drover_core::feature::Feature;
 use drover_core::health::{HealthCheck, ReadinessCheck};
 use drover_core::ids::{AppId, GroupId, Role};
 use drover_core::kernel_limits::TooLarge;
@@ -22,6 +23,7 @@ use drover_core::rollout::RolloutPolicy;
 use drover_core::route::Route;
 use drover_core::services::ServiceDefinition;
 use drover_core::services::labels::{self, Labels};
+use drover_core::state::ClusterVersion;
 use drover_core::task::Program;
 use drover_core::time::{Millis, Timestamp};
 use drover_core::volume::{VolumeOwner, VolumeRequest};
@@ -76,7 +78,8 @@ pub fn read_app<'a>(
     search: &mut Search,
 ) -> Result<AppUpdate, Error> {
     let mut errors = ValidationErrors::default();
-    let mut updates = read_all(vec![(String::new(), document)], url, mode, &current, true, search, &mut errors);
+    let mut updates =
+        read_all(vec![(String::new(), document)], url, mode, &current, ClusterVersion::NEWEST, search, &mut errors);
     if !document.is_object() {
         return Err(Error::WrongType(errors));
     }
@@ -106,13 +109,13 @@ pub fn read_apps<'a>(
             None,
             mode,
             &current,
-            true,
+            ClusterVersion::NEWEST,
             search,
             &mut errors,
         );
         return Err(Error::WrongType(errors));
     }
-    let updates = read_all(documents.collect_vec(), None, mode, &current, true, search, &mut errors);
+    let updates = read_all(documents.collect_vec(), None, mode, &current, ClusterVersion::NEWEST, search, &mut errors);
     errors.check()?;
     Ok(updates)
 }
@@ -120,19 +123,18 @@ pub fn read_apps<'a>(
 /// Reads the apps of a `drover apply` request; the paths of errors start with `/apps/0`. If there are no errors, the result has
 /// an update for each app.
 pub fn read_applied<'a>(apps: &[Value], current: impl Fn(&AppId) -> Option<&'a App>) -> (Vec<AppUpdate>, ValidationErrors) {
-    read_applied_for(apps, &current, true)
+    read_applied_for(apps, &current, ClusterVersion::NEWEST)
 }
 
-/// As [`read_applied`], for a cluster whose version may lack the cluster network.
+/// As [`read_applied`], for a cluster of any version.
 pub fn read_applied_for<'a>(
     apps: &[Value],
     current: &dyn Fn(&AppId) -> Option<&'a App>,
-    has_cluster_network: bool,
+    version: ClusterVersion,
 ) -> (Vec<AppUpdate>, ValidationErrors) {
     let mut errors = ValidationErrors::default();
     let documents = apps.iter().enumerate().map(|(index, app)| (format!("/apps/{index}"), app));
-    let updates =
-        read_all(documents.collect_vec(), None, Mode::Apply, current, has_cluster_network, &mut Search::default(), &mut errors);
+    let updates = read_all(documents.collect_vec(), None, Mode::Apply, current, version, &mut Search::default(), &mut errors);
     (updates, errors)
 }
 
@@ -142,7 +144,7 @@ pub(super) fn read_all<'a>(
     url: Option<&AppId>,
     mode: Mode,
     current: &dyn Fn(&AppId) -> Option<&'a App>,
-    has_cluster_network: bool,
+    version: ClusterVersion,
     search: &mut Search,
     errors: &mut ValidationErrors,
 ) -> Vec<AppUpdate> {
@@ -154,7 +156,7 @@ pub(super) fn read_all<'a>(
             break;
         }
         let reading = if mode == Mode::Apply { Reading::own(Dialect::Marathon) } else { Reading::original(Dialect::Marathon) };
-        let reading = reading.with_cluster_network(has_cluster_network);
+        let reading = reading.for_version(version);
         let at = reading.root(document, path);
         if !at.is_object(errors) {
             continue;
@@ -455,7 +457,7 @@ impl AppMembers {
             app.upgrade = every_node::UPGRADE_DEFAULT;
         }
         set(&mut app.resources.cpus_milli, cpus_milli);
-        if at.is_own() {
+        if at.is_own() && at.cluster_has(Feature::OwnDefaults) {
             own_defaults::set(&mut app, before, at);
         }
         set(&mut app.resources.mem_bytes, mem_bytes.map(|bytes| if bytes == 0 { MEM_BYTES_WITHOUT_LIMIT } else { bytes }));

@@ -12,6 +12,7 @@ use drover_core::ids::{AppId, GroupId};
 use drover_core::ordered::{BTreeMap, BTreeSet, Collect};
 use drover_core::permissions::is_within;
 use drover_core::state::ClusterState;
+use drover_core::state::ClusterVersion;
 use drover_core::time::Timestamp;
 use serde_json::{Value, json};
 
@@ -184,8 +185,16 @@ impl Tree<'_> {
         let state = self.state;
         let current = |id: &AppId| state.apps.get(id).map(|record| &record.app);
         let known = self.search.ignored.len();
-        let update =
-            read_all(vec![(path.to_owned(), document)], None, mode, &current, true, self.search, &mut self.errors).pop();
+        let update = read_all(
+            vec![(path.to_owned(), document)],
+            None,
+            mode,
+            &current,
+            ClusterVersion::NEWEST,
+            self.search,
+            &mut self.errors,
+        )
+        .pop();
         let new = self.search.ignored[known..].iter_mut();
         new.filter(|unknown| !unknown.path.starts_with(path)).for_each(|unknown| unknown.path.insert_str(0, path));
         match update? {

@@ -13,6 +13,7 @@ const CPUS_MILLI: u64 = 100;
 
 /// Replaces Marathon's defaults in `app`, which was read from `at`. `before` is the app that it replaces.
 pub(super) fn set(app: &mut App, before: Option<&App>, at: &JsonField<'_>) {
+    // Without the member, `app` has Marathon's default.
     if at.get("cpus").is_none() && before.is_none_or(|before| before.resources.cpus_milli != app.resources.cpus_milli) {
         app.resources.cpus_milli = CPUS_MILLI;
     }

@@ -70,7 +70,7 @@ impl CheckState {
         }
     }
 
-    /// Delay of the first probe. A starting instance is probed immediately, unless a failure would count. After a restart of the agent
+    /// Delay of the first probe. A starting instance is probed within 0.1 s, unless a failure would count. After a restart of the agent
     /// the known instances are spread over the interval.
     fn offset(&self, last: Option<&CheckResult>, seed: u64) -> Duration {
         let period = match last {
@@ -141,8 +141,8 @@ impl CheckState {
     }
 }
 
-/// How long failures are ignored after the start. Quick probes must not cost a slow starter time. So this includes the pause that
-/// could span the end of the grace period if pauses doubled from [`INTERVAL_MIN`] up to the interval.
+/// How long failures are ignored after the start: the grace period, and up to one interval more. In release 0.1.0 a pause could reach that
+/// far, and a slow starter must not be killed sooner now.
 fn uncounted_time(check: &HealthCheck) -> Millis {
     match check.grace.0.saturating_sub(check.first_after().0) {
         0 => check.grace,

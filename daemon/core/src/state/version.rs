@@ -42,6 +42,9 @@ pub fn supported_version() -> u32 {
 pub struct ClusterVersion(pub u32);
 
 impl ClusterVersion {
+    /// That of a new cluster.
+    pub const NEWEST: Self = Self(STATE_VERSION);
+
     /// Whether a cluster of this version has a feature.
     pub fn has(self, feature: Feature) -> bool {
         self.0 >= feature.version()

@@ -5,6 +5,7 @@ use super::{App, Mode, Value, json, out, read};
 use crate::chronos::{self, Kind, Version};
 use crate::v2::definition::{AppUpdate, read_applied_for};
 use drover_core::job::Job;
+use drover_core::state::ClusterVersion;
 use drover_core::state::JobEntry;
 use drover_core::time::Timestamp;
 
@@ -66,7 +67,7 @@ fn a_new_app_with_an_image_is_on_the_cluster_network_with_the_ports_that_it_decl
 
 #[test]
 fn an_app_that_a_cluster_without_the_network_has_created_stays_in_the_network_of_its_node() {
-    let (mut updates, _) = read_applied_for(&[document(&json!({}))], &|_| None, false);
+    let (mut updates, _) = read_applied_for(&[document(&json!({}))], &|_| None, ClusterVersion(11));
     let AppUpdate::Definition(old) = updates.remove(0) else { panic!("not a definition") };
     assert_eq!((network(&old).as_str(), old.ports.len()), ("host", 1));
     assert_eq!(app(&json!({}), Some(&old)), *old);
@@ -134,7 +135,10 @@ fn errors_of_networks_and_routes_have_their_paths() {
 fn a_job_keeps_its_network_when_it_is_applied_again_or_a_client_of_chronos_sends_it_back() {
     let job = |members: &Value, before: Option<&Job>, has_network: bool| {
         let document = with(json!({ "name": "a", "group": "/shop", "schedule": "@daily", "cmd": "x" }), members);
-        chronos::read_applied_for(&[document], &|_| before, has_network, Timestamp(0)).0.remove(0).job
+        chronos::read_applied_for(&[document], &|_| before, ClusterVersion(if has_network { 12 } else { 11 }), Timestamp(0))
+            .0
+            .remove(0)
+            .job
     };
     for (members, has_network, is_on_network) in [
         (json!({ "image": "alpine" }), false, false),

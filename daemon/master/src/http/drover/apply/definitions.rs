@@ -11,7 +11,6 @@ use drover_api::{chronos, notifier};
 use drover_core::change::ChangeError;
 use drover_core::declaration::Declaration;
 use drover_core::definition_change::Request;
-use drover_core::feature::Feature;
 use drover_core::ids::{AppId, JobName, NotifierName, OwnerName};
 use drover_core::ordered::Collect;
 use drover_core::state::ClusterState;
@@ -49,10 +48,9 @@ impl Definitions {
             return Err(ProblemResponse::invalid(vec![validation_error("/jobs", &why)]));
         }
         let current = CurrentApps::copy(state, request.apps.iter().filter_map(id_of));
-        let has_network = state.has(Feature::ClusterNetwork);
-        let (updates, app_errors) = read_applied_for(&request.apps, &|id| current.get(id), has_network);
+        let (updates, app_errors) = read_applied_for(&request.apps, &|id| current.get(id), state.version);
         let current_job = |name: &str| state.jobs.get(name).map(|entry| &entry.job);
-        let (jobs, job_errors) = chronos::read_applied_for(&request.jobs, &current_job, has_network, now);
+        let (jobs, job_errors) = chronos::read_applied_for(&request.jobs, &current_job, state.version, now);
         let (notifiers, notifier_errors) = notifier::read_applied(&request.notifiers);
         let errors = app_errors.iter().chain(job_errors.iter()).chain(notifier_errors.iter());
         let mut errors: Vec<ValidationError> = errors.map(|(path, message)| validation_error(path, message)).collect_vec();
