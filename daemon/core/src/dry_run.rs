@@ -97,7 +97,7 @@ impl DryRun {
         let record = self.state.apps.get(id).filter(|record| record.canaries() > 0 && !record.app.stops_first())?;
         let id = Some(record.app.id.clone()).filter(|id| self.is_deployed(id))?;
         let larger = App { instances: record.app.instances + record.canaries(), ..record.app.clone() };
-        self.spend(self.state.agents.len() + self.state.apps.len() + self.state.jobs.len())?;
+        self.spend(OBJECT_WORK * (self.state.agents.len() + self.state.apps.len() + self.state.jobs.len()))?;
         let (edits, deployment) = ([(id.clone(), Edit::Put(Box::new(larger)))].into(), DeploymentId::new("canaries"));
         let request = change::Request { edits, force: true, kill_first: BTreeSet::new(), deployment, now: self.now.time };
         let mut next = self.clone();
@@ -105,6 +105,11 @@ impl DryRun {
         let deployed = next.deploy(&[&id]);
         self.work = next.work;
         deployed.and(next.shortages.remove(&id)).map(|shortage| shortage.nodes)
+    }
+
+    /// Whether [`Self::next_canaries`] has reached the limit of work, and so may have missed a shortage.
+    pub fn is_exhausted(&self) -> bool {
+        self.work > WORK_MAX
     }
 
     fn deploy(&mut self, apps: &[&AppId]) -> Option<()> {
@@ -192,7 +197,7 @@ impl DryRun {
 
     fn spend(&mut self, work: usize) -> Option<()> {
         self.work += work;
-        (self.work <= WORK_MAX).then_some(())
+        (!self.is_exhausted()).then_some(())
     }
 }
 

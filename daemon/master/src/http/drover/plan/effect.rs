@@ -63,6 +63,9 @@ impl<'a> Effects<'a> {
 
     /// That the apps could not be placed together.
     pub(super) fn warning(&self) -> Option<String> {
+        if self.dry_run.as_ref().is_some_and(DryRun::is_exhausted) {
+            return Some("there are too many apps to check for each whether the canaries of its next version fit".to_owned());
+        }
         (self.dry_run.is_none() && !self.changed_apps.is_empty()).then(|| {
             "the change or the cluster is too large to place all instances together: the plan only says where one of each app fits".to_owned()
         })
