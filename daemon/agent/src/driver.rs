@@ -41,13 +41,13 @@ use drover_api::agent::{AgentMessage, MasterMessage, NodeQuery, UsageReport};
 use drover_api::membership_status::MembershipStatus;
 use drover_core::health::Health;
 use drover_core::ids::TaskId;
-use drover_core::node::{AgentState, Completion, ExecutorEffect, Input, TICK};
+use drover_core::node::{AgentState, Completion, ExecutorEffect, Input, StartOutcome, TICK};
 use drover_core::ordered::Collect;
 use drover_core::permissions::Permissions;
 use drover_core::resources::Ports;
 use drover_core::time::Millis;
 use drover_core::unit::{
-    ActiveState, Assignment, ENVIRONMENTS, Ledger, NodeFacts, Record, TaskAssignment, environment_file_name,
+    ActiveState, Assignment, ENVIRONMENTS, Ledger, NodeFacts, Record, StartError, TaskAssignment, environment_file_name,
 };
 use drover_systemd::cgroup::{ForkWatch, Tree};
 use drover_systemd::{UnitChangeReceiver, UnitChanges, runtime};
@@ -65,6 +65,9 @@ const STARTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a shutdown waits for the leader to record it.
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long the node takes no tasks after systemd has rejected one because it is stopping them. HAProxy delays a shutdown by up to 30 s.
+const STOPPING_TIME: Duration = Duration::from_secs(40);
 
 /// The session's Tokio task only stops before the driver if it panics. A new agent process can connect again.
 const SESSION_STOPPED: &str = "the session with the leader has failed";
@@ -130,6 +133,9 @@ pub(crate) struct Driver {
     task_slice: String,
     /// How long tasks count as running after this agent has stopped.
     absence: Millis,
+    /// How many tasks the node takes, except during [`STOPPING_TIME`] after `stopping_at`.
+    tasks_max: u32,
+    stopping_at: Option<Instant>,
     /// The revision of [`AgentState::store_paths`] that has garbage collector roots.
     protected_revision: Option<u64>,
 }
@@ -197,6 +203,8 @@ impl Driver {
             ready,
             task_slice,
             absence: config.absence,
+            tasks_max: config.limits.tasks,
+            stopping_at: None,
             protected_revision: None,
         }
     }
@@ -426,7 +434,13 @@ impl Driver {
                 self.changes = Some(changes);
                 Input::Completed(Completion::Connected { manager_started_at, units })
             }
-            DriverInput::Operation(OperationResult::Completed(completion)) => Input::Completed(completion),
+            DriverInput::Operation(OperationResult::Completed(completion)) => {
+                if let Completion::Started { outcome: StartOutcome::Rejected(StartError::ShuttingDown(_)), .. } = completion {
+                    self.stopping_at = Some(Instant::now());
+                    self.update_tasks_max();
+                }
+                Input::Completed(completion)
+            }
             DriverInput::Health(task, health) => Input::Health { task, health },
             DriverInput::Executor(request) => {
                 let inputs = self.executors.handle(request, self.state.ledger(), &self.session.to_leader);
@@ -455,6 +469,7 @@ impl Driver {
             self.notify_systemd();
             self.watch_ports();
             self.update_address();
+            self.update_tasks_max();
             self.update_permissions();
             self.remove_environments();
             self.operations.contents.remove_unused(self.state.ledger());
@@ -526,6 +541,12 @@ impl Driver {
         let (address, network) = (Some(*self.address.borrow()), self.network.report());
         self.session.hello.send_if_modified(|hello| std::mem::replace(&mut hello.info.network, network) != hello.info.network);
         self.session.hello.send_if_modified(|hello| std::mem::replace(&mut hello.info.address, address) != address);
+    }
+
+    /// Sends another Hello if the node stops or starts to take tasks. Otherwise a run would use up its attempts during a shutdown.
+    fn update_tasks_max(&self) {
+        let most = if self.stopping_at.is_some_and(|at| at.elapsed() < STOPPING_TIME) { 0 } else { self.tasks_max };
+        self.session.hello.send_if_modified(|hello| std::mem::replace(&mut hello.info.tasks_max, most) != most);
     }
 
     /// Applies permissions that were reloaded, before the leader learns of them.

@@ -253,13 +253,8 @@ pub(crate) async fn run(
         // A unit of the previous agent exists, or the fetch was stopped.
         Ok(RunResult::Exists | RunResult::Cancelled(_)) => FetchOutcome::NotRun,
         Err(error) => match error.start_error() {
-            Some(
-                StartError::BadUnit(why)
-                | StartError::Resources(why)
-                | StartError::Missing(why)
-                | StartError::ShuttingDown(why),
-            ) => FetchOutcome::Failed(why),
-            None => {
+            Some(StartError::BadUnit(why) | StartError::Resources(why) | StartError::Missing(why)) => FetchOutcome::Failed(why),
+            Some(StartError::ShuttingDown(_)) | None => {
                 warn!(unit, "cannot run {unit}, trying again: {}", error_chain(&error));
                 FetchOutcome::NotRun
             }

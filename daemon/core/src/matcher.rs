@@ -628,6 +628,7 @@ impl std::fmt::Display for NoMatchReason {
             Self::Nix => {
                 write!(f, "store paths: there is no nix with a daemon; install it there, and restart droverd-agent")
             }
+            Self::Tasks { most: 0 } => write!(f, "tasks: it takes none now"),
             Self::Tasks { most } => write!(f, "tasks: it has {most} already, the most it takes"),
             Self::Quota { why } => write!(f, "{why}"),
         }

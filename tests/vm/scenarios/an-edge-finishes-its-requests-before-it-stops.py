@@ -1,6 +1,8 @@
-# nodes: masters=1 agents=2 vm=false alone=true systemd=each
+# nodes: masters=1 agents=2 vm=false images=true alone=true nixos=true
 """When HAProxy is restarted or its machine shuts down, the edge refuses new connections, and the requests in progress finish. Until then,
-the tasks of its machine keep running, with their names and their network."""
+the tasks of its machine keep running, with their names and their network. A switch of NixOS does not stop HAProxy."""
+
+from lab import nixos
 
 visitor, (edge, other) = masters[0], agents
 
@@ -42,7 +44,7 @@ ASKS = {"near": "far", "far": "near"}
 
 
 def app(name, machine):
-    place = f'network = "cluster"\nconstraints = [["hostname", "IS", "{machine.name}"]]\ncpus = 0.1\nsettlingSeconds = 0'
+    place = f'network = "cluster"\nconstraints = [["hostname", "IS", "{machine.name}"]]\nhealthChecks = [{{ path = "/", port = 8000 }}]\nsettlingSeconds = 2'
     route = f'routes = [{{ host = "{name}.example", port = 8000 }}]'
     return f'[[apps]]\nid = "/shop/{name}"\nargs = {json.dumps(["python3", "-c", SERVER])}\n{place}\n{route}\n'
 
@@ -62,17 +64,31 @@ def finish_requests(path):
 
 
 def wait_until_closed():
-    """Waits until the masters know that the edge accepts no connections, or have lost it."""
+    """Waits until the edge accepts no connections, and the masters know that."""
     eventually("the edge is down", lambda: all(each.get("isDown") for each in ask("GET", "/drover/v1/edges")["edges"]), timeout=20)
     visitor.wait_for_closed_port(80, edge.name, timeout=10)
 
 
+def switch(package):
+    module = f"{{ pkgs }}: {{ services.drover.edge = {{ enable = true; openFirewall = true; package = {package}; }}; }}"
+    t.assertEqual(edge.switch_to(nixos.test_node(edge.name, *edge.lab.roles), module), (0, ""))
+
+
 bring_up_cluster()
-make_edges([edge])
+if edge.lab.is_nixos:
+    switch("pkgs.haproxy")
+else:
+    make_edges([edge])
 write_file(visitor, "/root/client.py", CLIENT)
 apply_file(app("near", edge) + app("far", other))
-# New tasks prefer the emptier node, which is the edge.
-deploy(sleeper("/ballast", 1, cpus=2, mem=2048, constraints=[["hostname", "IS", other.name]]))
+
+if edge.lab.is_nixos:
+    with subtest("a switch that changes the unit"):
+        start_requests("/run/switch")
+        main = edge.get_unit_property("droverd-haproxy.service", "MainPID")
+        switch('pkgs.haproxy + "/."')
+        finish_requests("/run/switch")
+        t.assertEqual(edge.get_unit_property("droverd-haproxy.service", "MainPID"), main)
 
 with subtest("a restart"):
     start_requests("/run/restart")
@@ -84,10 +100,16 @@ with subtest("a shutdown"):
     start_requests("/run/shutdown")
     edge.execute("systemctl start --no-block --job-mode=replace-irreversibly poweroff.target", check_return=False)
     wait_until_closed()
-    # The edge can start no task now, so the run must reach the other node.
-    ask("POST", "/v1/scheduler/iso8601", {"name": "report", "command": "true", "schedule": "R/2100-01-01T00:00:00Z/P1D", "retries": 0})
-    drover_on(visitor, "jobs run report --wait")
+    # The edge can start no task now, so this run must wait.
+    job = {"name": "report", "command": "true", "schedule": "R/2100-01-01T00:00:00Z/P1D", "retries": 0}
+    ask("POST", "/v1/scheduler/iso8601", {**job, "constraints": [["hostname", "EQUALS", edge.name]]})
+    ask("POST", "/drover/v1/jobs/report/run")
+    eventually("the run waits", lambda: "it takes none now" in json.dumps(ask("GET", "/drover/v1/why/jobs/report")), timeout=15)
     t.assertEqual(node_state(edge), "up")
     finish_requests("/run/shutdown")
     edge.wait_for_shutdown()
     wait_node(edge, "down")
+
+with subtest("a run that was due meanwhile succeeds after the boot"):
+    edge.start()
+    t.assertEqual(eventually("it has ended", lambda: ask("GET", "/drover/v1/jobs/report")["job"].get("last"))["result"], "finished")
