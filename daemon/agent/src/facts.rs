@@ -88,10 +88,10 @@ pub(crate) fn machine_memory() -> u64 {
     std::fs::read_to_string("/proc/meminfo").ok().and_then(|text| bytes_in(&text, "MemTotal:")).unwrap_or(0)
 }
 
-/// The anonymous and the shared memory of all programs now, in bytes. `MemAvailable` would count the cache of ZFS as used.
-pub(crate) fn memory_of_programs() -> Option<u64> {
+/// The bytes that all programs and the kernel use now and cannot give back. `MemAvailable` would count the cache of ZFS as used.
+pub(crate) fn memory_in_use() -> Option<u64> {
     let text = std::fs::read_to_string("/proc/meminfo").ok()?;
-    Some(bytes_in(&text, "AnonPages:")? + bytes_in(&text, "Shmem:")?)
+    Some(["AnonPages:", "Shmem:", "PageTables:", "Hugetlb:"].iter().filter_map(|name| bytes_in(&text, name)).sum())
 }
 
 /// How many processes and threads the machine can have. The last file is the limit of a node that is a container.

@@ -17,6 +17,9 @@ use tracing::{debug, warn};
 /// Time between two removals of the drop-ins of empty slices.
 const CLEAN_INTERVAL: Duration = Duration::from_secs(60);
 
+/// Time without changes after one has failed.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
 /// The slices of this node's tasks.
 #[derive(Debug)]
 pub(crate) struct Slices {
@@ -65,20 +68,28 @@ impl Slices {
         let has_reloaded = std::mem::take(&mut self.has_reloaded);
         applied.retain(|slice, settings| !has_reloaded && wanted.get(slice) == Some(&*settings));
         let changes = wanted.into_iter().filter(|(slice, _)| !applied.contains_key(slice)).collect_vec();
+        if changes.is_empty() {
+            return;
+        }
         let files = self.files.clone();
         background::spawn(async move {
+            let mut failure = None;
             // A slice is sorted after those below it. The limits of all tasks are the most urgent.
             for (slice, settings) in changes.into_iter().rev() {
                 match files.set(&systemd, &slice, &settings).await {
                     Ok(()) => _ = applied.insert(slice, settings),
-                    Err(error) => warn!(slice, "cannot set the resources of {slice}, trying again: {}", error_chain(&error)),
+                    Err(error) => failure = Some((slice, error)),
                 }
+            }
+            if let Some((slice, error)) = failure {
+                warn!(slice, "cannot set the resources of {slice}, trying again: {}", error_chain(&error));
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         });
     }
 
     fn of_all_tasks(&self, sums: &SliceSums<'_>) -> Option<SliceSettings> {
-        let used = self.tree.memory_use(&self.group, facts::memory_of_programs()?)?;
+        let used = self.tree.memory_use(&self.group, facts::memory_in_use()?)?;
         Some(task_slice_settings(self.memory, used, sums.reserved_bytes(), facts::processes_max()?))
     }
 

@@ -260,6 +260,8 @@ impl Running {
                 ("SystemCallErrorNumber", V::I32(nix::libc::EPERM)),
             ]);
         }
+        // If the memory of all tasks runs out, a transfer can be repeated.
+        all.push(("OOMScoreAdjust", V::I32(1000)));
         programs::oneshot("drover: a transfer of a volume", &facts.task_slice, UNIT_TIMEOUT, all)
     }
 }

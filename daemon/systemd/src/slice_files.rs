@@ -22,7 +22,7 @@ impl SliceFiles {
         Some(Self { directory })
     }
 
-    /// Sets those of the properties that no other file of the slice has.
+    /// Sets those of the properties that no other file of the slice has. If it has set one of the others before, it removes that and reloads systemd.
     ///
     /// # Errors
     /// As for every call.
@@ -34,7 +34,11 @@ impl SliceFiles {
         }
         let (configured, own): (Vec<_>, Vec<_>) = properties.iter().copied().partition(|(name, _)| sets(&configuration, name));
         // An earlier drop-in would override the operator's new value.
-        if configured.iter().filter(|(name, _)| std::fs::remove_file(self.drop_in(slice, name)).is_ok()).count() > 0 {
+        let mut has_removed = false;
+        for (name, _) in configured {
+            has_removed |= std::fs::remove_file(self.drop_in(slice, name)).is_ok();
+        }
+        if has_removed {
             systemd.reload().await?;
         }
         systemd.set_numbers(slice, &own).await

@@ -65,7 +65,7 @@ with subtest("an app keeps its page cache while another one reads more than fits
         ask("DELETE", f"/v2/apps{app}?force=true")
     eventually("they have stopped", lambda: task_units(n1) == [modest["unit"]])
     reads = "truncate --size {}M file && dd if=file of=/dev/null bs=1M status=none && echo read; exec sleep infinity"
-    deploy(sleeper("/cached", 1, cmd=reads.format(32), mem=64))
+    deploy(sleeper("/cached", 1, cmd=reads.format(32), mem=40))
     eventually("it has read its file", lambda: app_journal("/cached"))
     eventually("its slice has followed", lambda: int(in_group("drover-apps-cached.slice", "memory.low")))
     deploy(sleeper("/scans", 1, cmd=reads.format(400), mem=16, resourceLimits={"mem": "unlimited"}))

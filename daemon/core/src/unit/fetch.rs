@@ -138,7 +138,7 @@ pub(super) fn properties_for_task(
     ])
 }
 
-fn base_properties(description: String, facts: &NodeFacts) -> [(&'static str, PropertyValue); 9] {
+fn base_properties(description: String, facts: &NodeFacts) -> [(&'static str, PropertyValue); 11] {
     use PropertyValue as V;
     let text = |text: &str| V::Text(text.to_owned());
     [
@@ -150,6 +150,9 @@ fn base_properties(description: String, facts: &NodeFacts) -> [(&'static str, Pr
         // The standard output of Nix only repeats the paths.
         ("StandardOutput", text("null")),
         ("StandardError", text("journal")),
+        // Nothing is reserved for it. The default weight is that of a whole CPU, or of ten small apps.
+        ("CPUWeight", V::U64(25)),
+        ("OOMScoreAdjust", V::I32(1000)),
         ("MemoryMax", V::U64(1 << 30)),
         ("TasksMax", V::U64(64)),
     ]

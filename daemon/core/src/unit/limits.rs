@@ -2,7 +2,7 @@
 //!
 //! * Its limit is at most what the node offers to all tasks.
 //! * The kernel kills it first, by its OOM score.
-//! * The kernel reclaims its cache first, because `MemoryLow=` protects all reservations.
+//! * At the limit of all tasks, the kernel reclaims its cache first, because `MemoryLow=` protects all reservations.
 
 use super::facts::NodeFacts;
 use crate::ordered::{BTreeMap, Collect};
@@ -135,6 +135,14 @@ mod tests {
                 unit.environment.content.lines().filter_map(|line| line.strip_prefix("DROVER_LIMIT_")).collect();
             assert_eq!(lines.join(" "), variables);
         }
+    }
+
+    #[test]
+    fn a_task_without_any_memory_of_its_own_is_killed_first() {
+        let (mut spec, mut properties) = (spec(None, None), BTreeMap::new());
+        spec.resources.mem_bytes = 0;
+        add(&mut properties, &spec, &NodeFacts::example());
+        assert_eq!(properties.get("OOMScoreAdjust"), Some(&PropertyValue::I32(1000)));
     }
 
     #[test]

@@ -120,7 +120,7 @@ impl Tree {
         }
     }
 
-    /// How the node's memory is divided between a group and the rest. `of_all_programs`: the anonymous and the shared memory of the node.
+    /// How the node's memory is divided between a group and the rest. `of_all_programs`: the node's pages without a file, and its page tables.
     /// A group that does not exist uses nothing. `None`: its files cannot be read.
     pub fn memory_use(&self, control_group: &str, of_all_programs: u64) -> Option<MemoryUse> {
         let read = |file: &str| match std::fs::read_to_string(below(&self.directory, control_group).join(file)) {
@@ -131,7 +131,7 @@ impl Tree {
         let sum = |names: &[&str]| names.iter().filter_map(|name| field(&stat, name)).sum::<u64>();
         Some(MemoryUse {
             tasks: current.saturating_sub(sum(&["active_file ", "inactive_file ", "slab_reclaimable "])),
-            others: of_all_programs.saturating_sub(sum(&["anon ", "shmem "])),
+            others: of_all_programs.saturating_sub(sum(&["anon ", "shmem ", "pagetables "])),
             limit: field(&read("memory.max")?, ""),
         })
     }
