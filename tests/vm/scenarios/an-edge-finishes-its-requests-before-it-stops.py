@@ -14,7 +14,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self, page=os.environ["MARATHON_APP_ID"].encode()):
         self.send_response(200)
         self.end_headers()
-        self.wfile.write(page)
+        self.wfile.write(page * 100_000 if self.path == "/large" else page)
 
     def do_POST(self):
         print("started", self.path, flush=True)
@@ -38,6 +38,27 @@ try:
     print(connection.getresponse().read().decode())
 except OSError as error:
     print(repr(error))
+"""
+
+# It leaves most of the response in the edge's kernel until a file exists, and then reads slowly.
+DOWNLOAD = """
+import os, socket, sys, time
+
+connection = socket.socket()
+connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16384)
+connection.settimeout(10)
+connection.connect((sys.argv[1], 80))
+connection.sendall(b"GET /large HTTP/1.0\\r\\nHost: near.example\\r\\n\\r\\n")
+data = connection.recv(1)
+open("/run/downloading", "w").close()
+while not os.path.exists("/run/shutdown"):
+    time.sleep(0.05)
+try:
+    while piece := connection.recv(16384):
+        data += piece
+        time.sleep(len(piece) / 200_000)
+finally:
+    print(data.count(b"/shop/near"))
 """
 
 ASKS = {"near": "far", "far": "near"}
@@ -98,6 +119,9 @@ with subtest("a restart"):
 
 with subtest("a shutdown"):
     start_requests("/run/shutdown")
+    write_file(visitor, "/root/download.py", DOWNLOAD)
+    visitor.succeed(f"systemd-run --property=StandardOutput=file:/run/downloaded python3 /root/download.py {edge.name}")
+    visitor.wait_for_file("/run/downloading", timeout=SOON)
     edge.execute("systemctl start --no-block --job-mode=replace-irreversibly poweroff.target", check_return=False)
     wait_until_closed()
     # The edge can start no task now, so this run must wait.
@@ -107,6 +131,7 @@ with subtest("a shutdown"):
     eventually("the run waits", lambda: "it takes none now" in json.dumps(ask("GET", "/drover/v1/why/jobs/report")), timeout=15)
     t.assertEqual(node_state(edge), "up")
     finish_requests("/run/shutdown")
+    t.assertEqual(visitor.wait_until_succeeds("grep . /run/downloaded", timeout=SOON), "100000\n")
     edge.wait_for_shutdown()
     wait_node(edge, "down")
 
