@@ -134,6 +134,8 @@ pub(crate) struct AppProgress {
     pub(crate) current: BTreeMap<String, String>,
     /// All tasks, with their host.
     pub(crate) tasks: BTreeMap<String, String>,
+    /// Tasks of an earlier configuration.
+    outdated: BTreeSet<String>,
     /// The version of the app.
     pub(crate) version: String,
     /// The last failure: the task, and its host with the message.
@@ -164,7 +166,9 @@ impl AppProgress {
             let alive = |result: &Value| result.get("alive").and_then(Value::as_bool).unwrap_or(false);
             let is_healthy = !has_checks || (!results.is_empty() && results.iter().all(alive));
             // Versions are timestamps in one format, so their text sorts by time.
-            if is_up && is_healthy && text(task, "version") >= configured_at {
+            if text(task, "version") < configured_at {
+                progress.outdated.insert(id.clone());
+            } else if is_up && is_healthy {
                 progress.current.insert(id.clone(), host.clone());
             }
             progress.tasks.insert(id, host);
@@ -323,6 +327,8 @@ struct WaitState<'a> {
     /// Apps that were not up at the last read; all before the first.
     pending: Vec<String>,
     failures: Vec<FailedTask>,
+    /// The tasks that the change replaces. Their failures do not count against it.
+    outdated: BTreeSet<String>,
     /// By app, since one of its instances last came up.
     consecutive_failures: BTreeMap<String, u64>,
     /// Tasks that had already failed at the first read; `None` before it.
@@ -355,6 +361,7 @@ impl<'a> WaitState<'a> {
             incomplete: BTreeMap::new(),
             pending: change.apps.clone(),
             failures: Vec::new(),
+            outdated: BTreeSet::new(),
             consecutive_failures: BTreeMap::new(),
             failures_before: None,
         }
@@ -395,7 +402,7 @@ impl<'a> WaitState<'a> {
         }
         let dot = self.context.screen.err.dot(StatusDot::Bad);
         self.context.screen.notice(&format!("{dot} {} failed on {}", short_task(&failed.id), failed.what));
-        *self.consecutive_failures.entry(failed.app.clone()).or_default() += 1;
+        *self.consecutive_failures.entry(failed.app.clone()).or_default() += u64::from(!self.outdated.contains(&failed.id));
         self.failures.push(failed);
         self.last_progress = Instant::now();
     }
@@ -545,6 +552,7 @@ impl<'a> WaitState<'a> {
         }
         if is_first {
             self.before = tasks;
+            self.outdated = present.iter().flat_map(|progress| progress.outdated.clone()).collect_set();
         } else {
             // Only tasks of the first read. A later one that stops has usually failed, which is printed as a failure.
             for (task, host) in self.before.extract_if(.., |task, _| !tasks.contains_key(task)) {

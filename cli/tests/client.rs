@@ -240,6 +240,21 @@ fn a_cancelled_deployment_is_6() {
 }
 
 #[test]
+fn failures_of_the_replaced_version_do_not_fail_its_repair() {
+    let old = ["web.1", "web.2", "web.3", "web.4"].map(|id| (id, V1));
+    let server = deploying(4, Value::Null);
+    let repaired = shown(app("/web", 2, V2, &[("web.5", V2), ("web.6", V2)]));
+    server.on("GET /v2/apps/web", std::iter::repeat_n(shown(app("/web", 2, V2, &old)), 5).chain([repaired]));
+    let events = old.map(|(id, _)| {
+        let event = json!({"apiVersion": "drover/v1", "index": 1, "at": V2, "type": "task-changed", "app": "/web", "task": id, "node": "n1", "state": "failed", "message": "exit 3"});
+        format!("data: {event}\n\n")
+    });
+    server.on("GET /drover/v1/events", [Answer::stream(SSE, &[&events.concat()], End::Open)]);
+    let (_dir, path) = file("web.json", r#"{"id": "/web", "cmd": "run", "instances": 2}"#);
+    run(&server, &["apps", "deploy", "-f", &path]).expect(0, &["× web.4 failed on n1: exit 3"]);
+}
+
+#[test]
 fn a_program_that_keeps_failing_is_6_with_what_it_said() {
     let server = deploying(1000, app("/web", 2, V2, &[]));
     let events: String = (1..=4)
