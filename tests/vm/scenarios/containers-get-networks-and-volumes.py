@@ -181,7 +181,7 @@ with subtest("a container gets nothing that its node does not allow, also not th
     fails(app("/shop/raw", docker={"parameters": parameters(cap_add="NET_RAW")}, cmd="echo reached"), "may not have CAP_NET_RAW")
 
 with subtest("a capability that the node grants works in the container's own network, and not in that of the node"):
-    script = "ip link set lo mtu 60000 2> /dev/null; cat /sys/class/net/lo/mtu"
+    script = "ip link set lo mtu 60000 2> /dev/null; ip link show lo | awk '/mtu/ { print $5 }'"
     added = parameters(cap_add="NET_ADMIN")
     for name, network, given, mtu in [("/plain", "BRIDGE", [], "65536"), ("/admin", "BRIDGE", added, "60000"), ("/guest", "HOST", added, "65536")]:
         lines = output_of(name, script, docker={"network": network, "parameters": given})
