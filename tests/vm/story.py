@@ -147,6 +147,13 @@ def configure(machine):
         write_file(machine, "/etc/drover/drover.toml", config_of(machine))
 
 
+def without_settings(*keys):
+    """Gives the masters drover's defaults for these keys of `MASTER_SETTINGS`, before the cluster is created."""
+    start_all()
+    for master in masters:
+        write_file(master, "/etc/drover/drover.toml", "".join(line for line in config_of(master).splitlines(True) if not line.startswith(keys)))
+
+
 def join(machine, role):
     """Adds the machine to the running cluster, and waits until it has joined."""
     other = [master for master in masters if master is not machine or len(masters) == 1][0]

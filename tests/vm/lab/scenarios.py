@@ -128,6 +128,8 @@ def read(path: Path) -> Scenario:
     if values.get("bare") and values["vm"]:
         raise LabError(f"{path}: bare=true is for containers only: vm=false")
     scenario = Scenario(path, **values)
+    if scenario.is_vm_test and re.search(r"^(MASTER|AGENT)_SETTINGS ", path.read_text(), re.MULTILINE):
+        raise LabError(f"{path}: on NixOS drover.toml exists already, so other settings have no effect; use without_settings, or write the file")
     if scenario.nixos and not (scenario.is_vm_test or scenario.images):
         raise LabError(f"{path}: nixos=true is only for scenarios that the flake exports, and for those with images=true")
     return scenario

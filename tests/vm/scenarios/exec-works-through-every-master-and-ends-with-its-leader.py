@@ -9,7 +9,7 @@ CA = "/var/lib/droverd/master/pki/ca.pem"
 UNITS = "systemctl list-units --all --plain --no-legend 'droverd-exec-*'"
 RECEIVE = "trap '' HUP; read line; echo $line; cat && touch whole"
 
-MASTER_SETTINGS = MASTER_SETTINGS.replace("api.insecure = true", "").replace('api.anonymous = "admin"', "")
+without_settings("api.insecure", "api.anonymous")
 bring_up_cluster()
 deploy(sleeper("/shop/db", 1))
 wait_running("/shop/db", 1)

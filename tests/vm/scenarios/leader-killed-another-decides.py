@@ -66,7 +66,7 @@ with subtest("a leader that is stopped has a successor before it exits, and no w
     writers[agents[0]] = f"--oauth2-bearer {token}"
     for machine, where in writers.items():
         write_file(machine, "/run/writer", WRITER)
-        machine.succeed(*(f"systemd-run --unit=writer-{number} sh /run/writer {where}" for number in range(2)))
+        machine.succeed(*(f'systemd-run --unit=writer-{number} --setenv=PATH="$PATH" sh /run/writer {where}' for number in range(2)))
         machine.wait_until_succeeds("test -s /run/statuses", timeout=SOON)
     write_file(agents[0], "/run/keeper", KEEPER)
     agents[0].succeed(f"systemd-run --unit=keeper --setenv=PATH=\"$PATH\" sh -c 'python3 /run/keeper {token} >/run/kept 2>&1'")

@@ -33,7 +33,8 @@ with subtest("a task in its network that is launched with the network's start re
     address = eventually("db is ready", lambda: right.succeed("dig +short -p 8653 @127.0.0.1 db.shop.drover.internal").strip())
     assert address.startswith("10.208."), address
     eventually("db has a name", lambda: resolved(web, "db") == address)
-    assert (resolved(web, "db-0"), resolved(web, "db-1")) == (address, "")
+    # An unknown short name would end at the node's resolver, which on NixOS waits for LLMNR.
+    assert (resolved(web, "db-0"), resolved(web, "db-1.shop.drover.internal.")) == (address, "")
     assert resolved(web, f"-x {address}").endswith(".db.shop.drover.internal.")
 
 with subtest("a run searches from the group of its job, and its first attempt succeeds"):

@@ -6,7 +6,7 @@ import time
 
 PAUSE, AGENT_TIMEOUT = 3, 15
 
-MASTER_SETTINGS = "".join(line for line in MASTER_SETTINGS.splitlines(keepends=True) if not line.startswith("agent_"))
+without_settings("agent_timeout", "agent_heartbeat")
 bring_up_cluster()
 deploy(sleeper("/app", 3))
 tasks = wait_running("/app", 3)
