@@ -105,7 +105,7 @@
         };
       });
 
-      # docs/nixos.md describes both functions.
+      # docs/guide/nixos.md describes both functions.
       lib = {
         # A NixOS VM test of a cluster. Its arguments are { pkgs, name, nodes, testScript, … }.
         testCluster =

@@ -1,7 +1,7 @@
 """drover beside Nomad on the same nodes: starts, stops, memory, registered jobs, failover, the loss of a node, and the idle cluster.
 
 Three nodes have a master and a server of Nomad, and three an agent and a client. One code measures both from outside: a task runs when its
-UDP packet arrives, and is stopped when its process has exited. `orchestrators.py` has what differs, and docs/benchmarks.md the method.
+UDP packet arrives, and is stopped when its process has exited. `orchestrators.py` has what differs, and docs/internals/benchmarks.md the method.
 """
 
 import http.client

@@ -1,4 +1,4 @@
-"""The results of a benchmark: printed, stored in target/bench, and written to docs/benchmarks.md."""
+"""The results of a benchmark: printed, stored in target/bench, and written to docs/internals/benchmarks.md."""
 
 import json
 import statistics
@@ -8,7 +8,7 @@ from pathlib import Path
 
 REPO = Path(__file__).resolve().parents[1]
 RESULTS = REPO / "target/bench"
-PAGE = REPO / "docs/benchmarks.md"
+PAGE = REPO / "docs/internals/benchmarks.md"
 BEGIN, END = "<!-- figures -->", "<!-- end of figures -->"
 
 
@@ -33,7 +33,7 @@ class Ratio:
 
     @property
     def row(self) -> str:
-        """The row for docs/benchmarks.md."""
+        """The row for docs/internals/benchmarks.md."""
         side, missed = "at most" if self.at_most else "at least", "" if self.is_met else ", missed"
         return f"| `{self.name}` | {number(self.value)} | {side} {number(self.target)}{missed} | {self.meaning} |"
 
@@ -72,7 +72,7 @@ class Report:
             print(ratio.line)
 
     def section(self) -> str:
-        """The section for docs/benchmarks.md."""
+        """The section for docs/internals/benchmarks.md."""
         took = f", {self.seconds:.0f} s" if self.seconds >= 1 else ""
         lines = [f"### {self.name}", "", f"`./bench {self.name}`, {self.when}{took}."]
         for table in self.tables:
@@ -100,7 +100,7 @@ def saved(name: str) -> Report | None:
 
 
 def write_page(names: list[str]) -> None:
-    """Updates the results in docs/benchmarks.md, between its two markers. The results of benchmarks without stored results are unchanged."""
+    """Updates the results in docs/internals/benchmarks.md, between its two markers. The results of benchmarks without stored results are unchanged."""
     before, _, rest = PAGE.read_text().partition(BEGIN)
     figures, _, after = rest.partition(END)
     summary, *sections = figures.strip().split("\n### ")

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus 2.42 or newer. Name this file in `rule_files`. metrics.md describes the metrics.
+# Alert rules for Prometheus 2.42 or newer. Name this file in `rule_files`. reference/metrics.md describes the metrics.
 groups:
   - name: drover-cluster
     rules:

@@ -4,7 +4,7 @@
     examples/framework.py --token-file ci.token --count 10 'echo "hello from $(uname -n)"'
 
 Needs only Python. The token needs the role `deployer` with the resource role `*`. With several masters, repeat --address; any will do.
-For https, SSL_CERT_FILE names the certificate of the cluster's authority. docs/frameworks.md describes the API.
+For https, SSL_CERT_FILE names the certificate of the cluster's authority. docs/reference/frameworks.md describes the API.
 
 With --name, it continues after a restart, also on another machine: the masters know its id and its tasks. framework.toml runs it as an app.
 """

@@ -266,7 +266,7 @@ let
       type = types.attrsOf json.type;
       default = { };
       description = ''
-        Other fields of the definition, as in {file}`docs/apps-and-jobs.md`. They override fields that result from options.
+        Other fields of the definition, as in {file}`docs/reference/apps-and-jobs.md`. They override fields that result from options.
       '';
     };
   };
@@ -479,7 +479,7 @@ let
             default = { };
             example.HAPROXY_0_VHOST = "shop.example.org";
             description = ''
-              Labels. Those that begin with `HAPROXY_` configure how edges serve the app; see {file}`docs/traffic.md`.
+              Labels. Those that begin with `HAPROXY_` configure how edges serve the app; see {file}`docs/reference/edges.md`.
             '';
           };
 

@@ -63,7 +63,7 @@ let
       };
       mode = mkMember (types.strMatching "0?[0-7]{3}") {
         example = "0755";
-        description = "Permissions in octal. The defaults are in {file}`docs/files.md`.";
+        description = "Permissions in octal. The defaults are in {file}`docs/guide/files.md`.";
       };
     };
   };
@@ -138,7 +138,7 @@ in
         }
       ];
       description = ''
-        Directories that outlive the tasks; see {file}`docs/volumes.md`. Each instance has its own, and returns to their node. No switch
+        Directories that outlive the tasks; see {file}`docs/guide/volumes.md`. Each instance has its own, and returns to their node. No switch
         and no rollback deletes a volume: only {command}`drover volumes delete` does.
       '';
     };
@@ -152,7 +152,7 @@ in
           { path = "/run/secrets/db"; secret = "/shop/db-password"; }
         ]
       '';
-      description = "Files of each task; see {file}`docs/files.md`. Each has one of `text`, `source` and `secret`.";
+      description = "Files of each task; see {file}`docs/guide/files.md`. Each has one of `text`, `source` and `secret`.";
     };
   };
 

@@ -84,7 +84,7 @@ let
     { next, serviceConfig, ... }@unit:
     removeAttrs unit [ "next" ]
     // {
-      documentation = [ "https://github.com/drover/drover/blob/main/docs/nixos.md" ];
+      documentation = [ "https://github.com/drover/drover/blob/main/docs/guide/nixos.md" ];
       wantedBy = [ "multi-user.target" ];
       before = next;
       onSuccess = next;
@@ -247,7 +247,7 @@ let
   # The file of a secret can change while no unit does. This unit never stays active, so every switch starts it again.
   secrets = apply // {
     description = "Secrets that this machine declares";
-    documentation = [ "https://github.com/drover/drover/blob/main/docs/nixos.md" ];
+    documentation = [ "https://github.com/drover/drover/blob/main/docs/guide/nixos.md" ];
     after = apply.after ++ [ "droverd-apply.service" ];
     unitConfig = removeAttrs apply.unitConfig (optionals (!awaitsNodes) [ "ConditionPathExists" ]);
     serviceConfig = removeAttrs apply.serviceConfig [ "RemainAfterExit" ] // {

@@ -112,7 +112,7 @@ in
       }
     '';
     description = ''
-      Notifiers of the cluster; see {file}`docs/notifications.md`. Each has one of `webhook`, `mail` and `job`. With `.secret`, an address or
+      Notifiers of the cluster; see {file}`docs/guide/notifications.md`. Each has one of `webhook`, `mail` and `job`. With `.secret`, an address or
       a password is the value of a secret in {option}`services.drover.secrets`, and stays out of the Nix store.
     '';
   };

@@ -1,4 +1,4 @@
-# The options for the policies of a job (docs/policies.md). Each is the field of the same name in the definition.
+# The options for the policies of a job (docs/reference/policies.md). Each is the field of the same name in the definition.
 { lib, mkMember }:
 let
   inherit (lib) types;

@@ -1,4 +1,4 @@
-# Converts services.drover.apps, .jobs and .notifiers to the definitions that `drover apply` reads (docs/apps-and-jobs.md), and reports
+# Converts services.drover.apps, .jobs and .notifiers to the definitions that `drover apply` reads (docs/reference/apps-and-jobs.md), and reports
 # all errors in them. It is a pure function of plain values and needs only `builtins`, so ./check tests it without nixpkgs.
 # Strings keep their context: the file with the definitions depends on the store paths that they name.
 #
@@ -413,7 +413,7 @@ let
     else if properties.whyNot property != null then
       properties.whyNot property
     else if similar == null then
-      "is not a unit property that drover supports; see docs/tasks.md"
+      "is not a unit property that drover supports; see docs/reference/tasks.md"
     else if instead ? ${similar} then
       "is not a unit property that drover supports; for ${similar}, ${instead.${similar}}"
     else

@@ -113,7 +113,7 @@ in
       default = [ ];
       example = [ "https://example.org/model.tar.gz" ];
       description = ''
-        What the node downloads into the directory of each task before it starts; see {file}`docs/downloads.md`. A string is the `uri`.
+        What the node downloads into the directory of each task before it starts; see {file}`docs/guide/downloads.md`. A string is the `uri`.
       '';
     };
   };

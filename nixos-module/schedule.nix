@@ -1,5 +1,5 @@
 # Checks a job's schedule without drover, by the rules of the masters (daemon/core/src/schedule). There are three formats
-# (docs/jobs.md, "When it runs"). Only the masters check time zones, the start of an interval, and whether a date exists.
+# (docs/reference/jobs.md, "When it runs"). Only the masters check time zones, the start of an interval, and whether a date exists.
 # Needs only `builtins`.
 let
   inherit (builtins)

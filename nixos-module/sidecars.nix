@@ -85,7 +85,7 @@ in
     });
     default = [ ];
     example = lib.literalExpression ''[ { name = "render"; cmd = "render-config > $DROVER_SCRATCH/config"; } ]'';
-    description = "Programs that run to success before each instance starts, one after the other; see {file}`docs/sidecars.md`.";
+    description = "Programs that run to success before each instance starts, one after the other; see {file}`docs/guide/sidecars.md`.";
   };
 
   sidecars = lib.mkOption {
@@ -96,7 +96,7 @@ in
     example = lib.literalExpression ''[ { name = "metrics"; args = [ (lib.getExe pkgs.prometheus-redis-exporter) ]; } ]'';
     description = ''
       Programs that run beside that of each instance, with its network and its volumes. They start before it in this order, and stop after
-      it; see {file}`docs/sidecars.md`.
+      it; see {file}`docs/guide/sidecars.md`.
     '';
   };
 }

@@ -12,6 +12,6 @@
   "units"
   "packaging/man"
   # drover.toml(5) is made from these.
-  "docs/configuration.md"
-  "docs/permissions.md"
+  "docs/reference/configuration.md"
+  "docs/reference/permissions.md"
 ]

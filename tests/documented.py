@@ -34,7 +34,7 @@ def commands(*path: str) -> set[str]:
 
 class Manual(unittest.TestCase):
     def test_examples_are_valid(self) -> None:
-        pages = [ROOT / "README.md", *ROOT.glob("docs/*.md")]
+        pages = [ROOT / "README.md", *ROOT.glob("docs/**/*.md")]
         examples = ["".join(found) for page in pages for found in EXAMPLE.findall(page.read_text())]
         self.assertGreater(len(examples), 15)
         for example in [*examples, *(file.read_text() for file in ROOT.glob("examples/*.toml"))]:
@@ -55,6 +55,6 @@ class Manual(unittest.TestCase):
         self.assertEqual([key for key in keys if f"{key}: " not in errors or f"{key}: unknown key" in errors], [])
 
     def test_the_overview_of_the_client_has_exactly_its_commands(self) -> None:
-        rows = re.findall(r"^\| (`.*?) \|(.*?)\|", (ROOT / "docs/client.md").read_text(), re.MULTILINE)
+        rows = re.findall(r"^\| (`.*?) \|(.*?)\|", (ROOT / "docs/reference/client.md").read_text(), re.MULTILINE)
         listed = {name: set(re.findall(r"`(\S+)`", below)) for names, below in rows for name in re.findall(r"`(\S+)`", names)}
         self.assertEqual(listed, {name: commands(name) for name in commands()})

@@ -1,4 +1,4 @@
-"""`./bench` without measurements, in a copy of its files: what it writes to docs/benchmarks.md, and its small sizes."""
+"""`./bench` without measurements, in a copy of its files: what it writes to docs/internals/benchmarks.md, and its small sizes."""
 
 import json
 import shutil
@@ -14,9 +14,9 @@ REPO = Path(__file__).resolve().parents[1]
 class Bench(unittest.TestCase):
     def setUp(self):
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.page = self.root / "docs/benchmarks.md"
-        self.page.parent.mkdir()
-        for name in ("bench", "docs/benchmarks.md"):
+        self.page = self.root / "docs/internals/benchmarks.md"
+        self.page.parent.mkdir(parents=True)
+        for name in ("bench", "docs/internals/benchmarks.md"):
             shutil.copy(REPO / name, self.root / name)
         shutil.copytree(REPO / "benches", self.root / "benches")
         (self.root / "tests").symlink_to(REPO / "tests")

@@ -37,8 +37,8 @@ def exists(path, anchor):
 
 
 def configuration_keys():
-    """The table and the name of each key in docs/configuration.md."""
-    for section in (ROOT / "docs/configuration.md").read_text().split("\n## ")[1:]:
+    """The table and the name of each key in docs/reference/configuration.md."""
+    for section in (ROOT / "docs/reference/configuration.md").read_text().split("\n## ")[1:]:
         table = re.match(r"(?:`\[(.*)\]`)?", section)[1] or ""
         for cell in re.findall(r"^\| (`.*?) \|", section, re.MULTILINE):
             yield from ((table, key) for key in re.findall(r"`(\w+)`", cell))
@@ -59,21 +59,21 @@ class References(unittest.TestCase):
         broken = [
             f"{file.relative_to(ROOT)}: {path}#{anchor}"
             for file in files()
-            for path, anchor in re.findall(r"\b(docs/[\w-]+\.md)#?([\w-]*)", file.read_text(errors="replace"))
+            for path, anchor in re.findall(r"\b(docs/[\w/-]+\.md)#?([\w-]*)", file.read_text(errors="replace"))
             if not exists(ROOT / path, anchor)
         ]
         self.assertEqual(broken, [])
 
     def test_the_readme_links_to_every_page(self):
         readme = (ROOT / "README.md").read_text()
-        self.assertEqual([page.name for page in ROOT.glob("docs/*.md") if f"(docs/{page.name})" not in readme], [])
+        self.assertEqual([page.name for page in ROOT.glob("docs/**/*.md") if f"({page.relative_to(ROOT)})" not in readme], [])
 
 
 class Lists(unittest.TestCase):
     def test_troubleshooting_has_exactly_the_error_codes(self):
         sources = (file.read_text() for file in files() if file.suffix == ".rs")
         defined = {code for source in sources for code in re.findall(r'const \w+: &str = "(D\d{4})"', source)}
-        listed = re.findall(r"^\| `(D\d{4})` \|", (ROOT / "docs/troubleshooting.md").read_text(), re.MULTILINE)
+        listed = re.findall(r"^\| `(D\d{4})` \|", (ROOT / "docs/operating/troubleshooting.md").read_text(), re.MULTILINE)
         self.assertEqual(listed, sorted(defined))
 
     def test_configuration_has_every_key_that_droverd_reads(self):
@@ -82,7 +82,7 @@ class Lists(unittest.TestCase):
         self.assertEqual(Counter(key for _, key in configuration_keys()), read)
 
     def test_only_the_table_of_cluster_versions_has_their_numbers(self):
-        pages = [page for page in [ROOT / "README.md", *ROOT.glob("docs/*.md")] if page.name != "upgrading.md"]
+        pages = [page for page in [ROOT / "README.md", *ROOT.glob("docs/**/*.md")] if page.name != "upgrading.md"]
         self.assertEqual([page.name for page in pages if re.search(r"cluster version \d", page.read_text(), re.IGNORECASE)], [])
 
 

@@ -101,7 +101,7 @@ async fn show(context: &CommandContext) -> Result<Exit, Failure> {
         names: list.edges.iter().map(|edge| edge.host.clone()).collect(),
         table,
         items: reply.items("edges"),
-        empty: "No edge is connected. How to set one up: docs/traffic.md",
+        empty: "No edge is connected. How to set one up: docs/guide/traffic.md",
     })?;
     if !context.screen.is_for_programs() {
         context.screen.print(&errors(&list.edges))?;
@@ -144,7 +144,7 @@ async fn certificates(context: &CommandContext, retry: Option<String>) -> Result
         names: list.certificates.iter().map(|item| item.host.clone()).collect(),
         table,
         items: reply.items("certificates"),
-        empty: "No app has a host name that needs a certificate. How to give it a route: docs/traffic.md",
+        empty: "No app has a host name that needs a certificate. How to give it a route: docs/guide/traffic.md",
     })?;
     if !screen.is_for_programs() {
         screen.print(&list.certificates.iter().filter_map(explanation).collect::<String>())?;

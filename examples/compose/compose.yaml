@@ -1,4 +1,4 @@
-# The web app and the database of ../shop as a Compose project. docs/compose.md describes what drover makes of it.
+# The web app and the database of ../shop as a Compose project. docs/reference/compose.md describes what drover makes of it.
 #
 #   export DB_PASSWORD=…
 #   drover apply -f compose.yaml

@@ -1,5 +1,5 @@
 """Parses the metrics of a master with the parsers of Prometheus, including the strict one for OpenMetrics, and compares them with
-docs/metrics.md.
+docs/reference/metrics.md.
 
     python tests/clients/prometheus_python.py http://127.0.0.1:7070 [TOKEN_FILE]
 
@@ -16,7 +16,7 @@ from prometheus_client.parser import text_string_to_metric_families as read_prom
 
 API = sys.argv[1]
 LOGIN = {"Authorization": f"Bearer {pathlib.Path(sys.argv[2]).read_text().strip()}"} if len(sys.argv) > 2 else {}
-DOCUMENT = pathlib.Path(__file__).parents[2] / "docs/metrics.md"
+DOCUMENT = pathlib.Path(__file__).parents[2] / "docs/reference/metrics.md"
 ROW = re.compile(r"^\| `(?P<name>[a-z0-9_]+)` \| (?P<kind>\w+) \| (?P<labels>.*?) \| (?P<help>.*) \|$", re.M)
 
 

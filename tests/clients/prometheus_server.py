@@ -1,4 +1,4 @@
-"""Tests that Debian's Prometheus, with the configuration in docs/api.md, finds the instances of an app, also after it was scaled and after a
+"""Tests that Debian's Prometheus, with the configuration in docs/reference/api.md, finds the instances of an app, also after it was scaled and after a
 node was lost.
 
     ./try up --masters 1 --agents 2
@@ -40,7 +40,7 @@ def on_node(command, data=b""):
 
 def configuration():
     """The configuration in the document, changed for this cluster and with shorter intervals."""
-    shown = re.search(r"```yaml\n(scrape_configs:\n.*?)```", (TREE / "docs/api.md").read_text(), re.S)[1]
+    shown = re.search(r"```yaml\n(scrape_configs:\n.*?)```", (TREE / "docs/reference/api.md").read_text(), re.S)[1]
     shown = shown.replace("https://m1:", "http://n1:")
     shown = re.sub(r"^ +tls_config: .*\n", "", shown, flags=re.M)
     shown, services = re.subn(r"^( +)- (url|servers): .*$", r"\g<0>\n\1  refresh_interval: 1s", shown, flags=re.M)

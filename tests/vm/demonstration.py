@@ -12,7 +12,7 @@ usage: ./try                    a demonstration: three masters and three agents 
        ./try crash|start|shutdown|reboot|block|unblock n4
                                 cuts or restores the power or the network of a node
 
-Every user of this machine can administer this cluster without a token. Real clusters need tokens: docs/security.md.
+Every user of this machine can administer this cluster without a token. Real clusters need tokens: docs/operating/security.md.
 
 Needs root, Debian 12 or newer, and cargo. Installs missing packages (apt-get) and builds drover (cargo) first. On NixOS, the flake
 contains the same cluster: nix run .#try

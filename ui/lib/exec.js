@@ -1,5 +1,5 @@
 // @ts-check
-// A shell in a task, over the WebSocket of docs/exec.md. It knows nothing about the terminal that shows it.
+// A shell in a task, over the WebSocket of docs/guide/exec.md. It knows nothing about the terminal that shows it.
 
 import { address, pathTo, request, sessionKey } from "./api.js";
 

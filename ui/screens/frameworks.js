@@ -53,7 +53,7 @@ const NoFrameworks = () => html`
     <ol>${status.value && status.value.version < VERSION && html`<li>raise the version of the cluster <${Command} command="drover cluster raise-version" /></li>`}
       <li>create a token for it <${Command} command="drover access create my-framework --role deployer --path /my-framework --resource-role '*'" /></li>
       <li>start it with this token as its secret, and with the address of any master as its Mesos master, such as <code>${location.host}</code></li></ol>
-    <p class="dim">docs/frameworks.md has an example and lists what is not supported.</p><//>`;
+    <p class="dim">docs/reference/frameworks.md has an example and lists what is not supported.</p><//>`;
 
 /** @param {{ frameworks: Api["Framework"][], warnings: Api["Warning"][] }} props */
 function Headline({ frameworks, warnings }) {

@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn the_manual_names_every_key() {
-        let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/compose.md")).unwrap();
+        let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/compose.md")).unwrap();
         let words: Vec<&str> = manual.split('`').skip(1).step_by(2).flat_map(|code| code.split(['.', ':', ' '])).collect();
         let missing: Vec<&str> = names(PROJECT).into_iter().filter(|name| !words.contains(name)).collect();
         assert!(missing.is_empty(), "{missing:?}");

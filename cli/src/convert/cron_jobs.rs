@@ -248,7 +248,7 @@ To confine a job, replace its `unit` by `unit.ReadWritePaths`, and its `resource
 
 What differs for all of them:
 - Output goes to the journal (`drover logs NAME`). A run that exits with 0 sends no mail, whatever it prints.
-- Devices such as disks, setuid programs such as sudo and sendmail, and systemd's sockets need more grants: docs/permissions.md.
+- Devices such as disks, setuid programs such as sudo and sendmail, and systemd's sockets need more grants: docs/reference/permissions.md.
 - /etc/environment and the limits of PAM do not apply. PATH has more directories, and LANG is C.UTF-8.
 ",
             self.node.as_ref().map_or("Each node".to_owned(), |node| format!("The node {node}")),

@@ -1,4 +1,4 @@
-//! The bridge to which containers with a network of their own are connected (docs/images.md#networks). The agent does not change
+//! The bridge to which containers with a network of their own are connected (docs/reference/images.md#networks). The agent does not change
 //! the node's network. Units that run `droverd image` do:
 //!
 //! ```text

@@ -84,7 +84,7 @@ pub enum ApiListen {
     At(SocketAddr),
 }
 
-/// Limits of a node. `docs/configuration.md` describes what happens at each.
+/// Limits of a node. `docs/reference/configuration.md` describes what happens at each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     /// Most tasks. The leader assigns no more.

@@ -1,4 +1,4 @@
-//! The downloads of tasks (docs/downloads.md). The agent only starts the units that make them, and removes old files of the cache.
+//! The downloads of tasks (docs/guide/downloads.md). The agent only starts the units that make them, and removes old files of the cache.
 //!
 //! ```text
 //!  a task is to start ─▶ droverd-fetch-for-….service: `droverd download` ─▶ it stays active ─▶ the agent stops it ─▶ Present

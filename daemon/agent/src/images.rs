@@ -1,4 +1,4 @@
-//! The node's OCI images (docs/images.md). The agent only reads the store. Units that run `droverd image` write it:
+//! The node's OCI images (docs/reference/images.md). The agent only reads the store. Units that run `droverd image` write it:
 //!
 //! ```text
 //!  a task is to start ─▶ in the store? ─no─▶ droverd-fetch-….service: `droverd image pull`

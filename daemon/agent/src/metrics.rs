@@ -1,4 +1,4 @@
-//! The agent's metrics, described in `docs/metrics.md`. None has a label per task, because a node may run thousands of
+//! The agent's metrics, described in `docs/reference/metrics.md`. None has a label per task, because a node may run thousands of
 //! tasks over time.
 
 use drover_api::drover::TaskState;

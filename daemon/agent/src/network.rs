@@ -1,4 +1,4 @@
-//! The node's part of the cluster network (docs/network.md). The agent changes no network itself. It describes the network, and has
+//! The node's part of the cluster network (docs/operating/network.md). The agent changes no network itself. It describes the network, and has
 //! systemd run the units that make it and that outlive the agent.
 //!
 //! ```text

@@ -1,4 +1,4 @@
-//! The volumes of apps and jobs on this node (docs/volumes.md). The agent reads them, and makes empty directories. Units that run
+//! The volumes of apps and jobs on this node (docs/guide/volumes.md). The agent reads them, and makes empty directories. Units that run
 //! `droverd volume` change them:
 //!
 //! ```text

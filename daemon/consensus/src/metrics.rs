@@ -1,4 +1,4 @@
-//! The metrics of consensus that are recorded where something happens. `docs/metrics.md` lists them.
+//! The metrics of consensus that are recorded where something happens. `docs/reference/metrics.md` lists them.
 
 use drover_telemetry::{Counter, FAST_BUCKETS, Histogram, SIZE_BUCKETS, SLOW_BUCKETS};
 

@@ -1,4 +1,4 @@
-//! The certificates that the cluster orders from an ACME authority (RFC 8555, docs/certificates.md), as they are replicated.
+//! The certificates that the cluster orders from an ACME authority (RFC 8555, docs/guide/certificates.md), as they are replicated.
 //!
 //! Their keys are sealed like secrets, but are not among them, so no definition and no request can name one.
 

@@ -1,5 +1,5 @@
 //! What a definition can say about its container besides the image: the network, volumes, `privileged` and the options of
-//! `docker run` (docs/images.md).
+//! `docker run` (docs/reference/images.md).
 
 mod parameters;
 mod paths;

@@ -1,4 +1,4 @@
-//! Devices that a node grants under a name, and that tasks ask for by this name (`docs/tasks.md#devices`).
+//! Devices that a node grants under a name, and that tasks ask for by this name (`docs/reference/tasks.md#devices`).
 //!
 //! The masters only count them: [`GPUS`] as the standard resource, any other as the custom resource `device/NAME`. So offers, reservations,
 //! shares and quotas need no code for them. Which device a task gets is the decision of its node.

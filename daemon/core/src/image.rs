@@ -1,4 +1,4 @@
-//! OCI images: the part of an app or a job that names one, and what a task runs in it (docs/images.md).
+//! OCI images: the part of an app or a job that names one, and what a task runs in it (docs/reference/images.md).
 
 mod name;
 

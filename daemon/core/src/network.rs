@@ -1,4 +1,4 @@
-//! The cluster's private network (docs/network.md): its settings, what nodes report about it, and a task's place in it.
+//! The cluster's private network (docs/operating/network.md): its settings, what nodes report about it, and a task's place in it.
 //!
 //! ```text
 //! a definition uses it ──▶ the leader replicates its settings ──▶ each able agent gets a subnet ──▶ each launch gets an address

@@ -1,4 +1,4 @@
-//! Restarts of an instance by its node while the masters are away (docs/promises.md). The task keeps its id, so for the masters it is a task
+//! Restarts of an instance by its node while the masters are away (docs/reference/promises.md). The task keeps its id, so for the masters it is a task
 //! that has kept running. [`crate::unit::reconcile`] decides about restarts, and `apply` records them.
 //!
 //! ```text

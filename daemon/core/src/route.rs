@@ -1,4 +1,4 @@
-//! Routes: the host names and paths under which edges serve an app (docs/traffic.md).
+//! Routes: the host names and paths under which edges serve an app (docs/guide/traffic.md).
 //!
 //! Hosts and paths become lines of HAProxy's configuration, so they only contain the characters that they need.
 

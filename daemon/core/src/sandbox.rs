@@ -54,7 +54,7 @@ pub enum Manager {
 /// systemd's own defaults are meant for daemons. Where they would surprise users who first tried a program in a shell,
 /// the shell's behaviour applies: a writer exits with its reader (`IgnoreSIGPIPE=`), a crash leaves no core file in the
 /// task's directory (`LimitCORE=`), and lines are logged unchanged (`SyslogLevelPrefix=` would treat `<3>` as a
-/// priority). docs/tasks.md has the complete list.
+/// priority). docs/reference/tasks.md has the complete list.
 ///
 /// Ordinary services (an interpreter, a JVM, a web server) run unchanged with these values. Not included: a system call
 /// filter and `MemoryDenyWriteExecute=` (they break just-in-time compilers), `RestrictAddressFamilies=` (programs query

@@ -1,5 +1,5 @@
 //! The further programs of an app's instance: its `init`, which run to success one after the other before its own program, and its
-//! `sidecars`, which run beside that (docs/sidecars.md).
+//! `sidecars`, which run beside that (docs/guide/sidecars.md).
 //!
 //! For the masters an instance stays one task, which takes the resources of all its programs. Its node makes a task of each
 //! ([`TaskSpec::steps`](crate::task::TaskSpec::steps)), and orders them.

@@ -1,4 +1,4 @@
-//! Metrics of an edge. `docs/metrics.md` describes them.
+//! Metrics of an edge. `docs/reference/metrics.md` describes them.
 
 use drover_telemetry::{Counter, FAST_BUCKETS, Gauge, Histogram};
 

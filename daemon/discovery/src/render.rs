@@ -432,7 +432,7 @@ fn operator_only(rule: &Rule, config: &EdgeConfig) -> Vec<RoutingError> {
         errors.push(rule.error(
             "BIND_OPTIONS",
             "only the operator can set options of ports",
-            "leave it out, or see [edge] in docs/traffic.md",
+            "leave it out, or see [edge] in docs/reference/configuration.md",
         ));
     }
     errors
@@ -541,7 +541,7 @@ fn add_file(files: &mut BTreeMap<String, String>, config: &EdgeConfig, stem: &st
 fn global(config: &EdgeConfig) -> Text {
     let mut text = Text::default();
     text.section(
-        "# Written by drover: what is changed here is lost. Apps are served as their routes and labels say (docs/traffic.md).\nglobal",
+        "# Written by drover: what is changed here is lost. Apps are served as their routes and labels say (docs/guide/traffic.md).\nglobal",
     );
     text.line(format_args!("log stdout format raw daemon {}", if config.log_requests { "info" } else { "notice" }));
     // Limits connections that survive a reload, such as WebSockets.

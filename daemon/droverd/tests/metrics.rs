@@ -1,4 +1,4 @@
-//! `docs/metrics.md` and the code tell the same, and a real master's page tells what happens to it.
+//! `docs/reference/metrics.md` and the code tell the same, and a real master's page tells what happens to it.
 
 #![allow(clippy::unwrap_used, reason = "helpers beside the tests panic as the tests do")]
 
@@ -8,7 +8,7 @@ use drover_core::ordered::{BTreeMap, BTreeSet};
 use drover_telemetry::Instrument;
 use support::{Master, eventually};
 
-const PAGE: &str = include_str!("../../../docs/metrics.md");
+const PAGE: &str = include_str!("../../../docs/reference/metrics.md");
 
 /// The rows that the code asks for, as they stand in the document.
 fn rows() -> BTreeMap<&'static str, String> {
@@ -38,7 +38,7 @@ fn the_page_and_the_code_agree() {
     let wrong: Vec<&&str> = written.difference(&coded).collect();
     assert!(
         missing.is_empty() && wrong.is_empty(),
-        "docs/metrics.md lacks these rows:\n{}\nand has these, which the code does not:\n{}",
+        "docs/reference/metrics.md lacks these rows:\n{}\nand has these, which the code does not:\n{}",
         missing.iter().map(|row| **row).collect::<Vec<_>>().join("\n"),
         wrong.iter().map(|row| **row).collect::<Vec<_>>().join("\n")
     );

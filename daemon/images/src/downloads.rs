@@ -1,4 +1,4 @@
-//! The downloads of one task (docs/downloads.md). They become one [tree](crate::tree), as the layers of an image do, and are only
+//! The downloads of one task (docs/guide/downloads.md). They become one [tree](crate::tree), as the layers of an image do, and are only
 //! moved into the task's directory when all are complete. It needs no privileges.
 //!
 //! ```text

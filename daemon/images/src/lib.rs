@@ -1,6 +1,6 @@
 //! OCI images on a node: [`pull`] fetches one from its registry, or reads it from the Nix store, and unpacks it,
 //! and the [`Store`] finds and removes them.
-//! docs/image-store.md describes the layout on disk and the limits. A [`DownloadOrder`] uses the same client and unpacker for the
+//! docs/reference/image-store.md describes the layout on disk and the limits. A [`DownloadOrder`] uses the same client and unpacker for the
 //! downloads of a task.
 //!
 //! Any number of processes may use one store at the same time, and each may be killed at any point. An image is either complete

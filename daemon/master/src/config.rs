@@ -100,7 +100,7 @@ pub enum Protection {
     Insecure,
 }
 
-/// Limits for clients and other nodes. `docs/configuration.md` describes the effect of each.
+/// Limits for clients and other nodes. `docs/reference/configuration.md` describes the effect of each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     /// Bytes of a request's line and headers. Response: 431.

@@ -1,4 +1,4 @@
-//! The metrics of a master, except for those of consensus. `docs/metrics.md` lists them all.
+//! The metrics of a master, except for those of consensus. `docs/reference/metrics.md` lists them all.
 
 use drover_core::state::Command;
 use drover_telemetry::{ComputedMetric, Counter, FAST_BUCKETS, Gauge, Histogram};

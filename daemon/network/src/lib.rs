@@ -1,4 +1,4 @@
-//! A node's part of the cluster network (docs/network.md). This crate knows nothing else of drover.
+//! A node's part of the cluster network (docs/operating/network.md). This crate knows nothing else of drover.
 //!
 //! ```text
 //!  task ──veth──┐ ┌───────── the router, a network namespace ─────────┐

@@ -41,7 +41,7 @@ impl Kind {
     }
 }
 
-/// Description of a metric: a row of `docs/metrics.md`.
+/// Description of a metric: a row of `docs/reference/metrics.md`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Description {
     /// Name with the unit, and with `_total` if it is a counter.

@@ -16,8 +16,8 @@ Suite = Callable[[Scenario, str], bool]
 
 
 def guarantees() -> dict[int, list[str]]:
-    """The names of the scenarios of each guarantee in docs/promises.md."""
-    _, *parts = re.split(r"^\*\*(\d+)\. ", (REPO / "docs/promises.md").read_text(), flags=re.MULTILINE)
+    """The names of the scenarios of each guarantee in docs/reference/promises.md."""
+    _, *parts = re.split(r"^\*\*(\d+)\. ", (REPO / "docs/reference/promises.md").read_text(), flags=re.MULTILINE)
     return {int(number): re.findall(r"^- scenario `([^`]+)`", text, re.MULTILINE) for number, text in zip(parts[::2], parts[1::2])}
 
 

@@ -105,7 +105,7 @@ class Trial:
         work.begin(self.cluster, self.history)
         if self.has_volumes:
             mover.begin(self.cluster)
-            # A power cut before the directory is made needs an operator (docs/volumes.md).
+            # A power cut before the directory is made needs an operator (docs/guide/volumes.md).
             self._wait("the volume exists on a node", lambda: mover.directories(self.cluster), bool)
         changers = self._start_clients()
         nemesis = Nemesis(self.cluster, self.history, self.arguments.seed, self.arguments.only)

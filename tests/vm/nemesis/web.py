@@ -47,7 +47,7 @@ def outcome(status: int, answer) -> str:
         return "ok"
     if status < 500:
         return "fail"
-    # With these errors the request was not processed (docs/api.md). All other requests with a 5xx status may have taken effect.
+    # With these errors the request was not processed (docs/reference/api.md). All other requests with a 5xx status may have taken effect.
     text = json.dumps(answer)
     has_no_leader = "Could not determine the current leader" in text or "no master leads at the moment" in text
     return "fail" if status == 503 and has_no_leader else "info"

@@ -1,5 +1,5 @@
 # nodes: masters=1 agents=1 vm=false alone=true systemd=each
-"""A program finds the files, variables, limits, signals and log that the tables of docs/tasks.md describe, and its definition changes them."""
+"""A program finds the files, variables, limits, signals and log that the tables of docs/reference/tasks.md describe, and its definition changes them."""
 
 bring_up_cluster()
 node = agents[0]

@@ -1,6 +1,6 @@
 # nodes: masters=1 agents=1 vm=false alone=true systemd=each
 """A program that needs a right fails if its definition does not ask for it, waits until the node grants it, and then does its work
-(docs/permissions.md). What the node reserves for a role is only for that role."""
+(docs/reference/permissions.md). What the node reserves for a role is only for that role."""
 
 bring_up_cluster()
 node = agents[0]

@@ -262,7 +262,7 @@ with subtest("a task runs as root only if the node allows it, `why` reports the 
     assert node.get_unit_property("droverd-agent.service", "InvocationID") == agent
     ask("DELETE", "/v1/scheduler/job/early")
 
-# Documented in docs/permissions.md for tasks that run as root.
+# Documented in docs/reference/permissions.md for tasks that run as root.
 OF_ROOT = {"another task's files", "another task's log", "the end of another process", "a home"}
 
 with subtest("no other attempt succeeds as root, where the node allows root"):
@@ -283,7 +283,7 @@ while not os.path.exists("/tmp/never"):
         for path in drovers:
             try:
                 found = os.listdir(f"/proc/{pid}/root{path}")
-                # Ignore the helpers of systemd, which docs/permissions.md describes.
+                # Ignore the helpers of systemd, which docs/reference/permissions.md describes.
                 if open(f"/proc/{pid}/comm").read() == "droverd\n":
                     print("in by", pid, found, flush=True)
             except OSError:

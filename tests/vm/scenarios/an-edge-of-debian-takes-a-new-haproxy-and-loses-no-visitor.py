@@ -1,5 +1,5 @@
 # nodes: masters=1 agents=0 vm=false bare=true alone=true systemd=each
-"""The commands of docs/traffic.md, used unchanged, make a machine with Debian's packages an edge. Upgrades of HAProxy and of drover lose no
+"""The commands of docs/guide/traffic.md, used unchanged, make a machine with Debian's packages an edge. Upgrades of HAProxy and of drover lose no
 request. When drover is removed, its HAProxy stops."""
 
 import re
@@ -10,7 +10,7 @@ HAPROXY = "droverd-haproxy.service"
 start_all()
 n1.succeed("apt install --yes /root/drover_*.deb", "drover cluster init --agent")
 # The machines of the lab do not install documentation.
-page = n1.succeed("dpkg-deb --fsys-tarfile /root/drover_*.deb | tar --extract --to-stdout ./usr/share/doc/drover/traffic.md.gz | zcat")
+page = n1.succeed("dpkg-deb --fsys-tarfile /root/drover_*.deb | tar --extract --to-stdout ./usr/share/doc/drover/guide/traffic.md.gz | zcat")
 become_edge, link_certificate, *_ = re.findall(r"^```sh\n((?s:.*?))^```$", page, re.MULTILINE)
 examples = re.findall(r"^```toml\n(\[\[apps\]\](?s:.*?))^```$", page, re.MULTILINE)
 example = next(one for one in examples if "cmd =" in one and HOST in one)

@@ -1,5 +1,5 @@
 # nodes: masters=3 agents=3 vm=false timeout=420
-"""One of three masters is permanently lost, then two, then all. Each time, the commands of docs/recovery.md recover the cluster, while its
+"""One of three masters is permanently lost, then two, then all. Each time, the commands of docs/operating/recovery.md recover the cluster, while its
 app keeps running. A lost node is removed, and its machine joins again."""
 
 bring_up_cluster()

@@ -90,7 +90,7 @@ with subtest("a machine that is master and agent, with an app, a job and one tok
 
 with subtest("allowed requests succeed"):
     try_all("root, and clients with a token", [
-        ("the socket, as in docs/security.md", f"{STATUS} --unix-socket /run/droverd/api.sock http://drover/v2/apps", 200),
+        ("the socket, as in docs/operating/security.md", f"{STATUS} --unix-socket /run/droverd/api.sock http://drover/v2/apps", 200),
         ("the socket, with any host name", f"{STATUS} --unix-socket /run/droverd/api.sock http://evil.example/v2/apps", 200),
         ("the client without any option", "drover access whoami", "admin"),
         ("a ping needs no token", "GET /ping", 200),

@@ -1,5 +1,5 @@
 # nodes: masters=3 agents=2 vm=false bare=true alone=true timeout=420 long=true
-"""The commands of the README and of docs/installing.md, used unchanged on machines with only the Debian package, create a cluster that
+"""The commands of the README and of docs/operating/installing.md, used unchanged on machines with only the Debian package, create a cluster that
 runs the example app, also after a reboot of all machines. An upgrade of the package restarts no task. Its removal stops the tasks of the
 machine. After a purge nothing remains, and the machine can start a new cluster."""
 
@@ -17,7 +17,7 @@ start_all()
 
 # Heading -> its blocks of commands, each with the names of its machines if the text contains them.
 commands_below = {}
-text = (host.REPO / "README.md").read_text() + (host.REPO / "docs/installing.md").read_text()
+text = (host.REPO / "README.md").read_text() + (host.REPO / "docs/operating/installing.md").read_text()
 for heading, names, commands in re.findall(r"^## (.+)$|^```sh(.*)\n((?s:.*?))^```$", text, re.MULTILINE):
     if heading:
         below = heading

@@ -1,5 +1,5 @@
 # nodes: masters=3 agents=1 vm=false bare=true images=true postgres=true exporter=true alone=true timeout=1200
-"""Every command of docs/tutorial.md, used unchanged on three machines with two CPUs and only the Debian package, has the exit code and
+"""Every command of docs/guide/tutorial.md, used unchanged on three machines with two CPUs and only the Debian package, has the exit code and
 the output that the tutorial shows. The shop has the default reservations of CPUs, and no delay of its checks.
 Through a migration that fails, a bad canary and a reboot of every machine, visitors lose no request, except orders
 while the database is down. Every confirmed order is in the database and in the backup, and each version is migrated once."""
@@ -97,7 +97,7 @@ def section(name):
         yield
 
 
-tutorial = sections((host.REPO / "docs/tutorial.md").read_text())
+tutorial = sections((host.REPO / "docs/guide/tutorial.md").read_text())
 FOUR_MIGRATIONS = "applied failed applied applied"
 
 with section("A cluster"):

@@ -1,1 +1,1 @@
-"""What the scenario of docs/tutorial.md needs besides the cluster."""
+"""What the scenario of docs/guide/tutorial.md needs besides the cluster."""

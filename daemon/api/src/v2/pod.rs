@@ -1,4 +1,4 @@
-//! Marathon's pods (docs/api.md). A pod is an app: one of its containers is the app's program, and the others are sidecars.
+//! Marathon's pods (docs/reference/api.md). A pod is an app: one of its containers is the app's program, and the others are sidecars.
 //!
 //! A request is translated to the document of that app, which the reader of apps checks. The app keeps the containers and volumes as they
 //! were written ([`App::pod`](drover_core::app::App::pod)), so a response needs no translation back.

@@ -1,4 +1,4 @@
-//! `docker.parameters`: the options of `docker run` that have a meaning here (docs/images.md#parameters).
+//! `docker.parameters`: the options of `docker run` that have a meaning here (docs/reference/images.md#parameters).
 
 use super::paths::check_target;
 use crate::ordered::{BTreeMap, BTreeSet, Order, PushAll};

@@ -1,4 +1,4 @@
-//! Resources that operators define, such as licences or bandwidth (`docs/frameworks.md`). drover only counts them, also for
+//! Resources that operators define, such as licences or bandwidth (`docs/reference/frameworks.md`). drover only counts them, also for
 //! [devices](crate::device).
 //!
 //! As in Mesos, a value is a number, ranges of numbers, or a set of names. Numbers are interchangeable and can be added up across

@@ -217,7 +217,7 @@ fn remove_conflicts(rules: &mut Vec<Rule>, errors: &mut Vec<RoutingError>) {
 fn unknown_label(label: &str) -> RoutingError {
     let is_template = ["HEAD", "OPTIONS", "GLUE", "ACL", "MAP", "FRONTEND", "BACKEND"].iter().any(|part| label.contains(part));
     let reason = if is_template { IS_TEMPLATE } else { "is not known" };
-    RoutingError::of_label(label, reason, "docs/traffic.md lists the available labels")
+    RoutingError::of_label(label, reason, "docs/reference/edges.md lists the available labels")
 }
 
 /// Applies the labels of a port to the defaults. Also returns whether the port is enabled. `idle` gets the labels without effect.
@@ -348,7 +348,7 @@ fn apply_label(rule: &mut Rule, is_enabled: &mut bool, name: &str, value: &str) 
         "BIND_ADDR" => {
             return Err(ValueError::new(
                 "only the operator chooses the addresses on which edges listen",
-                "leave it out, or see [edge] in docs/traffic.md",
+                "leave it out, or see [edge] in docs/reference/configuration.md",
             ));
         }
         _ => return Ok(false),
