@@ -61,12 +61,11 @@ class Master(Daemons):
 
     address = "127.0.0.1:7070"
 
-    def __init__(self, directory: Path, tables: str = "", programs: Path | None = None):
-        """`tables`: more of its configuration. `programs`: the directory of another build, also for its agents."""
+    def __init__(self, directory: Path, tables: str = ""):
+        """`tables`: more of its configuration."""
         super().__init__("master", directory)
         self.data = self.directory / "data"
-        self.droverd, drover = (programs / "droverd", programs / "drover") if programs else host.binaries()
-        self.load = programs / "drover-load" if programs else machine.LOAD
+        self.droverd, drover = host.binaries()
         self.config = self.directory / "drover.toml"
         self.config.write_text(
             f'name = "m1"\ndata_dir = "{self.data}"\n[master]\napi_listen = "{self.address}"\ncluster_listen = "127.0.0.1:7071"\n'
@@ -125,7 +124,7 @@ class Agents(Daemons):
         identities.mkdir()
         # Only the master may use the disk.
         mount("tmpfs", str(identities), "tmpfs")
-        argv = [master.load, "agents", "--master", master.data, "--directory", identities, "--count", count]
+        argv = [machine.LOAD, "agents", "--master", master.data, "--directory", identities, "--count", count]
         argv += [] if with_dns is None else ["--dns", with_dns]
         with host.step(f"creating certificates for {count} agents"):
             self.process = self.start(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)

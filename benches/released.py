@@ -8,7 +8,6 @@ the same time, and share the caches.
 import functools
 import itertools
 import json
-import os
 import shutil
 import statistics
 import subprocess
@@ -22,7 +21,6 @@ from report import Ratio, Report, Table, spread
 from writes import Drover, ask
 
 NEEDS_CLUSTER = False
-# The targets here, and those of `build-time` and `fleet`, are ratios to this release.
 RELEASE = "b8d9ad82"
 # Single rounds differ by a factor of two on a shared machine.
 ROUNDS = 21
@@ -30,7 +28,6 @@ DECIDE_ROUNDS = 7
 CLIENTS = [1, 32, 256]
 KINDS = {"drover": "jobs", "drover-apps": "apps"}
 AGENTS = 10_000
-PROCESSORS = len(os.sched_getaffinity(0))
 # A loss within this is not told from the noise of a shared machine.
 TARGET = 0.95
 
@@ -40,8 +37,8 @@ def directory_of(commit: str) -> Path:
     return host.CACHE / "optimised" / host.run("git", "rev-parse", commit, cwd=host.REPO).strip()
 
 
-def build(commit: str, jobs: int) -> float:
-    """Builds the programs of a commit, and keeps them. Returns the CPU time for droverd and drover. Needs a process of its own for that."""
+def build(commit: str) -> None:
+    """Builds the programs of a commit, and keeps them."""
     target = directory_of(commit)
     target.parent.mkdir(parents=True, exist_ok=True)
     with host.step(f"building {commit}"), tempfile.TemporaryDirectory(dir=target.parent) as temporary:
@@ -51,21 +48,18 @@ def build(commit: str, jobs: int) -> float:
         host.run("git", "archive", f"--output={temporary}/source.tar", commit, cwd=host.REPO)
         host.run("tar", "--extract", f"--file={temporary}/source.tar", f"--directory={source}")
         cargo = ["cargo", "build", "--release", "--locked", "--target-dir=target"]
-        before = sum(os.times()[2:4])
-        host.run(*cargo, f"--jobs={jobs}", "--bin=droverd", "--bin=drover", cwd=source)
-        seconds = sum(os.times()[2:4]) - before
+        host.run(*cargo, "--bin=droverd", "--bin=drover", cwd=source)
         if not target.exists():
             host.run(*cargo, "--workspace", "--bin=drover-load", cwd=source)
             for name in (*releases.PROGRAMS, "drover-load"):
                 shutil.copy(source / "target/release" / name, programs)
             programs.rename(target)
-    return seconds
 
 
 def built(commit: str) -> Path:
     """The directory with the programs of a commit."""
     if not directory_of(commit).exists():
-        build(commit, PROCESSORS)
+        build(commit)
     return directory_of(commit)
 
 
