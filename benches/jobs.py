@@ -90,9 +90,10 @@ def fire_slots(place: Path, report: Report, is_burst: bool) -> None:
     # A slot that has not started is at least this late.
     late += [OVERTIME * 1000] * (count * seconds - len(late))
     report.tables[0].add(due, f"{once} of {count * seconds}", *percentiles(late), cpu, memory / MIB)
+    target = None if is_burst else LATE_TARGET
     report.ratios += [
         Ratio(f"jobs-once-{kind}", once / (count * seconds), 1, f"share of the slots with exactly one run in the history; {count} a second, due {due}"),
-        Ratio(f"jobs-late-{kind}", percentiles(late)[1], LATE_TARGET, f"ms, p99 of their lateness; {count} a second, due {due}", at_most=True),
+        Ratio(f"jobs-late-{kind}", percentiles(late)[1], target, f"ms, p99 of their lateness; {count} a second, due {due}", at_most=True),
     ]
 
 

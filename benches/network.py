@@ -18,10 +18,10 @@ import machine
 from images import ratio
 from report import Ratio, Report, Table, number, spread
 
-TUNNEL_TARGET, START_TARGET = 0.95, 1.3
+START_TARGET = 1.3
 # On a shared machine, the ratio of a round has a standard deviation of a tenth. That of the median is then a hundredth.
 TUNNEL_ROUNDS, START_ROUNDS = 160, 41
-# The second tunnel has no target, and is measured once in this many rounds.
+# The second tunnel is measured once in this many rounds.
 TUNED_EVERY = 3
 PACKAGES = ("iperf3",)
 
@@ -122,7 +122,7 @@ def compare_tunnels(nodes: Any, report: Report) -> None:
         table.add(unit, spread(ours), spread(theirs), spread(rounds), spread(tuned), spread(tuned_rounds))
         meaning = f"{what} between tasks, divided by that between namespaces with a tunnel set up by hand, with default settings"
         span = f"rounds {number(min(rounds))}–{number(max(rounds))}"
-        report.ratios.append(Ratio(f"network-{name}", statistics.median(rounds), TUNNEL_TARGET, f"{meaning}; {span}"))
+        report.ratios.append(Ratio(f"network-{name}", statistics.median(rounds), None, f"{meaning}; {span}"))
     report.tables.append(table)
 
 

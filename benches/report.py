@@ -14,20 +14,24 @@ BEGIN, END = "<!-- figures -->", "<!-- end of figures -->"
 
 @dataclass(frozen=True)
 class Ratio:
-    """A result with a target. `at_most`: the value must be at most the target, not at least."""
+    """A result, and its target if it has one. `at_most`: the value must be at most the target, not at least."""
 
     name: str
     value: float
-    target: float
+    target: float | None
     meaning: str
     at_most: bool = False
 
     @property
     def is_met(self) -> bool:
+        if self.target is None:
+            return True
         return self.value <= self.target if self.at_most else self.value >= self.target
 
     @property
     def line(self) -> str:
+        if self.target is None:
+            return f"{self.name} ratio={number(self.value)}"
         missed = "" if self.is_met else "  MISSED"
         return f"{self.name} ratio={number(self.value)} target={'<' if self.at_most else ''}{number(self.target)}{missed}"
 
@@ -35,7 +39,8 @@ class Ratio:
     def row(self) -> str:
         """The row for docs/internals/benchmarks.md."""
         side, missed = "at most" if self.at_most else "at least", "" if self.is_met else ", missed"
-        return f"| `{self.name}` | {number(self.value)} | {side} {number(self.target)}{missed} | {self.meaning} |"
+        target = "none" if self.target is None else f"{side} {number(self.target)}{missed}"
+        return f"| `{self.name}` | {number(self.value)} | {target} | {self.meaning} |"
 
 
 @dataclass

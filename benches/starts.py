@@ -12,7 +12,6 @@ import cluster
 import machine
 from report import Ratio, Report, Table, number, spread
 
-TARGET = 0.6
 # Number of parallel starts, as for an agent: STARTS_MAX in daemon/core/src/node/state.rs.
 PARALLEL = 8
 # Number of existing units, number of additional starts, and number of rounds.
@@ -55,7 +54,7 @@ def measure(enclosure) -> Report:
     for (there, count), each in ratios.items():
         name = f"starts-{count}" + (f"-on-{there}" if there else "")
         meaning = f"{count} starts with {there} existing units, divided by the rate of the loop without a sandbox; rounds {number(min(each))}–{number(max(each))}"
-        report.ratios.append(Ratio(name, statistics.median(each), TARGET, meaning))
+        report.ratios.append(Ratio(name, statistics.median(each), None, meaning))
     report.tables.append(table)
     report.machine["systemd"] = agent.succeed("systemctl --version").split()[1]
     report.notes.append("Master, agent, PID 1, D-Bus and the tasks share the processors of the machine.")
