@@ -120,7 +120,7 @@ def compare_tunnels(nodes: Any, report: Report) -> None:
         rounds = [one / other for one, other in zip(ours, theirs)]
         tuned_rounds = [one / other for one, other in zip(ours[::TUNED_EVERY], tuned)]
         table.add(unit, spread(ours), spread(theirs), spread(rounds), spread(tuned), spread(tuned_rounds))
-        meaning = f"{what} between tasks, divided by that between namespaces with a tunnel set up by hand, with default settings"
+        meaning = f"{what}, divided by that of a manual tunnel ({number(statistics.median(tuned_rounds))} with equal timer slack)"
         span = f"rounds {number(min(rounds))}–{number(max(rounds))}"
         report.ratios.append(Ratio(f"network-{name}", statistics.median(rounds), None, f"{meaning}; {span}"))
     report.tables.append(table)

@@ -86,8 +86,8 @@ def measure(enclosure: Any) -> Report:
         ours, theirs = (both.results[row.name, side.name] for side in both.sides)
         ratios = [one / other if row.is_rate else other / one for one, other in zip(ours, theirs, strict=True)]
         table.add(row.what, len(ratios), spread(ours), spread(theirs), spread(ratios))
-        quotient = "drover divided by Nomad" if row.is_rate else "Nomad divided by drover"
-        meaning = f"{row.what}, {quotient}; rounds {number(min(ratios))}–{number(max(ratios))}"
+        medians = f"{number(statistics.median(ours))}, Nomad {number(statistics.median(theirs))}"
+        meaning = f"{row.what}: {medians}; rounds {number(min(ratios))}–{number(max(ratios))}"
         report.ratios.append(Ratio(f"nomad-{row.name}", statistics.median(ratios), row.target, meaning))
     report.machine["systemd"] = nodes.agents[0].succeed("systemctl --version").split()[1]
     report.machine["cgroup controllers of the nodes"] = nodes.agents[0].succeed("cat /sys/fs/cgroup/cgroup.controllers").strip() or "none"

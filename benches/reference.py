@@ -4,7 +4,7 @@ import statistics
 from dataclasses import dataclass
 
 import machine
-from report import Ratio, spread
+from report import Ratio, number, spread
 
 # The goals are milliseconds on a machine that needs this long for `drover-load reference`: a Xeon with 2.0 GHz.
 NOMINAL_MILLIS = 90
@@ -15,7 +15,7 @@ class Reference:
     rounds: list[float]
 
     def ratio(self, name: str, millis: float, goal: float, what: str) -> Ratio:
-        meaning = f"{what}: its time, divided by that of the reference"
+        meaning = f"{what}: {number(millis)} ms"
         return Ratio(name, millis / statistics.median(self.rounds), goal / NOMINAL_MILLIS, meaning, True)
 
     @property

@@ -1,6 +1,7 @@
 """The results of a benchmark: printed, stored in target/bench, and written to docs/internals/benchmarks.md."""
 
 import json
+import re
 import statistics
 import time
 from dataclasses import asdict, dataclass, field
@@ -76,17 +77,10 @@ class Report:
         for ratio in self.ratios:
             print(ratio.line)
 
-    def section(self) -> str:
-        """The section for docs/internals/benchmarks.md."""
-        took = f", {self.seconds:.0f} s" if self.seconds >= 1 else ""
-        lines = [f"### {self.name}", "", f"`./bench {self.name}`, {self.when}{took}."]
-        for table in self.tables:
-            lines += ["", f"{table.title}:", "", f"| {' | '.join(table.columns)} |", "|" + "---|" * len(table.columns)]
-            lines += [f"| {' | '.join(row)} |" for row in table.rows]
-        if self.notes:
-            lines += ["", *(f"- {note}" for note in self.notes)]
-        lines += ["", "Measured on: " + "; ".join(f"{key} {value}" for key, value in self.machine.items()) + "."]
-        return "\n".join(lines)
+    def rows(self) -> list[str]:
+        """The rows for docs/internals/benchmarks.md: when and where it was measured, and then the ratios."""
+        facts = "; ".join([self.when, *(f"{key} {value}" for key, value in self.machine.items())])
+        return [f"| **{self.name}** | | | *{facts}* |", *(ratio.row for ratio in self.ratios)]
 
     def save(self) -> None:
         self.when = time.strftime("%Y-%m-%d")
@@ -108,21 +102,13 @@ def write_page(names: list[str]) -> None:
     """Updates the results in docs/internals/benchmarks.md, between its two markers. The results of benchmarks without stored results are unchanged."""
     before, _, rest = PAGE.read_text().partition(BEGIN)
     figures, _, after = rest.partition(END)
-    summary, *sections = figures.strip().split("\n### ")
-    sections = {section.partition("\n")[0]: "### " + section.strip() for section in sections}
-    rows = {row.split("`")[1]: row for row in summary.splitlines() if row.startswith("| `")}
-    for report in filter(None, map(saved, names)):
-        rows = {name: row for name, row in rows.items() if not _belongs(name, report.name)}
-        rows |= {ratio.name: ratio.row for ratio in report.ratios}
-        sections[report.name] = report.section()
-    rows = sorted(rows.items(), key=lambda row: next((at for at, name in enumerate(names) if _belongs(row[0], name)), len(names)))
-    lines = ["| Benchmark | Ratio | Target | Meaning |", "|---|---|---|---|", *(row for _, row in rows)]
-    parts = ["\n".join(lines), *(sections[name] for name in names if name in sections)]
-    PAGE.write_text(before + BEGIN + "\n" + "\n\n".join(parts) + "\n" + END + after)
-
-
-def _belongs(ratio: str, benchmark: str) -> bool:
-    return f"{ratio}-".startswith(f"{benchmark}-")
+    lines = ["| Benchmark | Result | Target | Meaning |", "|---|---|---|---|"]
+    for name in names:
+        if report := saved(name):
+            lines += report.rows()
+        elif kept := re.search(rf"^\| \*\*{name}\*\* .*(\n\| `.*)*", figures, re.MULTILINE):
+            lines.append(kept[0])
+    PAGE.write_text(before + "\n".join([BEGIN, *lines, END]) + after)
 
 
 def number(value: float) -> str:

@@ -155,7 +155,8 @@ def measure(enclosure) -> Report:
         # Compare the results of the same round, because a disturbance affects both.
         pairs = zip(rates["drover", clients], rates["etcd", clients])
         ratios = [ours["rate"] / theirs["rate"] for ours, theirs in pairs]
-        meaning = f"writes per second with {clients} clients, divided by those of etcd; rounds {number(min(ratios))}–{number(max(ratios))}"
+        rate = number(median("drover", clients, "rate"))
+        meaning = f"{rate} writes per second with {clients} clients, divided by those of etcd; rounds {number(min(ratios))}–{number(max(ratios))}"
         report.ratios.append(Ratio(f"writes-{clients}", statistics.median(ratios), target, meaning))
     report.tables.append(table)
     report.notes.append(f"The disk without a database: {spread(disk)} fdatasyncs of 256 bytes per second.")
