@@ -266,7 +266,7 @@ let
       type = types.attrsOf json.type;
       default = { };
       description = ''
-        Other fields of the definition, as in {file}`docs/reference/apps-and-jobs.md`. They override fields that result from options.
+        Other fields of the definition, as in {file}`docs/reference/fields.md`. They override fields that result from options.
       '';
     };
   };
