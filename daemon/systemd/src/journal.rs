@@ -7,6 +7,7 @@
 //! Programs can write entries with any fields, except for those that start with `_`, which only journald writes. So an entry
 //! belongs to a task only if `_SYSTEMD_UNIT` confirms it.
 
+use crate::journal_copies::Copies;
 use drover_core::ids::TaskId;
 use drover_core::sandbox::Manager;
 use drover_core::unit::{
@@ -22,7 +23,7 @@ use systemd::journal::{Journal, OpenOptions};
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Longest field that is read, in bytes; longer ones are cut. journald splits lines at 48 KiB by default.
-const FIELD_BYTES_MAX: usize = 64 * 1024;
+pub(crate) const FIELD_BYTES_MAX: usize = 64 * 1024;
 
 /// Message id of journald's entries about dropped messages (`SD_MESSAGE_JOURNAL_DROPPED`).
 const DROPPED: &str = "a596d6fe7bfa4994828e72309e95d61e";
@@ -135,7 +136,7 @@ pub struct Entry {
 pub fn read(query: &Query, mut sink: impl FnMut(Item) -> bool) -> io::Result<()> {
     let (start, entry_count) = find_start(query, &mut sink)?;
     let mut journal = open()?;
-    let mut units = SuppressedUnits::default();
+    let (mut units, mut copies) = (SuppressedUnits::default(), Copies::after(query.after.as_deref()));
     match_query(&mut journal, query, true)?;
     let mut reader_wants_more = sink(Item::Start(entry_count));
     let mut is_at_entry = false;
@@ -164,7 +165,7 @@ pub fn read(query: &Query, mut sink: impl FnMut(Item) -> bool) -> io::Result<()>
     while reader_wants_more {
         while is_at_entry || journal.next()? > 0 {
             is_at_entry = false;
-            let read = read_entry(&mut journal, query, &mut units, &mut sink)?;
+            let read = read_entry(&mut journal, query, &mut units, &mut copies, &mut sink)?;
             if !sink(read) {
                 return Ok(());
             }
@@ -194,7 +195,7 @@ fn find_start(query: &Query, sink: &mut impl FnMut(Item) -> bool) -> io::Result<
     let all = query.since_us.map_or(StartPosition::Head, StartPosition::Since);
     let Some(lines) = query.lines else { return Ok((all, None)) };
     let mut journal = open()?;
-    let mut units = SuppressedUnits::default();
+    let (mut units, mut copies) = (SuppressedUnits::default(), Copies::default());
     match_query(&mut journal, query, false)?;
     journal.seek_tail()?;
     if lines == 0 {
@@ -206,7 +207,7 @@ fn find_start(query: &Query, sink: &mut impl FnMut(Item) -> bool) -> io::Result<
         if journal.previous()? == 0 || query.since_us.is_some_and(|since| journal.timestamp_usec().is_ok_and(|at| at < since)) {
             return Ok((all, Some(found)));
         }
-        match read_entry(&mut journal, query, &mut units, sink)? {
+        match read_entry(&mut journal, query, &mut units, &mut copies, sink)? {
             Item::Entry(_) => found += 1,
             // If the reader has gone, `sink` also rejects the next item.
             skipped => {
@@ -266,6 +267,7 @@ fn read_entry(
     journal: &mut Journal,
     query: &Query,
     units: &mut SuppressedUnits,
+    copies: &mut Copies,
     sink: &mut impl FnMut(Item) -> bool,
 ) -> io::Result<Item> {
     let fields = read_fields(journal)?;
@@ -275,8 +277,10 @@ fn read_entry(
         let gap = Gap { at_us, cursor: Some(cursor), reason };
         return Ok(if units.selects_unit(query, unit, sink)? { Item::Gap(gap) } else { Item::Skipped });
     }
-    let entry = fields.into_entry().filter(|entry| query.selects(entry));
-    Ok(entry.map_or(Item::Skipped, |entry| Item::Entry(Entry { at_us, cursor, ..entry })))
+    match fields.into_entry() {
+        Some(entry) if query.selects(&entry) && !copies.is_copy(&cursor)? => Ok(Item::Entry(Entry { at_us, cursor, ..entry })),
+        _ => Ok(Item::Skipped),
+    }
 }
 
 fn read_fields(journal: &mut Journal) -> io::Result<Fields> {

@@ -16,6 +16,7 @@
 
 mod bus;
 mod cheaper_sandbox;
+mod journal_copies;
 mod log_field_files;
 mod names;
 mod slice_files;

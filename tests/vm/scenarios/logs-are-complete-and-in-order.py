@@ -71,6 +71,25 @@ with subtest("equal lines are not merged, and a line that journald has split is 
     run("rows", "printf 'row\\nrow\\nrow\\n'; head -c 120000 /dev/zero | tr '\\0' a; echo")
     assert drover("logs rows --raw")[0].splitlines() == ["row"] * 3 + ["a" * 120000]
 
+with subtest("a line that journald stores twice, because its file has become full, is printed once"):
+    small = agents[0]
+    drop_in = "/run/systemd/journald.conf.d/small.conf"
+    write_file(small, drop_in, "[Journal]\nSystemMaxFileSize=512K\n")
+    small.succeed("systemctl restart systemd-journald")
+    # It happens when an index grows, and each process begins new ones.
+    command = "for n in $(seq 0 30 2970); do seq $n $((n + 29)) | sed p | systemd-cat cat; done"
+    written = [str(n // 2) for n in range(6000)]
+    for name in (f"full-{attempt}" for attempt in range(12)):
+        run(name, command, constraints=[["hostname", "EQUALS", small.name]])
+        assert drover(f"logs {name} --raw --lines all")[0].splitlines() == written
+        stored = small.succeed(f"journalctl --output cat DROVER_JOB={name} _TRANSPORT=stdout").splitlines()
+        if stored != written:
+            break
+    print("COPIES", name, len(stored))
+    assert len(stored) > len(written), "journald has stored no line twice"
+    assert drover(f"logs {name} --raw --lines 5999")[0].splitlines() == written[1:]
+    small.succeed(f"rm {drop_in}", "systemctl restart systemd-journald")
+
 with subtest("the newest lines are selected from all nodes together"):
     assert drover("logs numbers rows --raw --lines 3")[0].splitlines()[-1] == "a" * 120000, "its three pieces"
     assert drover("logs numbers --raw --lines 3")[0].splitlines()[-2:] == ["7999", "8000"]
