@@ -145,3 +145,12 @@ with subtest("a stop sends SIGTERM to every process, or only to the first, and S
 
 with subtest("a job is stopped at its maxCompletionTime"):
     assert end_of("slow")["result"] == "failed" and "2 s" in end_of("slow")["message"], end_of("slow")
+
+with subtest("systemd accepts each kind of value"):
+    values = """KeyringMode=private Nice=5 OOMScoreAdjust=100 UMask=0027 LimitMEMLOCK=64K LimitNOFILE=1000:2000 ProcSubset=pid ReadOnlyPaths=-/srv
+        InaccessiblePaths=-/media ExecPaths=/ NoExecPaths=/srv PrivateIPC=yes PrivateMounts=yes PrivateNetwork=yes RestrictAddressFamilies=AF_UNIX
+        MemoryDenyWriteExecute=yes SystemCallFilter=~@reboot SystemCallArchitectures=native StandardError=null SyslogIdentifier=me LogLevelMax=info
+        LogRateLimitIntervalSec=5s LogRateLimitBurst=100 CPUQuota=150% MemoryHigh=20M TasksMax=100 IOWeight=50 DevicePolicy=closed
+        KillSignal=SIGINT SendSIGHUP=yes SuccessExitStatus=75 TimeoutStartSec=30s"""
+    expect({"kinds": (unit(**dict(value.split("=") for value in values.split())), "nice; umask; exit 75", "5 0027")})
+    assert end_of("kinds")["result"] == "succeeded", end_of("kinds")
