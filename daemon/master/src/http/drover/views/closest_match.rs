@@ -152,7 +152,8 @@ impl<'a> ClosestMatch<'a> {
         match self.missing_resource() {
             _ if let Some(way_out) = self.way_out() => way_out,
             Some(MissingResource { resource, of, wanted, free }) if self.is_only_reason => {
-                format!("Starts when {wanted} {of}{resource} are free on one node. With {free} it would start now.")
+                let when = format!("Starts when {wanted} {of}{resource} are free on one node.");
+                if matches!(free.as_str(), "0" | "0 B") { when } else { format!("{when} With {free} it would start now.") }
             }
             _ if matches!(self.reason, NoMatchReason::Quota { .. }) => "Starts as soon as the quotas allow it.".to_owned(),
             _ => "Starts as soon as a node takes it.".to_owned(),

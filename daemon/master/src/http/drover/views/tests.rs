@@ -628,7 +628,7 @@ fn edges_that_are_stuck_or_down_lead_to_warnings() {
     );
     check(
         EdgeReport { is_down: true, ..EdgeReport::default() },
-        "HAProxy is not running on edge n1\nThe edge serves no app until HAProxy is started.\n\
+        "HAProxy is not running on edge n1\nThe edge accepts no connection until HAProxy is started. After a planned stop, it first finishes its requests.\n\
          systemctl status droverd-haproxy   # on n1\n",
     );
 }

@@ -128,7 +128,7 @@ pub(super) fn add_edges(state: &ClusterState, edges: &Edges, warnings: &mut Warn
             ),
             None => (
                 format!("HAProxy is not running on edge {host}"),
-                "The edge serves no app until HAProxy is started.",
+                "The edge accepts no connection until HAProxy is started. After a planned stop, it first finishes its requests.",
                 "systemctl status droverd-haproxy",
             ),
         };
