@@ -19,7 +19,7 @@ use std::time::Duration;
 type Check = fn(&Facts) -> Vec<Outcome>;
 
 /// All checks. Those that others depend on come first.
-const CHECKS: [(&str, Check); 17] = [
+const CHECKS: [(&str, Check); 18] = [
     ("systemd", systemd),
     ("cgroups", cgroups),
     ("group", group),
@@ -34,6 +34,7 @@ const CHECKS: [(&str, Check); 17] = [
     ("daemon", daemon),
     ("secrets", secrets),
     ("journal", journal),
+    ("memory", memory),
     ("users", users),
     ("firewall", firewall),
     ("network", network),
@@ -384,6 +385,11 @@ fn journal(facts: &Facts) -> Vec<Outcome> {
         warning(message, "correct that; then systemctl restart droverd-agent")
     };
     facts.journal_error.iter().map(check).collect()
+}
+
+fn memory(facts: &Facts) -> Vec<Outcome> {
+    let remedy = "free that memory, or lower mem in [agent.resources] and move tasks to other nodes";
+    facts.memory_shortage.iter().map(|shortage| warning(shortage.as_str(), remedy)).collect()
 }
 
 /// Programs find the names of dynamic users through systemd's module for NSS.

@@ -6,7 +6,7 @@ use crate::endpoint::LOOPBACK;
 use crate::exit::{Exit, Failure};
 use crate::machine::host_name;
 use crate::service::{Service, UnitState, is_nixos, run, systemctl};
-use drover_api::agent::JOURNAL_ERROR_FILE;
+use drover_api::agent::{JOURNAL_ERROR_FILE, MEMORY_SHORTAGE_FILE};
 use drover_api::drover::{Masters, NetworkTest};
 use drover_api::ordered::Order;
 use drover_api::routes;
@@ -36,6 +36,8 @@ pub(super) struct Facts {
     pub(super) is_nixos: bool,
     /// Why the agent cannot read the journal, as it has saved it.
     pub(super) journal_error: Option<String>,
+    /// Why the node cannot keep the reservations of memory, as the agent has saved it.
+    pub(super) memory_shortage: Option<String>,
     /// Why the master lacks the key of the secrets, as it has saved it.
     pub(super) key_error: Option<String>,
     /// The output of `nft list ruleset`, if the machine has nft and the [`BRIDGE`].
@@ -131,6 +133,7 @@ impl Facts {
             systemd: version.map(|text| text.trim_start_matches("Version=").to_owned()),
             is_nixos: is_nixos(),
             journal_error: std::fs::read_to_string(data_dir.join("agent").join(JOURNAL_ERROR_FILE)).ok(),
+            memory_shortage: std::fs::read_to_string(data_dir.join("agent").join(MEMORY_SHORTAGE_FILE)).ok(),
             key_error: std::fs::read_to_string(data_dir.join(drover_pki::sealing::ERROR_FILE)).ok(),
             ruleset: match Path::new("/sys/class/net").join(BRIDGE).exists() {
                 true => run("nft", &["--terse", "list", "ruleset"]).await.ok(),

@@ -163,7 +163,7 @@ impl Driver {
         let queries = NodeQueries::new(session.streams.clone(), tree.clone(), &facts, images, network.clone(), upgrader);
         let execs = Execs::new(session.streams.clone(), &facts, config);
         let manager = manager_cgroup(facts.manager).map(|path| format!("/{}", path.display())).unwrap_or_default();
-        let slices = Slices::new(&facts, tree.clone(), &manager);
+        let slices = Slices::new(&facts, tree.clone(), &manager, &config.data_dir.join("agent"));
         let usage = UsageMeter::new(tree, config.limits.usage_interval, manager, &facts.task_slice);
         let forks = facts
             .enforces
@@ -479,6 +479,7 @@ impl Driver {
             self.operations.tend_volumes(self.state.ledger());
             if let Some(slices) = self.slices.as_mut().filter(|_| self.state.has_bus()) {
                 slices.update(self.state.ledger(), self.state.units(), self.operations.systemd());
+                self.state.handle(Input::LacksMemory(slices.lack_memory()), now()).expect("only assignments are ignored");
             }
             self.measure_usage();
             let ended = self.executors.take_ended();

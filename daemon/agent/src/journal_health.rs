@@ -1,10 +1,9 @@
 //! Whether the agent can read the journal. It checks that at its start, at intervals, and before it sends logs. It logs a
 //! failure, and saves the reason for `drover doctor`, which has neither the agent's sandbox nor its libsystemd.
 
-use crate::background;
+use crate::{background, findings};
 use drover_api::agent::JOURNAL_ERROR_FILE;
 use drover_systemd::journal_check;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -52,15 +51,7 @@ impl JournalHealth {
 
     fn check(&self) -> Checked {
         let error = journal_check::check().err().map(|error| error.to_string());
-        let saved = match &error {
-            Some(error) => std::fs::write(&self.file, error),
-            None => std::fs::remove_file(&self.file),
-        };
-        if let Err(error) = saved
-            && error.kind() != io::ErrorKind::NotFound
-        {
-            warn!("cannot update {}, ignoring: {error}", self.file.display());
-        }
+        findings::save(&self.file, error.as_deref());
         if let Some(error) = &error {
             warn!("cannot read the journal, so the logs of this node's tasks are not available: {error}");
         }

@@ -59,6 +59,7 @@ mod executor_listener;
 mod executors;
 mod facts;
 mod files;
+mod findings;
 mod images;
 mod journal_health;
 mod last_contact;

@@ -1,14 +1,17 @@
 //! Gives the slices of tasks the settings that follow from [`SliceSums`], at each tick of the driver. No start waits for that, and systemd
 //! keeps the settings while no agent runs.
 
-use crate::{background, facts};
+use crate::{background, facts, findings};
+use drover_api::agent::MEMORY_SHORTAGE_FILE;
 use drover_core::ordered::{BTreeMap, Collect};
 use drover_core::unit::{
-    Ledger, NodeFacts, NodeMemory, ObservedUnit, SUMMED_PROPERTIES, SliceSettings, SliceSums, task_slice_settings,
+    Ledger, NodeFacts, NodeMemory, ObservedUnit, SUMMED_PROPERTIES, SliceSettings, SliceSums, memory_shortage,
+    task_slice_settings,
 };
 use drover_pki::client::error_chain;
 use drover_systemd::cgroup::{Tree, group_of_slice};
 use drover_systemd::{SliceFiles, Systemd};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Mutex;
@@ -33,11 +36,17 @@ pub(crate) struct Slices {
     applied: Arc<Mutex<BTreeMap<String, SliceSettings>>>,
     has_reloaded: bool,
     cleaned_at: Instant,
+    /// Why the node cannot keep the reservations of memory.
+    shortage: Option<String>,
+    shortage_file: PathBuf,
 }
 
 impl Slices {
-    /// `manager`: the control group of the service manager, empty for PID 1. `None`: the kernel would enforce none of the settings.
-    pub(crate) fn new(facts: &NodeFacts, tree: Option<Tree>, manager: &str) -> Option<Self> {
+    /// `manager`: the control group of the service manager, empty for PID 1. `directory` is the agent's.
+    /// `None`: the kernel would enforce none of the settings.
+    pub(crate) fn new(facts: &NodeFacts, tree: Option<Tree>, manager: &str, directory: &Path) -> Option<Self> {
+        let shortage_file = directory.join(MEMORY_SHORTAGE_FILE);
+        findings::save(&shortage_file, None);
         let has_controller = ["cpu", "io", "memory", "pids"].iter().any(|controller| facts.enforces.contains(*controller));
         Some(Self {
             task_slice: facts.task_slice.clone(),
@@ -48,6 +57,8 @@ impl Slices {
             applied: Arc::default(),
             has_reloaded: false,
             cleaned_at: Instant::now(),
+            shortage: None,
+            shortage_file,
         })
     }
 
@@ -56,12 +67,27 @@ impl Slices {
         self.has_reloaded = true;
     }
 
+    /// Whether the kernel may kill a task that is within its reservation.
+    pub(crate) fn lack_memory(&self) -> bool {
+        self.shortage.is_some()
+    }
+
     /// Starts to change the slices whose settings have changed, unless that is still in progress.
     pub(crate) fn update(&mut self, ledger: &Ledger, units: &BTreeMap<String, ObservedUnit>, systemd: Systemd) {
         let Ok(mut applied) = Arc::clone(&self.applied).try_lock_owned() else { return };
         let sums = SliceSums::new(ledger, units, &self.task_slice);
         let mut wanted = sums.settings();
-        wanted.extend(self.of_all_tasks(&sums).map(|settings| (self.task_slice.clone(), settings)));
+        let used = facts::memory_in_use().and_then(|in_use| self.tree.memory_use(&self.group, in_use));
+        if let (Some(used), Some(processes_max)) = (used, facts::processes_max()) {
+            let settings = task_slice_settings(self.memory, used, sums.reserved_bytes(), processes_max);
+            // Otherwise the limit may be about to grow.
+            if applied.get(&self.task_slice).is_some_and(|present| settings <= *present) {
+                self.report(memory_shortage(self.memory, used, sums.reserved_bytes(), || {
+                    self.tree.shared_by_units(&self.group)
+                }));
+            }
+            wanted.insert(self.task_slice.clone(), settings);
+        }
         if self.cleaned_at.elapsed() >= CLEAN_INTERVAL {
             self.clean(&wanted);
         }
@@ -88,9 +114,14 @@ impl Slices {
         });
     }
 
-    fn of_all_tasks(&self, sums: &SliceSums<'_>) -> Option<SliceSettings> {
-        let used = self.tree.memory_use(&self.group, facts::memory_in_use()?)?;
-        Some(task_slice_settings(self.memory, used, sums.reserved_bytes(), facts::processes_max()?))
+    fn report(&mut self, shortage: Option<String>) {
+        if let (None, Some(shortage)) = (&self.shortage, &shortage) {
+            warn!("the kernel may kill a task within its reservation: {shortage}");
+        }
+        if shortage != self.shortage {
+            findings::save(&self.shortage_file, shortage.as_deref());
+            self.shortage = shortage;
+        }
     }
 
     /// Each attempt of a job may have a slice, whose drop-ins would fill `/run`.

@@ -413,6 +413,9 @@ pub const JOURNAL_UNREADABLE: &str = "its journal cannot be read";
 /// The file in an agent's directory that says why it cannot read the journal. It only exists then. `drover doctor` reads it.
 pub const JOURNAL_ERROR_FILE: &str = "journal-error";
 
+/// The same for why the node cannot keep the reservations of memory.
+pub const MEMORY_SHORTAGE_FILE: &str = "memory-shortage";
+
 /// Information about a stream of entries, at its position in the stream.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]

@@ -103,6 +103,23 @@ with subtest("an agent that finds no limit, as after release 0.1.0, kills no tas
     remove("/large")
     eventually("the limit follows the offer", lambda: number(f"{ALL_TASKS}/memory.max") < 416 << 20)
 
+with subtest("files that earlier tasks have left in /dev/shm take no reservation away"):
+    n1.succeed("systemd-run --wait --slice=drover-jobs.slice sh -c 'head -c 330M /dev/zero > /dev/shm/left'")
+    eventually("the limit has grown", lambda: number(f"{ALL_TASKS}/memory.max") > 500 << 20)
+    deploy(sleeper("/small", 1, cmd=f"exec {hoarding(50)}", mem=64))
+    eventually("it has the memory", lambda: "has it" in app_journal("/small"))
+    assert "reserved" not in n1.execute("drover doctor")[1]
+
+with subtest("under a limit of the operator that is too low, the doctor and the reason of a kill say so"):
+    limit = number(f"{ALL_TASKS}/memory.stat", "shmem ") + (120 << 20)
+    n1.succeed(f"systemctl set-property drover.slice MemoryMax={limit}")
+    eventually("the doctor names the files", lambda: "have left 330 MiB" in n1.execute("drover doctor")[1])
+    n1.succeed(f"systemctl set-property drover.slice MemoryMax={limit - (70 << 20)}")
+    failure = eventually("the kernel kills", lambda: ask("GET", "/v2/apps/small")["app"].get("lastTaskFailure"))
+    assert "the node has less than its tasks have reserved" in failure["message"], failure
+    n1.succeed("rm /dev/shm/left")
+    eventually("the finding is gone", lambda: "reserved" not in n1.execute("drover doctor")[1])
+
 with subtest("the modest app is the same process"):
     unchanged(invocations(wait_running("/modest", 1)), invocations([modest]))
     eventually("it answers", visit)

@@ -58,6 +58,7 @@ fn healthy() -> Facts {
         systemd: Ok("252.39-1~deb12u1".to_owned()),
         is_nixos: false,
         journal_error: None,
+        memory_shortage: None,
         key_error: None,
         ruleset: Some(forward_table("ip filter", "iifname \"drover0\" accept") + &forward_table("ip6 filter", "")),
         controllers: Some(CONTROLLERS.map(str::to_owned).to_vec()),

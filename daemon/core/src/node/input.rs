@@ -41,6 +41,8 @@ pub enum Input {
     BusLost,
     /// A fork failed in these units because of `TasksMax=`.
     TasksMaxReached(Vec<String>),
+    /// Whether the node has less memory for its tasks than they have reserved.
+    LacksMemory(bool),
     /// An effect was executed.
     Completed(Completion),
     /// A running task's health has changed ([`take_changes`](super::ProbeSchedule::take_changes)).

@@ -206,6 +206,7 @@ impl AgentState {
                 self.pending_effects.push(Effect::Connect);
             }
             Input::TasksMaxReached(units) => units.iter().for_each(|name| self.units.set_tasks_max_hit(name)),
+            Input::LacksMemory(lacks) => self.units.set_node_lacks_memory(lacks),
             Input::Completed(completion) => self.handle_completion(completion),
             Input::Health { task, health } => {
                 if self.ledger.tasks.get(&task).is_some_and(|task| !task.is_terminal()) {

@@ -67,7 +67,7 @@ impl Units {
     pub(super) fn connect(&mut self, units: Vec<ObservedUnit>) {
         let present: BTreeSet<String> = units.iter().map(|unit| unit.name.clone()).collect_set();
         self.known.values_mut().filter(|unit| !present.contains(&unit.name)).for_each(|unit| unit.is_loaded = false);
-        self.known.extend(units.into_iter().map(|unit| (unit.name.clone(), unit)));
+        units.into_iter().for_each(|unit| self.replace(unit.name.clone(), unit));
         self.stopped.clear();
         self.has_bus = true;
     }
@@ -103,6 +103,19 @@ impl Units {
         if let Some(unit) = self.known.get_mut(name) {
             unit.hit_tasks_max = true;
         }
+    }
+
+    /// Units that have exited keep what was true before, because their exit may have ended the shortage.
+    pub(super) fn set_node_lacks_memory(&mut self, lacks: bool) {
+        self.known.values_mut().filter(|unit| !unit.has_exited()).for_each(|unit| unit.node_lacks_memory = lacks);
+    }
+
+    /// Replaces a unit by what systemd has replied, and keeps what only the kernel has reported about that invocation.
+    fn replace(&mut self, name: String, mut unit: ObservedUnit) {
+        if let Some(known) = self.known.get(&name).filter(|known| known.invocation == unit.invocation) {
+            (unit.hit_tasks_max, unit.node_lacks_memory) = (known.hit_tasks_max, known.node_lacks_memory);
+        }
+        self.known.insert(name, unit);
     }
 
     /// Adds the unit of a task that is about to be started, so that it counts in its slice and has its devices from now on.
@@ -195,7 +208,7 @@ impl Units {
         self.end_operation(&name);
         let is_outdated = self.observations.remove(&name) == Some(true);
         match outcome {
-            Ok(Some(observed)) => drop(self.known.insert(name.clone(), *observed)),
+            Ok(Some(observed)) => self.replace(name.clone(), *observed),
             Ok(None) => self.mark_unloaded(&name),
             Err(error) => self.handle_error(name.clone(), error),
         }

@@ -67,9 +67,13 @@ pub(super) fn variables(spec: &TaskSpec, facts: &NodeFacts) -> impl Iterator<Ite
 }
 
 /// The message about a task that the kernel has killed. systemd does not report whose memory was exhausted.
-pub(super) fn out_of_memory(spec: &TaskSpec) -> String {
+pub(super) fn out_of_memory(spec: &TaskSpec, node_lacks_memory: bool) -> String {
     let reserved = spec.resources.mem_bytes >> 20;
     let cause = match spec.options.limits.mem_above(&spec.resources) {
+        _ if node_lacks_memory => {
+            "it or its node was out of memory; the node has less than its tasks have reserved: run `drover doctor` there"
+                .to_owned()
+        }
         None if spec.resources.mem_bytes == 0 => "it was out of memory".to_owned(),
         None => format!("it was out of memory; its limit is {reserved} MiB"),
         Some(UNLIMITED) => {
@@ -152,7 +156,7 @@ mod tests {
             (Some(300 * MIB), "it or its node was out of memory; its limit is 300 MiB (resourceLimits), of which 100 MiB"),
             (Some(UNLIMITED), "its node was out of memory; it has no limit, but only 100 MiB"),
         ] {
-            let message = out_of_memory(&spec(None, limit));
+            let message = out_of_memory(&spec(None, limit), false);
             assert!(message.starts_with(&format!("the kernel killed it because {expect}")), "{message}");
         }
     }

@@ -83,6 +83,8 @@ pub struct ObservedUnit {
     pub usage: Option<Usage>,
     /// Whether a fork failed at its `TasksMax=`.
     pub hit_tasks_max: bool,
+    /// Whether its node had less memory than its tasks had reserved, when it last ran.
+    pub node_lacks_memory: bool,
     /// `StatusText`: the start of its `STATUS=` text (sd_notify(3)).
     pub status_text: String,
 }

@@ -107,6 +107,8 @@ impl<'a> SliceSums<'a> {
 pub struct MemoryUse {
     /// By all tasks.
     pub tasks: u64,
+    /// The part of that in shared memory and tmpfs. Files in `/dev/shm` still count when their task has exited.
+    pub shared: u64,
     /// By all other programs.
     pub others: u64,
     /// The present limit of all tasks.
@@ -129,13 +131,38 @@ pub fn task_slice_settings(memory: NodeMemory, used: MemoryUse, reserved_bytes: 
 /// and again, and nothing responds for minutes.
 fn memory_limit(memory: NodeMemory, used: MemoryUse, reserved_bytes: u64) -> u64 {
     let usable = memory.total_bytes.saturating_sub(KEPT_FREE_BYTES + memory.total_bytes / 32);
-    let left = usable.saturating_sub(used.others).min(memory.offered_bytes.saturating_add(UNRESERVED_BYTES));
+    let offered = memory.offered_bytes.max(reserved_bytes.saturating_add(used.shared));
+    let left = usable.saturating_sub(used.others).min(offered.saturating_add(UNRESERVED_BYTES));
     // A program of the node that keeps growing must not take the reservations away.
     let wanted = left.max(reserved_bytes.saturating_add(STEP_BYTES).min(usable));
     // A limit below the present use would kill a task.
     let lowest_safe = (used.tasks + used.tasks / 8 + 2 * STEP_BYTES).min(used.limit.unwrap_or(u64::MAX));
     let limit = wanted.max(lowest_safe);
     used.limit.filter(|present| present.abs_diff(limit) < STEP_BYTES).unwrap_or(limit / MIB * MIB)
+}
+
+/// Why the running tasks cannot all get the memory that is reserved for them; `None` if they can.
+/// `shared_by_running`: their part of [`MemoryUse::shared`], which is costly to read.
+pub fn memory_shortage(
+    memory: NodeMemory,
+    used: MemoryUse,
+    reserved_bytes: u64,
+    shared_by_running: impl FnOnce() -> u64,
+) -> Option<String> {
+    let limit = used.limit?;
+    let room = limit.min(memory.total_bytes.saturating_sub(used.others));
+    if room.saturating_sub(used.shared) >= reserved_bytes {
+        return None;
+    }
+    let abandoned = used.shared.saturating_sub(shared_by_running());
+    let [reserved, left, limit, others, abandoned] =
+        [reserved_bytes, room.saturating_sub(abandoned), limit, used.others, abandoned].map(|bytes| bytes / MIB);
+    (left < reserved).then(|| {
+        format!(
+            "tasks have reserved {reserved} MiB, but only {left} MiB are left for them: their slice is limited to {limit} MiB, \
+             other programs use {others} MiB, and earlier tasks have left {abandoned} MiB in /dev/shm or another tmpfs"
+        )
+    })
 }
 
 /// A sum as a weight. All siblings are halved until the largest fits the kernel's range.
@@ -224,8 +251,34 @@ mod tests {
             ("it follows them down", 1000, 100, 1600, 100, Some(2314), 1864),
         ] {
             let memory = NodeMemory { offered_bytes: offered * MIB, total_bytes: 4096 * MIB };
-            let used = MemoryUse { tasks: tasks * MIB, others: others * MIB, limit: limit.map(|limit: u64| limit * MIB) };
+            let used =
+                MemoryUse { tasks: tasks * MIB, shared: 0, others: others * MIB, limit: limit.map(|limit: u64| limit * MIB) };
             assert_eq!(memory_limit(memory, used, reserved * MIB) / MIB, expect, "{case}");
+        }
+    }
+
+    #[test]
+    fn files_of_earlier_tasks_take_no_reservation_while_the_node_has_memory() {
+        let memory = NodeMemory { offered_bytes: 1000 * MIB, total_bytes: 4096 * MIB };
+        for (shared, expect) in [(100, 1256), (700, 1856), (3000, 3740)] {
+            let used = MemoryUse { tasks: shared * MIB, shared: shared * MIB, others: 100 * MIB, limit: Some(1256 * MIB) };
+            assert_eq!(memory_limit(memory, used, 900 * MIB) / MIB, expect);
+        }
+    }
+
+    #[test]
+    fn a_shortage_is_what_keeps_running_tasks_from_their_reservations() {
+        let memory = NodeMemory { offered_bytes: 3686 * MIB, total_bytes: 4096 * MIB };
+        for (case, limit, others, shared, by_running, left) in [
+            ("enough", 3740, 100, 0, 0, None),
+            ("the buffers of a database", 3740, 100, 2000, 2000, None),
+            ("files of earlier tasks", 3740, 100, 2000, 500, Some("2240")),
+            ("an operator's limit", 1024, 100, 0, 0, Some("1024")),
+            ("other programs", 3032, 1500, 0, 0, Some("2596")),
+        ] {
+            let used = MemoryUse { tasks: shared * MIB, shared: shared * MIB, others: others * MIB, limit: Some(limit * MIB) };
+            let found = memory_shortage(memory, used, 3000 * MIB, || by_running * MIB);
+            assert_eq!(found.as_deref().and_then(|text| text.split_once("only ")?.1.split(' ').next()), left, "{case}");
         }
     }
 }

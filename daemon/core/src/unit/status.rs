@@ -259,7 +259,7 @@ fn after_failure(unit: &ObservedUnit, spec: &TaskSpec) -> DerivedStatus {
         "exit-code" => failed(Reason::ExitCode, format!("exited with status {code}")),
         "signal" => failed(Reason::Signal, format!("its main process was killed by {signal}, which drover did not send")),
         "core-dump" => failed(Reason::CoreDump, format!("its main process was killed by {signal} and dumped core")),
-        "oom-kill" => failed(Reason::OutOfMemory, out_of_memory(spec)),
+        "oom-kill" => failed(Reason::OutOfMemory, out_of_memory(spec, unit.node_lacks_memory)),
         "watchdog" => failed(Reason::Watchdog, "it did not notify its watchdog in time (WATCHDOG=1)".into()),
         "timeout" if !unit.was_active && sandbox::notifies_ready(&spec.properties) => {
             let within = sandbox::start_timeout(&spec.properties)

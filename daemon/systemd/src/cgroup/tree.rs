@@ -131,9 +131,20 @@ impl Tree {
         let sum = |names: &[&str]| names.iter().filter_map(|name| field(&stat, name)).sum::<u64>();
         Some(MemoryUse {
             tasks: current.saturating_sub(sum(&["active_file ", "inactive_file ", "slab_reclaimable "])),
+            shared: sum(&["shmem "]),
             others: of_all_programs.saturating_sub(sum(&["anon ", "shmem ", "pagetables "])),
             limit: field(&read("memory.max")?, ""),
         })
+    }
+
+    /// The shared memory of the units below a slice. The slice itself also counts what earlier units have left.
+    pub fn shared_by_units(&self, slice: &str) -> u64 {
+        let of_child = |child: std::fs::DirEntry| match child.file_name().to_str()? {
+            name if name.ends_with(".slice") => Some(self.shared_by_units(&format!("{slice}/{name}"))),
+            _ => field(&std::fs::read_to_string(child.path().join("memory.stat")).ok()?, "shmem "),
+        };
+        let children = std::fs::read_dir(below(&self.directory, slice)).into_iter().flatten().flatten();
+        children.filter(|child| child.file_type().is_ok_and(|kind| kind.is_dir())).filter_map(of_child).sum()
     }
 
     /// The processes of a group and of the groups below it, at most a few hundred. Without `with_arguments`, the command line
